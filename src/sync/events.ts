@@ -41,7 +41,10 @@ export interface EvictOutput {
   readonly by: IncarnationId;
 }
 
-/** Request the eviction orders from the administration API of the seed at a link, for `Evictions.carryOutAll`. */
+/**
+ * Request the eviction orders from the administration API of the link's peer, which is a seed (an operator has
+ * configured its address). The driver passes the response to `Evictions.carryOutAll`.
+ */
 interface FetchEvictionsOutput {
   readonly kind: 'fetch-evictions';
   readonly link: number;
@@ -73,7 +76,7 @@ type EventOfOtherNode =
   | 'evicted' // An operator has evicted the node.
   | 'different' // The node has the same writes as this one, but other data: one replica is damaged.
   | 'repaired' // Such damage was repaired here.
-  | 'diverged'; // The node has writes whose dots a restarted process has issued again. It may be this node.
+  | 'diverged'; // The node (possibly this one) has old writes under dots that a restarted process has reused.
 
 type EventOfThisNode =
   | 'fenced' // This node was evicted, and accepts no writes.

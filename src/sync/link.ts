@@ -13,9 +13,9 @@ interface Origin {
   readonly dialled: boolean;
   /** Whether an operator configured the peer's address (a seed). This node requests eviction orders only there. */
   readonly isTrusted: boolean;
-  /** The names of the nodes that the peer's certificate is for; undefined: it is for every node. */
+  /** The node names that the peer's certificate allows it to use; undefined if it may use any name. */
   readonly certifiedNodes: ReadonlySet<string> | undefined;
-  /** The address that this node has dialled, if a member has advertised it and no operator has configured it. */
+  /** The dialled address, if it came from the member table. Undefined for a seed and for an incoming link. */
   readonly memberAddress: string | undefined;
 }
 
@@ -25,13 +25,13 @@ export class Link implements Origin {
   readonly isTrusted: boolean;
   readonly certifiedNodes: ReadonlySet<string> | undefined;
   readonly memberAddress: string | undefined;
-  /** Translates the actor numbers in the messages of this link. */
+  /** Each node numbers the actors in its own way. This translates the peer's numbers into the local ones. */
   readonly actors: ActorNumbers;
-  /** The process that the peer claims to be. The claim is proven once `member` is set. */
+  /** The identity that the peer claims in its HELLO; undefined before that. It is proven once `member` is set. */
   process: Pick<Hello, 'node' | 'incarnation' | 'key'> | undefined;
   /** What this node knows about the peer as a member; undefined until the handshake has admitted the peer. */
   member: Member | undefined;
-  /** Whether the transport accepts data. */
+  /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
 
   constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress }: Origin, replica: Replica) {

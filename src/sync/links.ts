@@ -16,7 +16,10 @@ import { noTraffic, type Traffic } from './traffic.js';
 import { type Compression, type Packer, pack, unpack } from './wire/compressed-message.js';
 import { type Goodbye, writeGoodbye } from './wire/message.js';
 
-/** The numbers that a refused process must exceed with its next incarnation, and the signature of the refusal. */
+/**
+ * The extra fields of a GOODBYE that refuses a process as outdated or evicted: the incarnation numbers that the process
+ * must exceed to be admitted, and a signature that authenticates the refusal.
+ */
 export type RefusalDetails = Omit<Goodbye, 'code' | 'message'>;
 
 /** For all refusals except STALE_INCARNATION and EVICTED. */
@@ -32,8 +35,10 @@ export class Links {
   readonly #compression: Compression | undefined;
   readonly #open = new Map<number, Link>();
   readonly #traffic = new PerLink<Traffic>(noTraffic);
+  /** The compressor of each link to another region, created on first use. */
   readonly #packers = new WeakMap<Link, Packer>();
   #outputs: Output[] = [];
+  /** The links that have ended since the last `takeClosed`. */
   #closed: ClosedLink[] = [];
 
   constructor({ region, compression }: { readonly region: string; readonly compression: Compression | undefined }) {
@@ -59,6 +64,7 @@ export class Links {
     this.#open.set(link.id, link);
   }
 
+  /** The live traffic counters of a link, which the caller may increment. */
   traffic(link: Link): Traffic {
     return this.#traffic.of(link);
   }
@@ -73,7 +79,7 @@ export class Links {
     this.#outputs.push({ kind: 'send', link: link.id, bytes });
   }
 
-  /** Decompresses a received message. Errors: MESSAGE_TOO_LARGE, MALFORMED_MESSAGE. */
+  /** Counts a received message as traffic, and decompresses it. Errors: MESSAGE_TOO_LARGE, MALFORMED_MESSAGE. */
   receive(link: Link, bytes: Uint8Array): Uint8Array {
     const traffic = this.traffic(link);
     traffic.receivedBytes += bytes.length;
@@ -82,10 +88,7 @@ export class Links {
     return message;
   }
 
-  /**
-   * Closes a link and sends the peer the reason.
-   * @param details what a refused peer needs to believe the refusal, and to choose a later incarnation
-   */
+  /** Sends the peer a GOODBYE with the reason, and closes the link. Does nothing if the link is closed already. */
   close(link: Link, code: ErrorCode, message: string, now: number, details: RefusalDetails = NO_DETAILS): void {
     if (!this.#open.has(link.id)) return;
     this.send(link, writeGoodbye({ code, message, ...details }));
@@ -113,12 +116,12 @@ export class Links {
     this.#outputs.push({ kind: 'event', event, node, message, ...details });
   }
 
-  /** Passes an operator's eviction order on to the peer's administration. */
+  /** Passes an operator's eviction order on to the peer's administration API. */
   relayEviction(order: Omit<EvictOutput, 'kind'>): void {
     this.#outputs.push({ kind: 'evict', ...order });
   }
 
-  /** Requests the eviction orders from the peer's administration. */
+  /** Requests the eviction orders from the peer's administration API. */
   fetchEvictions(link: Link): void {
     this.#outputs.push({ kind: 'fetch-evictions', link: link.id });
   }
@@ -141,7 +144,10 @@ export class Links {
     const { member } = link;
     if (this.#compression === undefined || member === undefined || member.region === this.#region) return message;
     let packer = this.#packers.get(link);
-    if (packer === undefined) this.#packers.set(link, (packer = this.#compression.packer()));
+    if (packer === undefined) {
+      packer = this.#compression.packer();
+      this.#packers.set(link, packer);
+    }
     return pack(message, packer);
   }
 }

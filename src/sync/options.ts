@@ -17,7 +17,7 @@ export interface MemoryPort extends MemoryReport {
 
 /** The disk of this node. */
 export interface DiskPort {
-  /** Whether this node's write with this number is still to be saved. False without a disk, or if it has failed. */
+  /** Whether the local write `dot` still waits to be saved. False if there is no disk, or if the disk has failed. */
   isPending(dot: number): boolean;
   /** Saves all writes so far as soon as possible. */
   requestSync(): void;
@@ -42,16 +42,16 @@ export interface ReplicatorOptions {
   readonly joining?: boolean;
   /** Whether the node is *temporary*: its name was generated for this process, so no later process will use it. */
   readonly temporary?: boolean;
-  /** Hashes of the buckets whose backing store this node can write to. They are only announced to the members. */
+  /** Hashes of the object-storage buckets that this node can upload to a backing store. Only gossiped here. */
   readonly buckets?: readonly number[];
   /** The tags of the data types that the application has registered. */
   readonly types?: readonly number[];
   /**
-   * Whether this node is the first of its cluster. It then knows all members without meeting any
-   * (membership/completeness.ts).
+   * Whether this node is the first of a new cluster. Such a node may assume that it knows all members, without
+   * confirmation by a peer (membership/completeness.ts).
    */
   readonly isFirst?: () => boolean;
-  /** Whether no other node can connect to this one. It then needs to meet no member either. */
+  /** Whether no other node can connect to this one. Such a node may also assume that it knows all members. */
   readonly isAlone?: () => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
   readonly hasSecret?: boolean;
@@ -72,12 +72,15 @@ export interface ReplicatorOptions {
   readonly downAfterMs?: number;
   /** Temporary members that are down for this long are evicted. */
   readonly temporaryMs?: number;
-  /** Number of ended members that stay in the member table. Once there are twice as many, the oldest are dropped. */
+  /** How many departed or evicted nodes stay in the member table. Beyond twice as many, the oldest are dropped. */
   readonly keptMembers?: number;
 
   // Sending frames (batches of changed cells).
 
-  /** Changes that a peer has not acknowledged for this long are sent to it even if another peer should send them. */
+  /**
+   * A peer normally receives each change from only one node. If the peer has not acknowledged a change after this time,
+   * the other nodes send it too.
+   */
   readonly lateAfterMs?: number;
   /** Maximum number of unacknowledged frames per peer, and their maximum total size. */
   readonly maxInFlight?: number;
@@ -103,8 +106,8 @@ export interface ReplicatorOptions {
   /** Maximum memory for the unapplied bulk transfers of one peer. */
   readonly maxStagedBytes?: number;
   /**
-   * A peer may forward this many more writes of a third node than the third node has reported. Beyond that, the third
-   * node is asked first (replication/frame-claims.ts).
+   * Limits the trust in forwarded writes. If a frame claims more writes of a third node than that node has reported, by
+   * more than this number, the third node is asked to confirm them first (replication/frame-claims.ts).
    */
   readonly maxAhead?: number;
   /** For this long, a new member cannot remove keys here by omitting them from a frame (frame-claims.ts). */

@@ -39,10 +39,11 @@ export interface PeerStatus extends PeerProgress, LinkStatus {
   /** Whether the peer's data equals this node's. */
   readonly agreement: Agreement;
   /**
-   * A data type with keys here that the peer does not know. It receives nothing until it is restarted with the type.
+   * The name of a data type that is in use here, but unknown to the peer. This node sends the peer no data until the
+   * peer is restarted with the type.
    */
   readonly unknownType: string | undefined;
-  /** The tags of data types that the peer knows and this node does not. If they have keys, the peer sends nothing. */
+  /** The reverse case: the tags of types that only the peer knows. If one is in use there, the peer sends no data. */
   readonly foreignTypes: readonly number[];
 }
 
@@ -52,7 +53,7 @@ interface LinkStatus extends Readonly<Traffic> {
   readonly lagMs: number;
   /** The round-trip time; 0 without a link. */
   readonly rttMs: number;
-  /** How far the peer's clock is ahead of this node's at least; negative if it is behind. 0 without a link. */
+  /** A conservative estimate of how far the peer's clock is ahead; negative if it is behind. 0 without a link. */
   readonly clockAheadMs: number;
   /** Upper limit of the number of keys that this node lacks. Unknown without a link. */
   readonly keysToReceive: number | undefined;

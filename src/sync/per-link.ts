@@ -14,7 +14,10 @@ export class PerLink<State extends object> {
 
   of(link: Link): State {
     let state = this.#states.get(link);
-    if (state === undefined) this.#states.set(link, (state = this.#create(link)));
+    if (state === undefined) {
+      state = this.#create(link);
+      this.#states.set(link, state);
+    }
     return state;
   }
 }

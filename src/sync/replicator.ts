@@ -79,6 +79,7 @@ export class Replicator {
   readonly #completeness: Completeness;
   readonly #clusterView: MemberClusterView;
   readonly #ghostCollection: GhostCollection;
+  /** The time of the previous `tick`, to detect stalls. */
   #tickedAt: number | undefined;
 
   constructor(store: Engine, options: ReplicatorOptions) {
@@ -134,7 +135,7 @@ export class Replicator {
    * A link was opened.
    * @param dialled whether this node opened it
    * @param isTrusted whether an operator configured the address that was dialled
-   * @param certifiedNodes the names of the nodes that the peer's certificate is for; undefined: it is for every node
+   * @param certifiedNodes the node names that the peer's certificate allows it to use; undefined if it may use any name
    * @param address the address that was dialled
    */
   open(
@@ -182,7 +183,10 @@ export class Replicator {
     return this.#sender.canAdvance || this.receiver.applier.isDue;
   }
 
-  /** Whether `advance` competes with writers: a bulk transfer ends only if it is faster than they are. */
+  /**
+   * Whether `advance` should be called with priority. That is the case while a bulk transfer resends cells that have
+   * changed since its start, because the transfer must outpace the writers to finish.
+   */
   get hasUrgentTransfer(): boolean {
     return this.#sender.hasUrgentTransfer;
   }
@@ -207,7 +211,8 @@ export class Replicator {
     this.#releaseClosed();
     this.receiver.finishTick(now);
     this.#sender.expire(now);
-    // Records which position in the changes feed corresponds to the present version vector.
+    // Record which position in the changes feed corresponds to the present version vector. The sender uses these
+    // checkpoints to find the position from which a peer needs the feed.
     this.#checkpoints.note(replica.changes.seal(), replica.vv);
     this.actorReuse.tick(now);
     this.membership.tick(now);
@@ -233,6 +238,7 @@ export class Replicator {
   stop(now: number): void {
     const { replica } = this.#store;
     const neverRetry = Number.POSITIVE_INFINITY;
+    // No frame can be encoded while a received large frame is only partly merged.
     replica.finishMerging();
     for (const link of this.#links.all()) {
       if (link.member !== undefined) this.#sender.flush(link, now);
@@ -254,7 +260,7 @@ export class Replicator {
   get memory(): MemoryReport {
     const { share, isFull } = this.#options.memory;
     const lacksMemory = isFull || this.receiver.isPostponingAny;
-    // A joining node that lacks memory is too small for the data. The cluster continues without it.
+    // A joining node never reports itself as full. It is too small for the data, which must not stop the cluster.
     return { share, isFull: lacksMemory && this.membership.own.state !== 'joining' };
   }
 
@@ -268,7 +274,10 @@ export class Replicator {
     return undefined;
   }
 
-  /** Whether another member has everything up to `vv`, so that this node can stop. */
+  /**
+   * Reports which members can keep the data if this node stops, and whether one of them has all writes up to `vv`.
+   * @param isLeaving whether this node leaves the cluster for good
+   */
   handover(vv: VersionVector, isLeaving: boolean): Handover {
     return planHandover(vv, isLeaving || this.membership.own.announced === 'leaving', this.membership, this.#links);
   }
@@ -297,7 +306,7 @@ export class Replicator {
     return this.membership.members.countRegionsCovering(this.#store.replica.self, dot, this.#options.region);
   }
 
-  /** The other regions that have a member, whether it is up or not. After an outage, the disk may know more of them. */
+  /** The other regions with a member, up or down. Includes members that a restarted node knows only from its disk. */
   get otherRegions(): string[] {
     const { members, savedMembers } = this.membership;
     const regions = new Set([...members.others()].map(({ region }) => region));
@@ -353,6 +362,7 @@ export class Replicator {
         return this.scrub.receive(link, r, now);
       case wire.TABLE:
         return this.membership.receive(link, readTable(r), now);
+      // A duplicate of a handshake message is ignored, provided that it names the same process.
       case wire.HELLO:
         return checkSameProcess(readHello(r), member);
       case wire.PROOF:
@@ -368,7 +378,8 @@ export class Replicator {
     // resume them.
     this.#releaseClosed();
     this.#sender.open(link, peerVector, this.#hasOtherSources(link), now);
-    // The member table precedes all frames: the peer must know all nodes that this node knows (actor-reuse.ts).
+    // Send the member table before any frame. A restarted peer must know all members by the time that it has the data,
+    // because it needs the answers of all of them to reuse its earlier actor (actor-reuse.ts).
     this.membership.gossip.send(link, now, this.#options.heartbeatMs);
     this.receiver.open(link, now);
   }
@@ -385,6 +396,7 @@ export class Replicator {
   }
 
   #onAck(link: Link, ack: wire.Ack, now: number): void {
+    // Throws if the peer claims writes of this node that this node has not made.
     checkOwnWrites(ack.vv, this.#store.replica);
     this.#sender.receiveAck(link, ack, now);
     link.admittedMember.acknowledged.join(ack.vv);
@@ -400,7 +412,7 @@ export class Replicator {
   #onGoodbye(link: Link, goodbye: wire.Goodbye, now: number): void {
     const { code, message } = goodbye;
     this.membership.receiveGoodbye(link, goodbye, now);
-    // Before admission, PEER_LEFT is a refusal.
+    // From an admitted peer, PEER_LEFT announces an orderly stop. During the handshake, it is a refusal.
     const isNormalEnd = code === 'DUPLICATE_LINK' || (code === 'PEER_LEFT' && link.member !== undefined);
     if (!isNormalEnd) this.#links.report('refused', link.member?.node ?? '?', message, link, code);
     this.#links.closeSilently(link, 'PEER_LEFT', message, now);
@@ -478,9 +490,11 @@ export class Replicator {
   }
 
   /**
-   * Processes input of a peer with `run`, and returns whether that succeeded. An error goes to `#handleError`. Only an
-   * error that has interrupted a repair is thrown again, because the process must not replicate half a repair. For the
-   * same reason, frames are merged outside of this method (`#applyFrames`).
+   * Calls `run`, which processes input of a peer, and returns whether it succeeded. Errors go to `#handleError`.
+   *
+   * The exception is an error in the middle of a scrub repair. It is rethrown, because the data is half changed and
+   * must not be replicated. A failed merge would also leave half-changed data, so `#applyFrames` runs outside this
+   * method.
    */
   #attempt(link: Link, now: number, run: () => void): boolean {
     try {

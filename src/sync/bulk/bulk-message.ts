@@ -4,7 +4,7 @@
  *
  *   BEGIN   partition, epoch, seq, flags, actor definitions, transfer id, chunks already received, expected cells
  *   CHUNK   epoch, seq, index, actor definitions, reference, cells
- *   COMMIT  number of chunks, then the content of a FRAME: the version vectors; the chunks have had all cells
+ *   COMMIT  number of chunks, then a FRAME with its version vectors but without cells, which were all in the chunks
  *   RESUME  transfer id, number of received chunks
  *
  * The sender writes BEGIN, CHUNK and COMMIT, with the epoch and the sequence number (`seq`) of the frame. The receiver
@@ -34,7 +34,7 @@ export interface Begin {
   readonly full: boolean;
   /** Identifies the transfer; never reused by the sender. */
   readonly id: number;
-  /** Number of leading chunks that the receiver already has. */
+  /** For a resumed transfer, the number of chunks that the receiver has kept. 0 for a new transfer. */
   readonly keptChunks: number;
   /** Approximate number of cells, at most MAX_CELLS. */
   readonly expectedCells: number;
@@ -77,7 +77,8 @@ export interface ChunkStart {
 
 /**
  * Writes the start of a chunk; its cells follow.
- * @param reference the reference of the previous chunk. This function raises it to `vv`
+ * @param reference the reference of the previous chunk. This function raises it to `vv`, in place
+ * @param vv the sender's current version vector, which becomes the reference of this chunk
  */
 export function writeChunkStart(
   w: Writer,
@@ -91,9 +92,9 @@ export function writeChunkStart(
   w.uint(seq);
   w.uint(index);
   writeActors(w);
-  const raised = vv.dots.flatMap((n, actor) => (n > reference.get(actor) ? [actor] : []));
-  w.uint(raised.length);
-  for (const actor of raised) {
+  const advancedActors = vv.dots.flatMap((n, actor) => (n > reference.get(actor) ? [actor] : []));
+  w.uint(advancedActors.length);
+  for (const actor of advancedActors) {
     w.uint(actor);
     w.uint(vv.get(actor) - reference.get(actor));
   }
@@ -106,7 +107,10 @@ export function readChunkStart(r: Reader, actors: ActorNumbers): ChunkStart {
   return start;
 }
 
-/** Reads the reference of a chunk, which follows `readChunkStart`. @param before the previous chunk's reference */
+/**
+ * Reads the reference of a chunk. Call it after `readChunkStart`.
+ * @param before the reference of the previous chunk, which is not modified
+ */
 export function readReference(r: Reader, actors: ActorNumbers, before: VersionVector): VersionVector {
   const reference = before.clone();
   for (let left = r.count(MIN_VECTOR_ENTRY_BYTES); left > 0; left--) {

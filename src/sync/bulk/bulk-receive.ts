@@ -37,7 +37,7 @@ import type { ActorNumbers } from '../wire/actor-numbers.js';
 const MAX_REPEATS = 64;
 /** Added to the number of cells for that limit, so that small transfers never reach it. */
 const SLACK_CELLS = 4096;
-/** Each part of a long cell counts as a repetition, so this many received bytes allow one more. */
+/** One more repetition is allowed per this many received bytes, because each part of a long cell counts as one. */
 const BYTES_PER_REPEAT = 4096;
 
 /**
@@ -46,7 +46,7 @@ const BYTES_PER_REPEAT = 4096;
  */
 const RESERVE_FACTOR = 8;
 
-/** The numbering of the link on which the transfer arrives. `finish` adds the transfer's definitions to `cells`. */
+/** Translates the sender's actor and cell numbers on a link. `finish` adds the transfer's definitions to `cells`. */
 interface ReceiveNumbers {
   readonly actors: ActorNumbers;
   cells: CellNumbers;
@@ -111,10 +111,16 @@ export class BulkReceive {
     this.#reference = new VersionVector();
   }
 
-  /** Takes the next chunk. Returns false if it uses an undefined cell number. Errors: those of a frame. */
+  /**
+   * Decodes the next chunk into the staging area. Returns false if it uses an undefined cell number. Throws if the
+   * chunk is invalid.
+   * @param r positioned after `readChunkStart`
+   * @param bytes the size of the message
+   */
   receiveChunk(r: Reader, actors: ActorNumbers, bytes: number): boolean {
     this.bytes += bytes;
     const reference = readReference(r, actors, this.#reference);
+    // Throws if the sender claims writes of this node that this node has not made.
     checkOwnWrites(reference, this.#replica);
     if (!this.#stage(r, actors, reference)) return false;
     this.#reference = reference;
@@ -123,8 +129,8 @@ export class BulkReceive {
   }
 
   /**
-   * Completes the frame with the cells of COMMIT. Returns undefined if they use an undefined number. May be called
-   * again.
+   * Handles COMMIT: stages any cells in it, and returns all staged cells as one frame for the caller to apply. Returns
+   * undefined if COMMIT uses an undefined cell number. May be called more than once.
    * @param removesOmitted whether this is a full frame that removes the local cells which it omits
    */
   finish(
@@ -140,12 +146,12 @@ export class BulkReceive {
     return frameOf(this.#staging, top, removesOmitted, ghostFloor);
   }
 
-  /** Abandons the transfer. */
+  /** Discards the staged cells, because the transfer will not be applied. */
   abandon(): void {
     this.#replica.merger.abandon(this.#staging);
   }
 
-  /** Whether all chunks of the frame with this sequence number have arrived. */
+  /** Whether this is the transfer of frame `seq`, and exactly `chunks` chunks have arrived. */
   hasAllChunks(seq: number, chunks: number): boolean {
     return this.seq === seq && this.chunks === chunks;
   }
@@ -161,7 +167,7 @@ export class BulkReceive {
     // The message itself counts as one, so that a flood of empty chunks reaches the limit too.
     this.#receivedCount += 1 + staged.cells.length;
     this.#noteCreated(roomBefore - cells.room);
-    // The new containers are still empty, and must not be dropped before the frame is applied.
+    // Pin the containers (such as the cell of a set). They are empty until the frame is applied, and could be dropped.
     for (const cell of staged.containers) this.#staging.pin(cell);
     staged.cells.forEach((cell, i) => this.#staging.add(cell, staged.heads[i] as number));
     const distinctCells = this.#staging.unmerged;

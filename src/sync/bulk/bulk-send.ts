@@ -41,7 +41,7 @@
  *   - The link is lost. The cells of unconfirmed chunks are then sent again over the next link, in their current
  *     state (`resume`).
  *
- * A long log would take seconds to encode, so it is sent in parts, one per chunk, like a large doc or top
+ * A long log would take seconds to encode, so it is sent in parts, one per chunk, as is a large `doc` or `top`
  * (`Crdt.divide`). All parts show the cell as it was when the first part was encoded; a later change puts it back into
  * state (a). The receiver merges the versions of such a cell instead of keeping the last one, so later rounds send only
  * the new entries. Example: of a log of 200 MB, the first round sends 8,000 parts, and the second one the 50 entries
@@ -85,7 +85,9 @@ interface StreamState {
   readonly full: boolean;
   /** Position in the changes feed where the previous frame ended. */
   readonly feedPosition: number;
+  /** The cells that the peer knows by number, so that their keys need not be sent. */
   readonly definedCells: CellBitSet;
+  /** Selects the actors for which this node sends changes at once. The peer has another source for the other actors. */
   eagerActors(): ActorFilter;
 }
 
@@ -108,10 +110,11 @@ export class BulkSend {
   chunks = 0;
   /** The cells whose keys the transfer has sent over its present link. Later messages refer to them by number. */
   definedCells: CellBitSet;
-  /** The version vector that the peer must cover; it can rise until COMMIT. */
+  /** The writes that the transfer omits, so the peer must have them to apply the frame. It can rise until COMMIT. */
   readonly base: VersionVector = new VersionVector();
+  /** The total size of the chunks in flight. send-scheduler.ts uses it for flow control. */
   unconfirmedBytes = 0;
-  /** Whether the peer has staged a state that this transfer cannot replace. It must then not be committed. */
+  /** Set if a cell that was sent has lost its state without a tombstone. The caller must then restart the transfer. */
   isOutdated = false;
   /** When the peer last confirmed a chunk. */
   progressAt: number;
@@ -119,22 +122,23 @@ export class BulkSend {
   readonly #cursor: CellCursor;
   /** Cells that were sent. */
   readonly #sent = new CellBitSet();
-  /** Cells of the message that is being encoded. The cursor can return a cell twice, a message has it once. */
+  /** The cells in the chunk being encoded. The cursor can return a cell twice, but a chunk may contain it only once. */
   readonly #inMessage = new CellBitSet();
-  /** The number after the last cell at the start. */
+  /** `cells.end` at the start of the transfer. Cells with this number or a higher one were created later. */
   readonly #initialEnd: number;
   /** Long cells that must be sent in parts before COMMIT, ahead of their turn (`prepareLastStep`). */
   readonly #longCells: number[] = [];
   /** Every cell that was ever in `#longCells`. Each is taken only once. */
   readonly #takenEarly = new CellBitSet();
-  /** The cell of which only some parts were sent. */
+  /** The long cell that is being sent in parts, with the parts that remain. */
   #divided: { readonly cell: number; readonly rest: StateParts } | undefined;
-  /** For each cell that was sent in parts, the changes that these contain. */
+  /** Long cell → the writes that were sent for it, so that a later round sends only newer writes. */
   readonly #sentInParts = new Map<number, VersionVector>();
   /** Reused for all chunks, because a new writer would allocate several times the size of a chunk. */
   readonly #writer = new Writer();
   /** The version vector of the previous chunk, against which the next chunk is encoded (bulk-message.ts). */
   #reference = new VersionVector();
+  /** The chunks in flight, oldest first. `resume` sends their cells again if they were lost with the link. */
   #unconfirmed: UnconfirmedChunk[] = [];
 
   constructor(replica: Replica, id: number, sending: StreamState, now: number) {
@@ -156,25 +160,30 @@ export class BulkSend {
     return this.#cursor.remaining + (this.#divided === undefined ? 0 : 1);
   }
 
-  /** Whether each cell was sent once, so that only those remain that have changed meanwhile. */
+  /** Whether the first round is over, so that only cells remain that have changed during the transfer. */
   get isRepeating(): boolean {
     return this.#cursor.round > 0;
   }
 
-  /** Whether writers are faster than the transfer, or nearly as fast: it has grown, or used half of its rounds. */
+  /**
+   * Whether writers keep up with the transfer: it has used half of its rounds, or has more cells left than at first.
+   */
   get isOutrun(): boolean {
     return this.#cursor.round >= ROUNDS / 2 || (this.isRepeating && this.remaining > this.expectedCells);
   }
 
-  /** Whether further rounds would not get shorter. */
+  /** Whether the transfer has used all its rounds, and must send the remaining cells in one step. */
   get isOutOfRounds(): boolean {
     return this.#cursor.round >= ROUNDS;
   }
 
   /**
-   * Returns whether all remaining cells should now be sent in one step. If some of them are longer than `chunkBytes`,
-   * further chunks send these first. They are taken out of order, because a log that changes all the time moves to the
-   * end of the feed again and again. Only cells that existed at the start are taken, and each once, so the transfer ends.
+   * Returns whether the caller should now send all remaining cells and COMMIT in one step.
+   *
+   * Cells longer than `chunkBytes` would make that step slow. If any remain, this method queues them in `#longCells`
+   * for the next chunks, and returns false. They cannot wait for their turn, because a log that changes all the time
+   * keeps moving to the end of the feed. To guarantee that the transfer ends, a cell is queued at most once, and only
+   * if it existed at the start.
    */
   prepareLastStep(sliceCells: number, chunkBytes: number): boolean {
     if (this.#divided !== undefined || this.#longCells.length > 0) return false;
@@ -183,7 +192,8 @@ export class BulkSend {
     const { cells, slots } = replica;
     this.#cursor.forEachRemaining((cell) => {
       if (cell >= this.#initialEnd || !cells.exists(cell) || this.#takenEarly.has(cell)) return;
-      if (replica.type(cell).divide?.(slots, cells.head(cell), replica.vv, chunkBytes) === undefined) return;
+      const isLong = replica.type(cell).divide?.(slots, cells.head(cell), replica.vv, chunkBytes) !== undefined;
+      if (!isLong) return;
       this.#takenEarly.add(cell);
       this.#longCells.push(cell);
     });
@@ -204,7 +214,7 @@ export class BulkSend {
     const replica = this.#replica;
     const w = this.#writer;
     w.restart();
-    // A copy, because the reference changes only if the chunk is sent.
+    // `writeChunkStart` modifies the reference. Pass a copy, because the chunk is discarded if it stays empty.
     const reference = this.#reference.clone();
     const start = { epoch, seq, index: this.chunks };
     writeChunkStart(w, start, (to) => writeActors(to, replica.actors, confirmedDefinitions), reference, replica.vv);
@@ -213,13 +223,15 @@ export class BulkSend {
     if (this.#divided === undefined) {
       const endLength = w.length + bytes;
       const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
+      // The encoder sets `rest` if it has written only the first part of a long cell. That ends the chunk.
       for (let left = maxCells; left > 0 && w.length < endLength && encoder.rest === undefined; left--) {
         const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
         if (cell === NO_CELL) break;
         if (this.#writeCell(encoder, cell, since)) cells.push(cell);
       }
     } else {
-      // The part gets a chunk of its own. The cell may have changed and be next, but a message can have it only once.
+      // Send the next part in a chunk of its own. If the cell has changed, the cursor could return it next, and a chunk
+      // must not contain a cell twice.
       const { cell, rest } = this.#divided;
       encoder.writePart(cell, rest);
       cells.push(cell);
@@ -235,7 +247,10 @@ export class BulkSend {
     return message;
   }
 
-  /** Encodes COMMIT. Chunks must have taken all cells, in the same step. */
+  /**
+   * Encodes COMMIT. Call it in the same step as the last `encodeChunk`, so that no cell can change in between.
+   * @param lastTop the `top` of the previous frame, against which this frame's `top` is delta-encoded
+   */
   encodeCommit(lastTop: VersionVector, position: FramePosition, base: VersionVector): Uint8Array {
     assert(this.remaining === 0, 'all cells are sent before COMMIT');
     const replica = this.#replica;
@@ -257,7 +272,7 @@ export class BulkSend {
   /** Adds a cell to the message if the peer needs it. Returns whether it did. */
   #writeCell(encoder: CellEncoder, cell: number, peerVector: VersionVector): boolean {
     if (this.#inMessage.has(cell)) return false;
-    // A cell that was sent before is sent again even if the peer has its change (see the header).
+    // Resend a cell even if the peer has its latest change from elsewhere, to replace the version that it has staged.
     const isRequired = this.#sent.has(cell);
     if (isRequired && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
     // The encoder omits what the peer has, and what earlier parts of the cell have contained.
@@ -301,7 +316,7 @@ export class BulkSend {
    * @param definedCells the cells that are defined on the new link
    */
   resume(chunks: number, definedCells: CellBitSet, now: number): boolean {
-    // The cells of confirmed chunks are no longer known, so the peer must still have all of those.
+    // The peer must still have all chunks that it has confirmed, because their cell lists were discarded here.
     const confirmedChunks = this.#unconfirmed[0]?.index ?? this.chunks;
     if (chunks < confirmedChunks || chunks > this.chunks) return false;
     this.noteConfirmed(chunks, now);
@@ -310,7 +325,7 @@ export class BulkSend {
     this.#divided = undefined;
     this.#longCells.length = 0;
     this.#takenEarly.clear();
-    // A cell that has lost a part is sent like a new one.
+    // If any part of a long cell was lost, send the whole cell again.
     if (this.#sentInParts.size > 0) for (const cells of lost) for (const cell of cells) this.#sentInParts.delete(cell);
     this.#cursor.repeat(lost);
     this.#unconfirmed = [];
@@ -327,7 +342,7 @@ export class BulkSend {
   }
 }
 
-/** Returns a filter that keeps giving the present answers. It includes all actors that become known later. */
+/** Returns a snapshot of a filter. Actors that become known after the snapshot count as included. */
 function freezeFilter(isIncluded: ActorFilter, actors: number): ActorFilter {
   const included = Array.from({ length: actors }, (_, actor) => isIncluded(actor));
   return (actor) => included[actor] ?? true;

@@ -66,7 +66,7 @@ export class CellCursor {
     return this.#round;
   }
 
-  /** Number of cells that were skipped so far. */
+  /** Number of cells that `next` has skipped so far, because they were dropped or have moved to a later portion. */
   get skipped(): number {
     return this.#skipped;
   }
@@ -95,8 +95,8 @@ export class CellCursor {
   }
 
   /**
-   * Visits these cells again, before all others, and counts the rounds anew. There may be half a million cells, so the
-   * lists are copied without inspection; duplicates are visited twice.
+   * Queues cells to be visited again, before all others, and resets the round to 0. The lists are not deduplicated,
+   * because they may hold half a million cells. A cell that is listed twice is visited twice.
    */
   repeat(lists: readonly Int32Array[]): void {
     const all = [this.#repeated.subarray(0, this.#repeatedLeft), ...lists];
@@ -114,7 +114,7 @@ export class CellCursor {
     return this.#portion?.position ?? this.#feedPosition;
   }
 
-  /** Opens the next portion of the feed. Returns false if there is none. */
+  /** Opens the next portion of the feed, and starts a new round if one is due. Returns false at the feed's end. */
   #openPortion(): boolean {
     const { changes } = this.#replica;
     if (this.#feedPosition >= this.#roundEnd) {

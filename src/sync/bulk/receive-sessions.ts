@@ -38,12 +38,14 @@ interface Interrupted {
   readonly expiresAt: number;
 }
 
-/** The members of a link's `ReceiveStream` (replication/receive-stream.ts) that this file uses. */
+/** The part of a link's `ReceiveStream` (replication/receive-stream.ts) that this file uses. */
 interface Stream {
   /** Whether this node has refused or postponed the frames of the present epoch. */
   readonly isRefused: boolean;
   transfer: BulkReceive | undefined;
+  /** Removes and returns the first unapplied transfer, complete or not. */
   releaseTransfer(): BulkReceive | undefined;
+  /** Discards all unapplied frames and transfers that are still in the stream. */
   discard(): void;
 }
 
@@ -66,7 +68,10 @@ export class ReceiveSessions {
     if (transfer !== undefined) this.#report(link, transfer);
   }
 
-  /** Starts or continues a transfer. Returns false if it cannot be continued. Errors: MALFORMED_MESSAGE. */
+  /**
+   * Handles BEGIN: starts a new transfer, or resumes the interrupted one. Returns false if the sender wants to resume
+   * from chunks that this node has not kept. Errors: MALFORMED_MESSAGE.
+   */
   begin(link: Link, stream: Stream, begin: Begin): boolean {
     const { transfer } = stream;
     const isForSameFrame = transfer?.seq === begin.seq && transfer.epoch === begin.epoch;
@@ -75,7 +80,7 @@ export class ReceiveSessions {
       if (isRepeated) return true;
       throw new MerganserError('MALFORMED_MESSAGE', 'two bulk transfers for one frame');
     }
-    const next = begin.keptChunks === 0 ? new BulkReceive(this.#replica, begin) : this.#continue(link, begin);
+    const next = begin.keptChunks === 0 ? new BulkReceive(this.#replica, begin) : this.#resumeInterrupted(link, begin);
     if (next === undefined) return false;
     transfer?.abandon();
     stream.transfer = next;
@@ -115,7 +120,7 @@ export class ReceiveSessions {
   }
 
   /** Resumes the interrupted transfer that BEGIN names; undefined if there is none with exactly `keptChunks` chunks. */
-  #continue(link: Link, begin: Begin): BulkReceive | undefined {
+  #resumeInterrupted(link: Link, begin: Begin): BulkReceive | undefined {
     const transfer = this.#interruptedTransferOf(link);
     if (transfer?.id !== begin.id || transfer.chunks !== begin.keptChunks) return undefined;
     this.#interrupted.delete(link.admittedMember.node);

@@ -99,7 +99,7 @@ export class SendScheduler {
    */
   takeOver(link: Link, stream: SendStream, now: number): boolean {
     const { hasAcked, openedAt } = stream;
-    // A peer that has kept chunks sends RESUME just before its first ACK. Until then, nothing is sent.
+    // A peer that has kept chunks sends RESUME just before its first ACK. So wait for that ACK, or for the timeout.
     const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#interrupted.has(nodeOf(link));
     if (mayStillResume) return true;
     const resumed = this.#resumeInterrupted(link, stream, now);
@@ -132,8 +132,8 @@ export class SendScheduler {
 
   /**
    * Whether the next frame is small enough for one step: at most `sliceCells` cells. A cell is *light*, and counts
-   * less, if it is small and the peer knows its key. The reason: a node at full speed changes more than `sliceCells`
-   * light cells in each turn. A transfer would send these cells again in each of its rounds, with their keys.
+   * less, if it is small and the peer knows its key. Without this discount, a node at full speed would need a transfer
+   * for every frame. That would be wasteful, because a transfer resends busy cells in each round, and sends their keys.
    *
    * Example with the defaults: a light cell weighs 1, any other 4, and the limit is 8,000.
    */
@@ -165,7 +165,7 @@ export class SendScheduler {
     return false;
   }
 
-  /** Whether a transfer can continue that has only cells left which have changed since its start. */
+  /** Whether a transfer can continue and is past its first round. It must then outpace the writers to finish. */
   get isUrgent(): boolean {
     for (const link of this.#links.all()) if (this.current(link)?.isRepeating && this.#canContinue(link)) return true;
     return false;
@@ -179,7 +179,10 @@ export class SendScheduler {
     return next;
   }
 
-  /** Sends some chunks of a peer's transfer, or its end. */
+  /**
+   * Sends the next chunks of the current transfer, and COMMIT after the last one. On 'must restart', the transfer can
+   * no longer produce a correct frame: the caller must `abandon` it and begin a new epoch.
+   */
   step(link: Link, stream: SendStream, now: number): 'sent' | 'must restart' {
     const transfer = this.current(link) as BulkSend;
     // The writes that the transfer omits: the peer has them, or receives them from another node.
@@ -221,7 +224,10 @@ export class SendScheduler {
     return current !== undefined || committed !== undefined;
   }
 
-  /** Whether a transfer to the peer makes progress and has fewer than `cells` cells left. */
+  /**
+   * Whether a transfer to the peer makes progress and has fewer than `cells` cells left. If so, this node delays
+   * merging the peer's larger transfer, because the merge would pause the outgoing one (`#canContinue`).
+   */
   isSendingSmallerTransfer(link: Link, cells: number, now: number): boolean {
     const transfer = this.current(link);
     return transfer !== undefined && now - transfer.progressAt < STALLED_MS && transfer.remaining < cells;
@@ -263,7 +269,10 @@ export class SendScheduler {
     }
   }
 
-  /** Transfers pause while large frames are being merged, because the changes feed is incomplete until then. */
+  /**
+   * Whether the link has a transfer that may send now. Transfers pause under backpressure. They also pause while a
+   * received large frame is being merged, because the changes feed lacks the unmerged cells.
+   */
   #canContinue(link: Link): boolean {
     const transfer = this.current(link);
     if (transfer === undefined || !link.writable || this.#replica.unmergedCells > 0) return false;
@@ -291,7 +300,8 @@ export class SendScheduler {
     if (interrupted === undefined || resume === undefined || resume.id !== interrupted.transfer.id) return undefined;
     const { transfer, incarnation, expiresAt } = interrupted;
     if (incarnation !== link.process?.incarnation || expiresAt < now) return undefined;
-    // A transfer of all cells suits every peer. Any other builds on its base, and is no substitute for a full frame.
+    // A full transfer is always usable. A transfer of changes is usable only if the peer does not need a full frame,
+    // and has all writes that the transfer omits.
     const suitsPeer = transfer.full || (!stream.full && stream.sent.vv.covers(transfer.base));
     if (!suitsPeer) return undefined;
     return transfer.resume(resume.chunks, stream.definedCells, now) ? transfer : undefined;
@@ -307,8 +317,8 @@ export class SendScheduler {
   }
 
   /**
-   * Sends all cells that remain. Returns false if it has paused, because they are too long to be in transit at once.
-   * After the last round it cannot pause, or a steady load of writes would keep the transfer from ending.
+   * Sends all remaining cells. Returns false if it stops early because too many bytes are in flight. A transfer that is
+   * out of rounds ignores that limit, because it would otherwise never end under a steady write load.
    */
   #sendRest(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): boolean {
     while (transfer.remaining > 0) {

@@ -25,8 +25,12 @@ import { BEGIN, CHUNK, COMMIT, FRAME } from '../wire/message.js';
 export class JournalReader {
   readonly #replica: Replica;
   readonly #isBackup: boolean;
+  /** Holds the decoded cell states of a FRAME until they are merged. */
   readonly #staging: Slots;
-  /** The numbers that the journal has defined, and the version vector of its last frame. */
+  /**
+   * The decoding state: the numbers that stand for actors and cells in this journal, and the version vector of the last
+   * frame, against which the next frame is delta-encoded.
+   */
   readonly #decoder: { readonly actors: ActorNumbers; cells: CellNumbers; top: VersionVector };
   /** The *large* frame that is being read: one that was written in several messages, BEGIN, CHUNK and COMMIT. */
   #transfer: BulkReceive | undefined;
@@ -45,7 +49,7 @@ export class JournalReader {
     return this.#seq;
   }
 
-  /** Takes the next message. Errors: MALFORMED_MESSAGE and those of a frame; nothing of the message was applied. */
+  /** Processes the next message. If it is invalid, throws (MALFORMED_MESSAGE, for example) and applies none of it. */
   read(message: Uint8Array): void {
     const r = new Reader(message);
     const kind = r.byte();
@@ -62,7 +66,7 @@ export class JournalReader {
     this.#transfer = undefined;
   }
 
-  /** Begins a large frame. The writer may have abandoned the one before. */
+  /** Begins a large frame. Drops an unfinished previous one, which the writer has abandoned. */
   #readBegin(r: Reader): void {
     this.close();
     this.#transfer = new BulkReceive(this.#replica, readBegin(r, this.#decoder.actors));
@@ -88,7 +92,10 @@ export class JournalReader {
     this.#transfer = undefined;
   }
 
-  /** @param transfer the earlier messages of a large frame, whose COMMIT this is */
+  /**
+   * Decodes and applies a FRAME or a COMMIT.
+   * @param transfer for a COMMIT, the chunks that preceded it
+   */
   #applyFrame(r: Reader, transfer?: BulkReceive): void {
     const start = readFrameStart(r, this.#decoder.actors);
     if (start.seq !== this.#seq) throw missingPart();
@@ -96,10 +103,12 @@ export class JournalReader {
     const { vv, clock } = this.#replica;
     // A full frame has all cells. Any other builds on the writes of earlier frames.
     if (!start.full && !isApplicable(vectors, vv)) throw missingPart();
-    // A backup may contain writes that a restarted node has replaced since (replication/diverged-writes.ts).
+    // Refuse diverged writes: a backup may contain writes that a node lost in a crash, under dots that the node has
+    // since reused for other writes (replication/diverged-writes.ts).
     for (const { actor, top } of vectors.entries) this.#decoder.actors.checkRaised(actor, top);
-    // Like the frame of a peer, a backup removes omitted cells only if this replica has missed removals. It also omits
-    // the values that its node has evicted from caches, and these must stay.
+    // A full frame normally removes the local cells that it omits. But a backup also omits values that its node has
+    // evicted from caches, and these must stay. So a backup removes omitted cells only if this replica has missed
+    // removals for which the backup has no tombstones (`ghostFloor`).
     const removesOmitted = start.full && !(this.#isBackup && vv.covers(vectors.ghostFloor));
     const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();

@@ -19,8 +19,9 @@
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
  *
- * No tombstone may be dropped while a checkpoint is encoded, or the checkpoint begins again. A *backup* can take hours,
- * so it follows the rules of a transfer to a peer instead: it keeps only the tombstones of the cells that it contains.
+ * If any tombstone is dropped while a checkpoint is encoded, the checkpoint must begin again. A *backup* is a
+ * checkpoint that can take hours, which is too long to keep all tombstones. So, like a transfer to a peer, it pins only
+ * the tombstones of the cells that it has already written (`#isInTransfer`).
  *
  * Invariant: after `next` has returned undefined, the messages returned so far reproduce the state at `top`.
  * Cost: one bit per cell, and per frame the same as one more peer.
@@ -49,19 +50,19 @@ export interface JournalWriterOptions {
   /** Length at which a message of a large frame ends, in bytes. */
   readonly chunkBytes?: number;
   /**
-   * A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. Also limits
-   * the last step of a large frame.
+   * The maximum size of a single FRAME. Beyond it, even a few cells are written as a large frame, which can divide a
+   * long cell into parts. Also limits the bytes in the last step of a large frame.
    */
   readonly frameBytes?: number;
-  /** Whether the caller needs only the checkpoint. `next` then throws OUT_OF_MEMORY if its last step does not fit. */
+  /** Whether this is a backup. If so, `next` throws OUT_OF_MEMORY if the last step does not fit into memory. */
   readonly isBackup?: boolean;
 }
 
 /** Messages from the end of a large frame: encoded, but not yet returned by `next`. */
 interface QueuedEnd {
-  /** In reverse order. */
+  /** In reverse order, so that `pop` returns the next message. */
   readonly messages: Uint8Array[];
-  /** The state of the journal without this frame. */
+  /** The values of `top` and `isComplete` before this frame. The getters report them until the queue is empty. */
   readonly top: VersionVector;
   readonly isComplete: boolean;
 }
@@ -153,7 +154,7 @@ export class JournalWriter {
     return this.#transfer?.isRepeating === true;
   }
 
-  /** Whether writers keep the large frame in progress from ending, at the rate at which `next` is called. */
+  /** Whether cells change about as fast as the large frame encodes them, so that `next` should be called more often. */
   get isOutrun(): boolean {
     return this.#transfer?.isOutrun === true;
   }
@@ -180,7 +181,7 @@ export class JournalWriter {
   next(now: number, slices = 1): Uint8Array | undefined {
     if (this.#queued !== undefined) return this.#takeQueued(this.#queued);
     const replica = this.#replica;
-    // While a large frame of a peer is being merged, the changes feed is incomplete.
+    // Wait while a large frame of a peer is being merged, because the changes feed lacks the unmerged cells.
     if (replica.unmergedCells > 0) return undefined;
     const hasUnrecordedRemovals = this.#isBackup
       ? this.#transfer?.isOutdated === true
@@ -194,6 +195,7 @@ export class JournalWriter {
     return this.#encodeFrame() ?? this.#beginLargeFrame(now);
   }
 
+  /** Unregisters the writer's callbacks from the replica. */
   close(): void {
     this.#replica.onDrop.delete(this.#forgetDropped);
     this.#replica.backups.delete(this.#isInTransfer);
@@ -253,10 +255,12 @@ export class JournalWriter {
   }
 
   /**
-   * Encodes all remaining cells and COMMIT, and returns the first of these messages. The cells go into chunks, because
-   * a reader needs memory for a whole message. Stops before COMMIT if the cells are longer than a frame, because a few
-   * cells can hold most of the data. It stops only in the first round, or cells that change often would be written
-   * again and again.
+   * Encodes all remaining cells and COMMIT, queues these messages, and returns the first one. The cells are divided
+   * into chunks, because a reader must hold a whole message in memory.
+   *
+   * Even a few cells can hold most of the data, so this stops early, without COMMIT, after `#frameBytes`. It does so
+   * only during the transfer's first pass over the cells. Stopping in later passes (`isRepeating`) would write
+   * frequently changed cells again and again.
    */
   #encodeRest(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
@@ -267,7 +271,7 @@ export class JournalWriter {
       messages.push(chunk);
       if (this.#isBackup) this.#replica.checkRoomForCommand(bytes);
     }
-    // The next call begins again.
+    // A cell in the backup was removed without a tombstone. Do not commit: the next call restarts the checkpoint.
     if (this.#isBackup && transfer.isOutdated) return EMPTY;
     if (transfer.remaining === 0) messages.push(this.#encodeCommit(transfer));
     messages.reverse();

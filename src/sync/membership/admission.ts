@@ -13,10 +13,12 @@
  *   PROOF: y, signed with its key        →
  *   admits `us-1`                                 admits `eu-1`
  *
- * The node that has dialled sends its PROOF last, because the row in the peer's PROOF must first show that an address
- * from the member table belongs to the peer (`#checkAddress`). Links to seeds follow the same order: if a node dials a
- * peer twice, each side keeps the link that it admits last, and that must be the same one. The dialled node never waits
- * for the peer's PROOF before it sends its own, so the two cannot wait for each other.
+ * The dialling node sends its PROOF last. It must first check that the dialled address belongs to the peer
+ * (`#checkAddress`), and the peer's addresses arrive with the peer's PROOF, in its row of the member table. The dialled
+ * node never waits for a PROOF before it sends its own, so there is no deadlock.
+ *
+ * Links to seeds need no address check, but follow the same order. If a node dials a peer twice, each side keeps the
+ * link that it admits last, so both sides must admit the two links in the same order.
  *
  * The replicator calls these methods:
  *
@@ -128,9 +130,11 @@ export class Admission {
     if (hello === undefined || hasProved) return undefined;
     const { ownIncarnation, nameOwnership } = this.#membership;
     ownIncarnation.checkMayLink(hello);
-    // Can change the incarnation of this process, which closes all its links.
+    // If the peer has writes of a later incarnation of this node (the clock was set back), this call may take a new
+    // incarnation. It then closes the other links, and throws to close this one.
     ownIncarnation.renumberIfSuperseded(link, hello, now);
-    // Asked before the peer's PROOF arrives, so that the waits of both sides for earlier processes overlap.
+    // Decide without waiting for the peer's PROOF. If both nodes have restarted, each may have to wait until the
+    // other's earlier process is presumed dead, and the two waits should run in parallel.
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
     const awaitsProof = link.dialled && handshake.row === undefined;
     if (!mayTakePart || awaitsProof) return undefined;
@@ -183,13 +187,15 @@ export class Admission {
   }
 
   /**
-   * Refuses a member that answers at the address of another one. The other one could relay the handshake, and then
-   * speak to each side in the name of the other. An address of the peer's previous process counts too, because a
-   * restarted node without seeds depends on being dialled there. Errors: NOT_A_MEMBER.
+   * Refuses a peer that does not advertise the dialled address. This prevents a man-in-the-middle attack: the member
+   * that owns the address could relay the handshake to the peer, and then impersonate each side to the other.
+   *
+   * The addresses of the peer's previous process count too, because a restarted node without seeds depends on being
+   * dialled there. Errors: NOT_A_MEMBER.
    */
   #checkAddress({ memberAddress }: Link, row: MemberRow): void {
     if (memberAddress === undefined) return;
-    // A relay could have changed the name or the addresses in the row.
+    // Verify the row's signature, because a man in the middle could have changed the name or the addresses.
     const isSigned = this.#options.identity.verify(row.key, statementOf(row), row.signature);
     const addresses = [...row.addresses, ...(this.#knownRow(row.node)?.addresses ?? [])];
     if (isSigned && addresses.includes(memberAddress)) return;
@@ -207,15 +213,16 @@ export class Admission {
     const { identity } = this.#options;
     const { node, incarnation, key } = hello;
     const isRowOfSender = row.node === node && row.incarnation === incarnation && row.key === key;
-    const text = proofText(challenge, identity.key, !link.dialled);
+    const hasPeerDialled = !link.dialled;
+    const text = proofText(challenge, identity.key, hasPeerDialled);
     // The marks `suspect` and `evicted` are not signed, so they are ignored here.
     if (isRowOfSender && identity.verify(key, text, signature)) return withoutMark(row);
     throw new MerganserError('MALFORMED_MESSAGE', `the peer is not the process of ${node} that it claims to be`);
   }
 
   /**
-   * Completes the handshake once both sides have sent PROOF. Returns the peer's version vector then, unless the link
-   * is closed because another link to the same peer stays.
+   * Admits the peer if both sides have sent PROOF, and returns its version vector. Returns undefined if a PROOF is
+   * still missing, or if the link was closed as a duplicate of another link to the same peer.
    */
   #admitIfBothProved(link: Link, now: number): VersionVector | undefined {
     const { hello, row, hasProved } = this.#handshakes.of(link);
@@ -269,7 +276,7 @@ function checkHello(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }:
   }
 }
 
-/** Errors: BAD_CERTIFICATE. */
+/** Refuses a peer that uses a node name which its certificate does not allow. Errors: BAD_CERTIFICATE. */
 function checkCertificate({ certifiedNodes }: Link, { node }: Hello): void {
   if (certifiedNodes === undefined || certifiedNodes.has(node)) return;
   const names = [...certifiedNodes].join(' and ');
@@ -284,6 +291,8 @@ function importVersionVector(hello: Hello, replica: Replica): VersionVector {
   const vv = new VersionVector();
   const { actors } = replica;
   const claims = hello.vv.map(({ issuers, n, ...actor }) => ({ actor, issuers, n }));
+  // Check all entries before the actor table changes. An entry can reveal that a restarted node has reused the dots of
+  // writes that still exist on one side of this link (diverged-writes.ts).
   for (const claim of claims) {
     checkNewIssuers(replica, replica.clock.wall, claim);
     checkClaim(replica, hello.node, claim);

@@ -12,9 +12,9 @@
  * Links to all configured addresses are not enough. Example: A, B and C are members. A and B restart together and find
  * each other, but not C, which has writes that they lack. Both stay incomplete until they have the member table of C.
  *
- * Way 2 needs a saved list that is known to have all members. A list from a cluster that was never declared new is not:
- * its members enter the table only when an operator declares the cluster new. A node to which no other one can connect
- * ignores such a list.
+ * Way 2 requires that the table was complete when it was saved. If the cluster was never declared new, the saved table
+ * is incomplete. Its members are then added to the table only once an operator makes that declaration (`isFirst`). A
+ * node to which no other node can connect (`isAlone`) ignores an incomplete saved table.
  *
  * An incomplete node gets no initial rights of bounded counters. While any member is incomplete, no write counts as
  * known to all (replication/cluster-view.ts).
@@ -46,7 +46,7 @@ export class Completeness {
     const { own } = this.#membership;
     if (hasLeftOrWasEvicted(own)) return;
     if (own.complete) {
-      if (this.#hasLostItsReason()) this.#membership.announceComplete(false, now);
+      if (this.#mustRevoke()) this.#membership.announceComplete(false, now);
     } else if (this.#tryToComplete(now)) this.#membership.announceComplete(true, now);
   }
 
@@ -56,7 +56,7 @@ export class Completeness {
     const { savedMembers } = this.#membership;
     if (savedMembers.areAll) return savedMembers.resume(now);
     if (this.#options.isAlone()) return true;
-    // The members on the disk count even if the cluster was declared new.
+    // Even the first node of a new cluster must add its saved members to the table (`resume`), if it has any.
     return this.#options.isFirst() && (savedMembers.isEmpty || savedMembers.resume(now));
   }
 
@@ -66,8 +66,8 @@ export class Completeness {
     return link.member !== undefined && table.get(link.member.node)?.complete === true && gossip.hasSameTable(link);
   }
 
-  /** Whether this node became complete by way 3, which no longer applies, and its table names no other node. */
-  #hasLostItsReason(): boolean {
+  /** Whether completeness rested only on way 3, which no longer applies. It stays if the table names another node. */
+  #mustRevoke(): boolean {
     const { table, savedMembers } = this.#membership;
     const { isFirst, isAlone } = this.#options;
     return table.size === 1 && !isFirst() && !isAlone() && !savedMembers.hasResumed;

@@ -19,10 +19,10 @@
  *   - If this node lacks it and the peer is a seed, `fetchOrders` requests the orders from the seed's administration
  *     API. Nodes without a listener, or behind a NAT, receive orders only in this way.
  *
- * The table drops the rows of ended processes after a while (forgetting.ts), so `#history` remembers the evicted ones.
- * A new node may have met an evicted process first, and would replicate with it for ever without the order. This node
- * sends no order for a process that is merely as old as the forgotten ones: that process may never have been a member,
- * and an eviction would lose its writes.
+ * The table drops the rows of ended processes after a while (forgetting.ts), but an order can still be needed later: a
+ * new node may meet the evicted process first, and would replicate with it for ever. So `#history` remembers the
+ * evicted processes, and `relayIfMissed` sends the order for them. An old start time alone does not justify an order:
+ * the process may never have been a member, and an eviction would lose its writes.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
@@ -48,12 +48,12 @@ import type { OwnRow } from './own-row.js';
 const CONFLICT_MS = 60_000;
 /** If the member table is more than half full, temporary members are evicted this many times sooner. */
 const CROWDED_SPEEDUP = 100;
-/** How long temporary members have to answer after the return of a member with a permanent name. */
+/** The grace period in which temporary members can reconnect after a permanent member returns (`evictTemporary`). */
 const ANSWER_MS = 60_000;
 
 /** The evictions that a node has carried out. */
 export interface EvictionOrders {
-  /** The process that lists them. */
+  /** The process that has carried them out and sends this list. */
   readonly by: IncarnationId;
   readonly evicted: readonly ProcessId[];
 }
@@ -67,7 +67,7 @@ export class Evictions {
   readonly #temporaryMs: number;
   /** The last order to evict this process that was ignored, because this node had evicted its sender. */
   #ignoredOrder: { readonly by: IncarnationId; readonly at: number } | undefined;
-  /** The last `MAX_MEMBERS` evicted processes by their labels, oldest first, also those that the table has dropped. */
+  /** The last `MAX_MEMBERS` evicted processes, oldest first, keyed by `labelOf`. Entries outlive the table's rows. */
   readonly #history = new Map<string, ProcessId>();
   /** The last time at which a member with a permanent name was down. */
   #permanentDownAt = Number.NEGATIVE_INFINITY;
@@ -105,8 +105,8 @@ export class Evictions {
   }
 
   /**
-   * Marks a process as evicted. The name, the start time and the public key must all match. The order may be meant for
-   * an impostor that has copied the first two from a running member.
+   * Marks a process as evicted. The name, the start time and the public key must all match, because the order may be
+   * meant for an impostor that has copied the name and the start time of a running member.
    * @param by the process that passed the order on, if it was given elsewhere. The order is ignored if that process was
    *   evicted itself: if two nodes evict each other, both would otherwise lose the writes that only they have.
    * @returns whether the order changed anything
@@ -145,12 +145,12 @@ export class Evictions {
     if (this.#history.size > MAX_MEMBERS) this.#history.delete(oldest as string);
   }
 
-  /** The orders that this node has carried out, for a node that has it as a seed. */
+  /** The orders that this node has carried out. The administration API serves them to a peer's `fetchOrders`. */
   get orders(): EvictionOrders {
     return { by: this.#self, evicted: [...this.#history.values()] };
   }
 
-  /** Whether a peer's row reports the eviction of a process that is still a member here. */
+  /** Whether this node has missed an order: a received row is marked as evicted, but its process is a member here. */
   isMissing(received: MemberRow): boolean {
     const known = received.state === 'evicted' ? this.#table.get(received.node) : undefined;
     return known !== undefined && isSameProcess(known, received) && !hasLeftOrWasEvicted(known);
@@ -166,7 +166,10 @@ export class Evictions {
     for (const process of evicted) this.carryOut(process, now, by);
   }
 
-  /** Processes a peer's row of a process that this node has forgotten. Passes its eviction on, if it remembers one. */
+  /**
+   * Called if a peer sends the row of a process that this node has dropped from its table. If the process was evicted,
+   * but the peer still treats it as a member, sends the peer the order.
+   */
   relayIfMissed(link: Link, row: MemberRow): void {
     if (!hasLeftOrWasEvicted(row) && this.#history.has(labelOf(row))) this.relay(link, row);
   }

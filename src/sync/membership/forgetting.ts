@@ -21,11 +21,14 @@
  *
  * A joining node takes over `forgotten` when its table equals that of a connected member.
  *
- * A process that started up to T and ends after the agreement stays in all tables until the next one. A node that has
- * dropped its row too early receives it again: see `excludes`.
+ * In two cases, a peer still has a row up to T that this node lacks after the agreement. This node accepts such a row
+ * if the peer has agreed on T too (`excludes`).
  *
- * Between steps 2 and 3, a member can still learn of an old process from a new node, after another member has compared
- * their digests. Both members then agree on T, with different tables. The process remains a member: see `excludes`.
+ * First, an old process can end just after the agreement. Its row must stay in all tables until the next agreement, but
+ * this node may have dropped it already.
+ *
+ * Second, the peer can learn of an old process from a new node between steps 2 and 3, after this node has compared the
+ * digests. Both then agree on T with different tables, and the process remains a member.
  *
  * New nodes that cannot reach the cluster yet form a group of their own. It knows none of the cluster's members, so its
  * agreement says nothing about them. A node of such a group is not *complete*: its table may lack nodes that have
@@ -85,7 +88,8 @@ export class Forgetting {
     if (change !== undefined) {
       this.#own.announce(change, now);
       if (change.forgotten > own.forgotten) {
-        // A node that has not taken part has the table of a member that has already dropped the rows.
+        // Without a proposal of its own, this node has adopted T from a member with the same table. That member has
+        // dropped the ended rows already, so there are none to drop here.
         if (own.forgetting === undefined) this.#members.setForgotten(change.forgotten);
         else this.#dropEnded(change.forgotten);
       }
@@ -105,8 +109,9 @@ export class Forgetting {
   }
 
   /**
-   * Whether the agreement rules out the received row of a process that is not in the table. It does not if the sender
-   * has agreed on the same T and still has the row: the process then still ran for the sender when it agreed.
+   * Whether to ignore the received row of an unknown process, because the process started up to T and so counts as
+   * ended. The row is accepted nevertheless if its sender has agreed on T too. The sender would have dropped the row if
+   * the process had ended before the agreement.
    * @param forgottenByPeer `forgotten` in the sender's row in the same message; 0 if the message lacks that row
    */
   excludes(row: MemberRow, forgottenByPeer: number): boolean {
@@ -130,8 +135,8 @@ export class Forgetting {
     const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasLeftOrWasEvicted(row));
     const { forgotten, forgetting } = own;
 
-    // A node that has joined later takes over what the others have agreed on. A T in the future would exclude all new
-    // processes. It is credible only if they have admitted this process, which started after it.
+    // A node that has joined after an agreement adopts the agreed T. It distrusts a T in the future, which would
+    // exclude all new processes, unless its own incarnation is at least T.
     const wall = this.#options.wall();
     const agreed = agreedBy(others);
     const isCredible = agreed <= Math.max(wall, own.incarnation);
@@ -149,7 +154,7 @@ export class Forgetting {
     return isAgreed ? { forgotten: upTo, forgetting: undefined } : undefined;
   }
 
-  /** The T after which `keptMembers` ended rows would remain; 0 until there are more than twice as many. */
+  /** The T that would leave `keptMembers` ended rows. Returns 0 (no proposal) until there are over twice as many. */
   #timeToPropose(own: MemberRow): number {
     const { keptMembers } = this.#options;
     if (this.#table.endedCount <= 2 * keptMembers) return 0;
@@ -159,7 +164,8 @@ export class Forgetting {
     const past = startTimes.filter((time) => time <= wall).sort((a, b) => a - b);
     if (past.length <= 2 * keptMembers) return 0;
     const newestToDrop = past.at(-keptMembers - 1) as number;
-    // T must exceed the last agreed one, even if all rows to drop are older: those processes have ended since then.
+    // A new agreement needs a higher T than the last one. The rows to drop can all be older than the last T, if they
+    // belong to long-running processes that ended after that agreement.
     return Math.max(own.forgotten + 1, newestToDrop);
   }
 
@@ -180,10 +186,10 @@ export function excludedUpTo({ forgotten, forgetting }: Change): number {
 }
 
 /**
- * The start time up to which this node refuses an unknown process: `excludedUpTo`, with one exception. A restarted
- * member is not held to a proposed T that its previous process has not proposed as well, because the members cannot
- * agree without the restarted member.
- * @param previous the known process of the same node
+ * The start time up to which this node refuses an unknown process. This is normally `excludedUpTo`. For a restarted
+ * member, a T that is only proposed applies only if the member's previous process has proposed it too. Otherwise the
+ * agreement still needs that member, so the member must be admitted.
+ * @param previous the row of the same node in this node's table
  */
 export function refusedUpTo(own: Change, previous: MemberRow | undefined): number {
   const excluded = excludedUpTo(own);
@@ -196,7 +202,7 @@ export function refusedUpTo(own: Change, previous: MemberRow | undefined): numbe
  * @param known the row of the same node in this node's table
  */
 function contradictsForgetting(row: MemberRow, known: MemberRow | undefined, own: MemberRow): boolean {
-  // Only a complete member can contradict, and only an incomplete node that has proposed or forgotten something.
+  // Only an incomplete node revokes a proposal or an agreement, and only for the row of a complete, current member.
   if (own.complete || !row.complete || hasLeftOrWasEvicted(row) || excludedUpTo(own) === 0) return false;
   // A member that is unknown here cannot have taken part in the agreement.
   if (known === undefined) return true;

@@ -1,8 +1,10 @@
 /**
- * Spreads the member table, which has one row per node (member-table.ts). A new peer receives the whole table, and
- * later the rows that changed, except those that it sent itself. Every message contains the hashes of both tables as
- * far as its sender knows them, and is answered if the receiver's table has changed since. Each change therefore costs
- * two small messages per link, both ends learn when their tables are equal, and an unchanged table causes no traffic.
+ * Spreads the member table, which has one row per node (member-table.ts). A new peer receives the whole table. After
+ * that it receives only changed rows, except for rows that it sent itself.
+ *
+ * Every message contains the hash of the sender's table, and the last hash that the sender has seen of the receiver's
+ * table. The receiver replies if that second hash is out of date. Each change therefore costs two small messages per
+ * link, both ends learn when their tables are equal, and an unchanged table causes no traffic.
  *
  * Example: `eu-1` joins through `us-1`. `us-1` sends the new row to `ap-1`, with the hash of its table. `ap-1` stores
  * the row and answers with its own hash, which is the same. Both tables are equal, so nothing more is sent.
@@ -69,14 +71,14 @@ export class Gossip {
       const hasPeerSameRow = known?.signature === signature && known.state === state;
       if (hasPeerSameRow) exchange.dueRows.delete(node);
     }
-    // The peer's table has changed, so the peer may now accept rows that it refused before.
+    // Reset the backoff if the peer's table has changed, because the peer may now accept rows that it refused before.
     if (senderHash !== exchange.receivedHash) exchange.waitMs = 0;
     exchange.receivedHash = senderHash;
     if (receiverHash !== this.#table.hash) exchange.isReplyDue = true;
   }
 
   /**
-   * Sends an admitted peer the rows that it lacks, if there are any.
+   * Sends an admitted peer a TABLE message if rows, a new hash or a retry are due. Called on every tick.
    * @param retryMs the shortest time until the whole table is sent again
    */
   send(link: Link, now: number, retryMs: number): void {

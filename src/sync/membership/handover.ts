@@ -8,12 +8,13 @@
  * finds no member to rely on. (A node that has already left reads no announcements, so nodes that stop later do not
  * rely on it.)
  *
- * A node that leaves never relies on one that stops or is drained, because the leaving node can stay instead. The
- * stopping node does not rely on the leaving one either, unless that one announces that it stays. Both still send
- * their data to each other.
+ * A node that *leaves* (for good) never relies on a node that only *stops* (and may return), because the leaving node
+ * can stay instead. Nor does the stopping node rely on the leaving node, until the leaving node announces that it
+ * stays. Both still send their data to each other.
  *
- * A temporary member without an address ends with the application that embeds it. A permanent node relies on it only
- * for a stop, and only if there is no other permanent member.
+ * A *temporary* member has a generated name. If it also has no address, it ends with the application that embeds it. A
+ * permanent node relies on such a member only when stopping, not when leaving, and only if there is no other permanent
+ * member.
  *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
@@ -49,19 +50,22 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
     const link = links.to(member);
     const row = table.get(member.node) as MemberRow;
     const { announced } = row;
-    const endsAlike = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
+    const bothStopOrBothLeave = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
     const stopsDuringLeave = isLeaving && announced === 'stopping';
-    const hasAll = member.acknowledged.covers(vv);
-    const reliesOnThisNode = hasAll && ((endsAlike && member.node < own.node) || stopsDuringLeave);
+    const hasAllWrites = member.acknowledged.covers(vv);
+    // A connected member that still lacks writes always counts as a receiver, even if it is about to stop.
+    const reliesOnThisNode = hasAllWrites && ((bothStopOrBothLeave && member.node < own.node) || stopsDuringLeave);
     if (link === undefined || reliesOnThisNode) {
       absent.push(member);
       continue;
     }
-    if (hasAll && endsWithApplication(row) && needsPermanent) continue;
+    // An embedded member is no safe place for the data. It is listed neither as a receiver nor as absent.
+    if (hasAllWrites && endsWithApplication(row) && needsPermanent) continue;
     receivers.push(member);
-    if (announced === 'leaving' && !endsAlike) continue;
-    // With the same table, the member has read that this node stops.
-    if (hasAll && gossip.hasSameTable(link)) isDone = true;
+    // A leaving member may still decide to stay, but a stopping node cannot rely on it until then.
+    if (announced === 'leaving' && !bothStopOrBothLeave) continue;
+    // Equal tables prove that the member has read this node's announcement.
+    if (hasAllWrites && gossip.hasSameTable(link)) isDone = true;
   }
   return { isDone, receivers, absent };
 }

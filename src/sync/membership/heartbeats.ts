@@ -67,16 +67,18 @@ export class Heartbeats {
     }
   }
 
+  /** Processes a peer's heartbeat: updates the round-trip time, the clock difference and the peer's progress. */
   receive(link: Link, beat: Heartbeat, now: number): void {
     const state = this.#states.of(link);
     state.last = { beat, at: now };
+    // `echo` is the send time of the last heartbeat that the peer has received from this node; 0 if there was none.
     const isAnswer = beat.echo > 0;
     if (isAnswer) {
-      // The time since this node sent the echoed heartbeat, without the time for which the peer held it.
+      // Subtract `heldMs`, the time that passed at the peer between receiving that heartbeat and sending this one.
       state.rttMs = Math.max(0, Math.floor(now) - beat.echo - beat.heldMs);
       state.clockAheadMs = clockDifference(beat.report.wall - this.#wall(), state.rttMs);
     }
-    // The heartbeat was in transit for half a round trip.
+    // Date the report back by half a round trip, to estimate when the peer sent it.
     this.#progress.noteReport(link.admittedMember, beat.report, now - state.rttMs / 2);
   }
 

@@ -3,8 +3,8 @@
  * (protocol/register-type.ts). A node cannot merge or forward cells of a type that it does not know, and a frame that
  * omits them would claim writes that the receiver lacks. Three rules keep a single such cell from stopping the
  * replication of all others:
- *   - nothing is written to a new key of a type while a member lacks the type (store/access.ts);
- *   - a node that lacks a type with data cannot join;
+ *   - no key of a type can be created while any member lacks the type (store/access.ts);
+ *   - a node cannot join if the cluster has keys of a type that the node lacks (`checkTypes`);
  *   - if nodes with different types meet after both have written, the one that lacks a type receives nothing until it
  *     is restarted with it. Its own writes are replicated, so the restart loses none.
  */
@@ -18,11 +18,12 @@ import type { MemberRow } from './member-table.js';
  * @param known the tags of the types that the peer knows
  */
 export function unknownType({ registeredTypes }: Replica, known: readonly number[] = []): string | undefined {
+  // `registeredTypes` lists only the types that have had keys in this replica since the process started.
   const tag = registeredTypes.find((used) => !known.includes(used));
   return tag === undefined ? undefined : typeOfTag(tag)?.name;
 }
 
-/** Errors: UNKNOWN_TYPE if the node is still joining and lacks a type that has data here. */
+/** Refuses a peer that is still joining and lacks a type that has data here. Errors: UNKNOWN_TYPE. */
 export function checkTypes(replica: Replica, { node, announced, types }: MemberRow): void {
   const name = announced === 'joining' ? unknownType(replica, types) : undefined;
   if (name === undefined) return;

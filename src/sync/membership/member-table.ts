@@ -9,7 +9,7 @@
  *
  *   1. the later incarnation;
  *   2. the larger public key, if two processes have the same incarnation;
- *   3. a closed row, and then an evicted one;
+ *   3. a closed row (the node has left) over any other, and an evicted row over the rest;
  *   4. the higher `version`, which only the node itself raises;
  *   5. a suspect row.
  *
@@ -81,16 +81,16 @@ export interface Statement extends ProcessId {
   /** Whether the name was generated for this process, so that no later one will use it. */
   readonly temporary: boolean;
   /**
-   * Whether the node is joining and may still find a member that has data, or has found one. Meanwhile, no other node
-   * assumes that the cluster has no data. A node that stops or leaves sets this if it has never served, because it may
-   * lack the data.
+   * For a joining node: whether it has found, or may still find, a member that has data. While this is set, no other
+   * node concludes that the cluster is empty.
+   * For a stopping or leaving node: whether it has never served clients, and so may lack the data.
    */
   readonly searching: boolean;
   /** A time, at first 0. Processes that started up to then and are not in the table have ended (forgetting.ts). */
   readonly forgotten: number;
   /** The node's proposal of a later `forgotten`, until all members have agreed. */
   readonly forgetting?: Proposal | undefined;
-  /** The earlier actor that it reuses or is about to reuse (actor-reuse.ts). */
+  /** The actor of an earlier incarnation as which the node writes, or is about to write (actor-reuse.ts). */
   readonly reuses?: ReusedActor | undefined;
   /** The tags of the registered data types that it knows (known-types.ts). */
   readonly types?: readonly number[] | undefined;
@@ -114,7 +114,7 @@ export function endsWithApplication({ temporary, addresses }: MemberRow): boolea
   return temporary && addresses.length === 0;
 }
 
-/** Whether this incarnation is no member any more. */
+/** Whether this incarnation has *ended*: it is no longer a member. */
 export function hasLeftOrWasEvicted({ state }: MemberRow): boolean {
   return state === 'closed' || state === 'evicted';
 }
@@ -160,7 +160,7 @@ export function statementOf(statement: Statement): string {
 
 export class MemberTable {
   readonly #rows = new Map<string, MemberRow>();
-  /** Called for each changed row, with the time of the change. */
+  /** Called by `put` after it has stored a row, but not by `drop`. membership.ts sets this callback. */
   onChange: (row: MemberRow, before: MemberRow | undefined, now: number) => void = () => undefined;
   /** The XOR of the hashes of all rows, 32 bits. */
   hash = 0;
@@ -184,7 +184,7 @@ export class MemberTable {
     return MAX_MEMBERS - this.#rows.size;
   }
 
-  /** Stores a row if it is later than the known one, and returns whether it did. Errors: TOO_MANY_MEMBERS. */
+  /** Stores a row if it is new or wins by `compareRows`, and returns whether it did. Errors: TOO_MANY_MEMBERS. */
   put(row: MemberRow, now: number): boolean {
     const before = this.#rows.get(row.node);
     if (before !== undefined && compareRows(row, before) <= 0) return false;
@@ -229,7 +229,7 @@ export function isSameProcess(a: ProcessId, b: ProcessId): boolean {
   return a.incarnation === b.incarnation && a.key === b.key;
 }
 
-/** Positive if `a` is the later one of two rows of a node. */
+/** Compares two rows of one node by the rules in the header. Positive if `a` wins. */
 export function compareRows(a: MemberRow, b: MemberRow): number {
   return (
     a.incarnation - b.incarnation ||

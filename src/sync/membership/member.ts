@@ -10,8 +10,8 @@ import { noTraffic, type Traffic } from '../traffic.js';
 import type { MemberRow } from './member-table.js';
 
 /**
- * The `knownAt` of a member that is not treated as a newcomer. Removals that a newcomer claims are checked more
- * strictly (frame-claims.ts).
+ * The `knownAt` that exempts a member from being a *newcomer*: a member that became known only recently. A newcomer is
+ * trusted less, and cannot remove keys by omitting them from a frame (frame-claims.ts).
  */
 export const LONG_AGO: number = Number.NEGATIVE_INFINITY;
 
@@ -33,9 +33,9 @@ export interface Member {
   acknowledged: VersionVector;
   /** The member's own writes over time, as reported by its heartbeats. */
   writeTimeline: Timeline;
-  /** While it joins: the writes that this node had at some time, until the member acknowledges them. */
+  /** For a joining member, the target that it must acknowledge next: this node's version vector at the time `since`. */
   awaited: { readonly vv: VersionVector; readonly since: number } | undefined;
-  /** Whether it is joining, and has lacked these writes for long. It may be too small for the data. */
+  /** Whether `awaited` is overdue (`Members.checkJoiners`). The member may have too little memory for the data. */
   isLateJoiner: boolean;
 
   // Its link.
@@ -52,16 +52,19 @@ export interface Member {
   /** When the last message arrived, as `status` shows it. At first, when the member became known. */
   receivedAt: number;
   /**
-   * The member's last message, or the end of its link. It can be down `downAfterMs` later. A *stall*, in which this
-   * process was blocked, moves the time forward, so that it does not count as silence.
+   * When the last message arrived or the link ended. Silence makes the member down no sooner than `downAfterMs` after
+   * this time. If this process was blocked (a *stall*), the time is moved forward by the length of the stall.
    */
   contactAt: number;
-  /** The last message, or the member's last new row in the member table, which may come through other nodes. */
+  /** When the last message or the member's last new row arrived. A row may come through other nodes. */
   aliveAt: number;
 
   // The stages of failure detection (members.ts).
 
-  /** The start of the silence for which this node will suspect the member; undefined while it does not observe it. */
+  /**
+   * The start of the timeout after which this node suspects the member. Undefined while no timeout runs: this node has
+   * suspected the member already, and has not begun to observe it again.
+   */
   silentSince: number | undefined;
   /** When this node or another one began to suspect the member; undefined if it is not suspected. */
   suspectedAt: number | undefined;
@@ -88,7 +91,7 @@ export function isAcknowledging(member: Member): boolean {
   return isLinked(member) && !member.isLateJoiner;
 }
 
-/** Whether the member has been down for `ms`. The last message of a member without a link can be much older. */
+/** Whether at least `ms` have passed since the member was marked as down (not since its last message). */
 export function isDownFor(member: Member | undefined, ms: number, now: number): boolean {
   return member?.down === true && now - member.downAt >= ms;
 }

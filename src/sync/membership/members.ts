@@ -34,12 +34,13 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { isLinked, type Member, newMember } from './member.js';
 import { hasLeftOrWasEvicted, isSameProcess, withMark, type MemberTable, type MemberRow } from './member-table.js';
 
-/** See `Member.suspicionFactor`. */
+/** The time to refute a suspicion doubles after each late refutation, up to this factor. */
 const MAX_SUSPICION_FACTOR = 8;
-/** See `Member.isLateJoiner`. */
+/** A joining member that lags behind for this long is a *late joiner* (`checkJoiners`). */
 const LATE_JOIN_MS = 30_000;
 
 export class Members {
+  /** The replica's actors. This class keeps `#actors.nodes` current, where the store sees which nodes are down. */
   readonly #actors: ActorTable;
   readonly #table: MemberTable;
   readonly #byNode = new Map<string, Member>();
@@ -88,7 +89,7 @@ export class Members {
     this.#byNode.set(node, member);
     this.#former.delete(node);
     member.region = row.region;
-    // Another process runs as the node. Of the earlier process, only the traffic counters remain.
+    // A new process has replaced the known one. Reset the record, except for the traffic counters.
     if (!isSameProcess(member, row)) {
       const { linkId, traffic } = member;
       Object.assign(member, newMember(row, now), { traffic });
@@ -97,7 +98,7 @@ export class Members {
     }
     // A changed row without the mark is a new statement of the member, which shows that it runs.
     if (row.state === 'suspect') member.suspectedAt ??= now;
-    else this.#refute(member, now);
+    else this.#noteRefutation(member, now);
     return undefined;
   }
 
@@ -132,10 +133,11 @@ export class Members {
     if (node === ownName || this.#byNode.has(node)) return false;
     const row = this.#table.get(node);
     if (row !== undefined) return !hasLeftOrWasEvicted(row);
+    // The row may have been forgotten. Check whether the last process that wrote as the actor is known to have ended.
     return this.#actors.newestIssuer(actor).incarnation > this.#actors.nodes.endedUpTo(node);
   }
 
-  /** The newest incarnation that wrote data which is here, but is neither a member nor known to have ended; or 0. */
+  /** The newest incarnation among the unknown writers (`#isUnknownWriter`); 0 if there are none. */
   get newestUnknown(): number {
     const actors = this.#actors;
     const ownName = actors.get(INITIAL_ACTOR).node;
@@ -199,7 +201,7 @@ export class Members {
     return newlyDown;
   }
 
-  /** The member announced its orderly stop. */
+  /** Marks a member as down without waiting for a timeout, because it has announced its orderly stop. */
   noteStopped(member: Member, now: number): void {
     if (this.#byNode.get(member.node) !== member) return;
     member.stoppedAt = now;
@@ -211,8 +213,12 @@ export class Members {
   // Which writes the members have.
 
   /**
-   * Finds the late joiners. A serving member that lacks memory stops the writes of all nodes. A joining one does not,
-   * so it can keep its link and fall behind for ever.
+   * Updates `isLateJoiner` of each member, so that this node stops waiting for the acknowledgements of a joining member
+   * that does not catch up. A serving member that lacks memory stops the writes of all nodes. A joining member does
+   * not, so it can keep its link and fall behind for ever.
+   *
+   * Each joining member gets this node's version vector `vv` as a target (`awaited`), and a new target whenever it has
+   * reached the last one. It is late if a target stays unacknowledged for LATE_JOIN_MS.
    */
   checkJoiners(vv: VersionVector, hasServed: (node: string) => boolean, now: number): void {
     for (const member of this.#byNode.values()) {
@@ -224,7 +230,7 @@ export class Members {
     }
   }
 
-  /** The part of `vv` that all members have, or all for which `counts` holds. */
+  /** The writes in `vv` that every member has acknowledged. Members for which `counts` returns false are ignored. */
   seenByAll(vv: VersionVector, counts: (member: Member) => boolean = () => true): VersionVector {
     const seen = vv.clone();
     for (const member of this.#byNode.values()) if (counts(member)) seen.meet(member.acknowledged);
@@ -241,7 +247,7 @@ export class Members {
     const stable = vv.clone();
     for (const { node, incarnation, acknowledged } of this.#byNode.values()) {
       const actor = this.#actors.actorOfIncarnation(node, incarnation);
-      // Writes that the member made before its acknowledgement are still in transit.
+      // If the member has reported writes of its own that have not arrived here, they may be concurrent with any write.
       if (actor !== undefined && acknowledged.get(actor) > vv.get(actor)) return new VersionVector();
       stable.meet(acknowledged);
     }
@@ -286,8 +292,9 @@ export class Members {
   }
 
   /** Records that the member has published a new row, which refutes any suspicion. */
-  #refute(member: Member, now: number): void {
+  #noteRefutation(member: Member, now: number): void {
     member.aliveAt = now;
+    // The member was declared down although it runs, so give it more time to refute the next suspicion.
     if (member.down) member.suspicionFactor = Math.min(2 * member.suspicionFactor, MAX_SUSPICION_FACTOR);
     this.#clearSuspicion(member);
   }

@@ -85,11 +85,14 @@ export class Membership {
   readonly #ownRow: OwnRow;
   readonly #forgetting: Forgetting;
   readonly #rejection: Rejection;
-  /** For each link to a member that has left, since when it has been open nevertheless. */
+  /** For each open link to a member that has left, when `#closeLinksOfFormerMembers` first noticed it. */
   readonly #leftAt = new WeakMap<Link, number>();
-  /** The last value that was passed to `announceSearching`. */
+  /** The last value that was passed to `announceSearching`, so that `announceStaying` can restore it. */
   #isSearching = true;
-  /** Describes the diverged writes of this node (diverged-writes.ts); undefined if none. replicator.ts sets it. */
+  /**
+   * An error message if this node has *diverged* writes: old writes under dots that a restarted process has reused
+   * (diverged-writes.ts). replicator.ts sets it.
+   */
   divergence: string | undefined;
 
   constructor(store: Engine, options: MembershipOptions, links: Links) {
@@ -140,6 +143,7 @@ export class Membership {
   announceServing(now: number): void {
     const { state, reuses } = this.own;
     if (this.hasServed(this.own.node)) return;
+    // Each process starts as the new actor INITIAL_ACTOR. If it still is that actor, withdraw any announced reuse.
     const hasReused = this.#store.replica.self !== INITIAL_ACTOR;
     const announced = state === 'joining' ? 'alive' : this.own.announced;
     this.#ownRow.announce({ announced, searching: false, reuses: hasReused ? reuses : undefined }, now);
@@ -174,7 +178,7 @@ export class Membership {
     else this.#ownRow.announce({ announced: 'joining', searching: this.#isSearching }, now);
   }
 
-  /** Announces that this process writes to no backing store any more. */
+  /** Announces that this process no longer uploads objects to the backing store of any bucket. */
   withdrawBuckets(now: number): void {
     if (this.own.buckets !== undefined) this.#ownRow.announce({ buckets: undefined }, now);
   }
@@ -184,7 +188,7 @@ export class Membership {
     this.#ownRow.announce({ announced: 'closed' }, now);
   }
 
-  /** Announces the reuse of an earlier actor, or that there is none. */
+  /** Announces that this process will write as the actor of an earlier incarnation; undefined withdraws that. */
   announceReuse(reuses: ReusedActor | undefined, now: number): void {
     this.#ownRow.announce({ reuses }, now);
   }
@@ -253,8 +257,7 @@ export class Membership {
     const known = this.table.get(node);
     if (member === undefined || known === undefined || !isSameProcess(row, known))
       throw new MerganserError('STALE_INCARNATION', `another process has replaced this one as ${node}`);
-    // A member that became known recently is a *newcomer*. Its removals are checked more strictly (frame-claims.ts).
-    // A trusted peer is exempt.
+    // A seed is never treated as a newcomer, because an operator has configured its address.
     if (link.isTrusted) member.knownAt = LONG_AGO;
     const older = this.#links.to(member);
     if (older !== undefined) {
@@ -272,11 +275,12 @@ export class Membership {
     return member;
   }
 
-  /** A link has ended. */
+  /** Detaches a link that has ended from its member. */
   disconnected(link: Link, now: number): void {
     const { member } = link;
     if (member === undefined) return;
     member.traffic = sumOf(member.traffic, this.#links.traffic(link));
+    // A member from the disk is exempt from the newcomer checks only until its data has arrived (saved-members.ts).
     const hasAllDataOfMember = this.#store.replica.vv.covers(member.acknowledged);
     if (hasAllDataOfMember) this.savedMembers.noteArrived(member.node);
     // Another link to the same node has replaced this one.
@@ -333,7 +337,7 @@ export class Membership {
     }
   }
 
-  /** The further fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */
+  /** The extra fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */
   refusalDetails({ process }: Link, code: ErrorCode): RefusalDetails | undefined {
     if (process === undefined || (code !== 'STALE_INCARNATION' && code !== 'EVICTED')) return undefined;
     const signature = this.#rejection.sign(process);
@@ -350,7 +354,7 @@ export class Membership {
     this.members.checkJoiners(this.#store.replica.vv, (node) => this.hasServed(node), now);
     this.evictions.evictTemporary(now);
     this.savedMembers.tick(now);
-    this.#closeLinksOfLeft(now);
+    this.#closeLinksOfFormerMembers(now);
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
     for (const link of this.#links.all()) this.gossip.send(link, now, heartbeatMs);
@@ -361,7 +365,7 @@ export class Membership {
    * Closes the link of a member that has left, if it has not done so itself. It could otherwise go on writing, and an
    * operator cannot evict a member that has left.
    */
-  #closeLinksOfLeft(now: number): void {
+  #closeLinksOfFormerMembers(now: number): void {
     for (const link of this.#links.all()) {
       const { member } = link;
       if (member === undefined || this.members.get(member.node) === member) continue;
@@ -379,6 +383,7 @@ export class Membership {
 
   #announceEnding(announced: 'stopping' | 'leaving', now: number): void {
     const { state } = this.own;
+    // The new state overwrites 'joining', so `searching` records that the node has never served (see `hasServed`).
     if (state === 'joining' || state === 'alive')
       this.#ownRow.announce({ announced, searching: state === 'joining' }, now);
   }
@@ -390,13 +395,14 @@ export class Membership {
   }
 
   /**
-   * Adds a received row to the table as far as it is accepted. Errors: MALFORMED_MESSAGE, TOO_MANY_MEMBERS.
-   * @param forgottenByPeer as in `Forgetting.excludes`
+   * Verifies a received row, and adds it to the table if the rules in the header allow that. Errors: MALFORMED_MESSAGE,
+   * TOO_MANY_MEMBERS.
+   * @param forgottenByPeer the start time up to which the sender has forgotten ended processes; 0 if unknown
    */
   #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
-    // The state `evicted` is a mark without a signature, so it proves no order of an operator.
+    // Strip the mark `evicted`. It is not signed, so it does not prove that an operator has ordered the eviction.
     const row = received.state === 'evicted' ? withoutMark(received) : received;
     if (row.node === this.own.node) return this.#receiveOwnRow(row, from, now);
     this.#forgetting.revokeIfContradicted(row, known, now);
@@ -408,7 +414,7 @@ export class Membership {
       this.table.put(isEvicted ? withMark(row, 'evicted') : row, now);
       return;
     }
-    // The row is that of an unknown node, or of another process than the known one.
+    // The row belongs to an unknown process. Ignore it if the process is so old that it counts as ended and forgotten.
     if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);
     if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
   }
@@ -429,7 +435,8 @@ export class Membership {
       if (isCurrentSuspicion) this.#ownRow.refuteSuspicion(now);
       return;
     }
-    // The row is that of another process with this name. If it is not older, this process tries to become the newest.
+    // The row belongs to another process with this node's name. Unless that process is older, try to take a later
+    // incarnation, so that this process wins in the table.
     if (row.incarnation < own.incarnation) return;
     const isRenumbered = this.ownIncarnation.takeIncarnationAfter(row.incarnation, from, now);
     // The error closes the link, because the peer knows this process by its previous incarnation.
@@ -480,6 +487,7 @@ export class Membership {
     }
   }
 
+  /** Reacts to the eviction of this process: makes the store refuse all writes, and closes all links. */
   #stopAsEvicted(now: number): void {
     const { node, incarnation } = this.own;
     const message = `incarnation ${incarnation} of ${node} was evicted`;

@@ -139,8 +139,8 @@ export class NameOwnership {
     // A node is *complete* if its table names every node that has ever written. An incomplete node may have agreed on
     // its cut-off (`refusedUpTo`) without a running member that it did not know. So it does not apply the cut-off to a
     // complete peer.
-    const peerKnowsBetter = complete && !own.complete;
-    if (!isKnown && !peerKnowsBetter && incarnation <= refusedUpTo(own, known))
+    const isOnlyPeerComplete = complete && !own.complete;
+    if (!isKnown && !isOnlyPeerComplete && incarnation <= refusedUpTo(own, known))
       throw staleProcess(node, incarnation, 'is not a member, and older than members that have ended');
   }
 
@@ -168,8 +168,8 @@ export class NameOwnership {
     if (members.isPresumedDead(member, now, this.#refutationMs)) return true;
     // Undecided: the known process may still run.
     members.probe(member, now);
-    // The known process may have started later than the one in the row, with a clock that was set back. It gets the
-    // row, so that it can take a later incarnation (own-incarnation.ts).
+    // Forward the row to the known process. That process may really be the newer one, started after its clock was set
+    // back. The row lets it take a later incarnation (own-incarnation.ts).
     const link = this.#links.to(member);
     if (link !== undefined) gossip.forward(link, row);
     return false;
@@ -183,7 +183,7 @@ export class NameOwnership {
     return { newestIncarnation: this.#parts.table.get(node)?.incarnation ?? 0, excludedUpTo: excludedUpTo(this.#own) };
   }
 
-  /** How long a suspected process has to refute that it has ended. */
+  /** How long a suspected process has to show that it still runs. */
   get #refutationMs(): number {
     return this.#options.downAfterMs / 2;
   }
@@ -194,10 +194,10 @@ export class NameOwnership {
 
   /** Whether the table would have more than MAX_FUTURE_ROWS if the row of `process` replaced `known`. */
   #exceedsFutureRows(process: IncarnationId, known: MemberRow | undefined): boolean {
-    const latestNow = this.#options.wall() + this.#options.maxSkewMs;
-    const isFuture = ({ incarnation }: IncarnationId): boolean => incarnation > latestNow;
-    const addsOne = isFuture(process) && (known === undefined || !isFuture(known));
-    return addsOne && [...this.#parts.table.all()].filter(isFuture).length >= MAX_FUTURE_ROWS;
+    const latestPlausibleStart = this.#options.wall() + this.#options.maxSkewMs;
+    const isFuture = ({ incarnation }: IncarnationId): boolean => incarnation > latestPlausibleStart;
+    const addsFutureRow = isFuture(process) && (known === undefined || !isFuture(known));
+    return addsFutureRow && [...this.#parts.table.all()].filter(isFuture).length >= MAX_FUTURE_ROWS;
   }
 
   /** Refuses a process whose row would exceed MAX_FUTURE_ROWS. Errors: CLOCK_SKEW. */
@@ -211,6 +211,7 @@ export class NameOwnership {
   #refuseEnded(link: Link, row: MemberRow): never {
     const { node, incarnation, state } = row;
     if (state !== 'evicted') throw staleProcess(node, incarnation, `was ${state}`);
+    // Send the eviction order to the evicted process itself, which may not know of it yet.
     this.#parts.evictions.relay(link, row);
     throw staleProcess(node, incarnation, 'was evicted', 'EVICTED');
   }

@@ -64,9 +64,8 @@ export class OwnIncarnation {
   }
 
   /**
-   * Takes a later incarnation if the peer has writes that a later incarnation of this node made, and if that is still
-   * possible. Errors: STALE_INCARNATION after it has done so, because the handshake of this link has the old
-   * incarnation.
+   * Tries to renumber this process if the peer's HELLO shows writes by a later incarnation of this node. After
+   * renumbering, throws STALE_INCARNATION to close the link, because its handshake has used the old incarnation.
    */
   renumberIfSuperseded(link: Link, { vv }: Hello, now: number): void {
     const { node, incarnation } = this.#own;
@@ -103,7 +102,7 @@ export class OwnIncarnation {
     const { replica } = this.#store;
     const { node } = this.#own;
     const isCredible = latest <= this.#options.wall() + MAX_START_AHEAD_MS;
-    const hasNoWritesElsewhere = this.#isUnwrittenJoiner || (isNameUnknown && this.#hasAlwaysBeenAlone);
+    const hasNoWritesElsewhere = this.#isJoiningWithoutWrites || (isNameUnknown && this.#hasAlwaysBeenAlone);
     if (!isCredible || !hasNoWritesElsewhere) return false;
     replica.adoptIncarnation(latest + 1);
     this.#parts.ownRow.renumber(latest + 1, now);
@@ -118,9 +117,9 @@ export class OwnIncarnation {
    * writes to lose, and refuses writes from now on.
    */
   receiveDuplicate(link: Link, message: string, now: number): void {
-    // Only a peer at an address that this node has dialled can stop it: any process can connect to its port.
+    // Ignore the report on an incoming link. Otherwise any process that can reach the port could stop this node.
     if (!link.dialled) return;
-    const isUnadmitted = this.#isUnwrittenJoiner && !this.#parts.members.isAnyLinked;
+    const isUnadmitted = this.#isJoiningWithoutWrites && !this.#parts.members.isAnyLinked;
     if (!isUnadmitted || this.duplicate !== undefined) return;
     this.duplicate = message;
     this.#store.fence(new MerganserError('DUPLICATE_NODE', message));
@@ -133,7 +132,7 @@ export class OwnIncarnation {
   }
 
   /** Whether this process is still joining, and has no writes. */
-  get #isUnwrittenJoiner(): boolean {
+  get #isJoiningWithoutWrites(): boolean {
     return this.#own.state === 'joining' && this.#store.replica.hasNoWrites;
   }
 
@@ -153,7 +152,7 @@ export class OwnIncarnation {
   #refuseNamesake(key: string): never {
     const { node, state } = this.#own;
     if (key === this.#options.identity.key) throw new MerganserError('SELF_LINK', `both ends are ${node}`);
-    // The other process replaces this one, and may try again.
+    // If this process is about to end, the peer is its successor. Unlike DUPLICATE_NODE, PEER_LEFT lets it retry.
     if (isEnding(this.#own)) throw new MerganserError('PEER_LEFT', `${node} is ${state}`);
     throw new MerganserError('DUPLICATE_NODE', `both ends are called ${node}: give one of them another name`);
   }

@@ -55,7 +55,7 @@ export class OwnRow {
       types,
       ...(buckets.length > 0 && { buckets }),
     };
-    // The time is only passed on to the table's listener, and there is none yet.
+    // The time 0 is a dummy: the table only passes it to its `onChange` callback, which is not set yet.
     this.#put(first, 0);
   }
 
@@ -63,7 +63,7 @@ export class OwnRow {
     return this.#table.get(this.#node) as MemberRow;
   }
 
-  /** Changes the row, unless this incarnation has ended. */
+  /** Signs and stores a new version of the row, which gossip spreads. Does nothing after leaving or an eviction. */
   announce(change: Partial<Statement>, now: number): void {
     const { current } = this;
     if (hasLeftOrWasEvicted(current)) return;
@@ -75,7 +75,7 @@ export class OwnRow {
     this.announce({}, now);
   }
 
-  /** Announces that this process continues as a later incarnation. */
+  /** Announces a later incarnation for this process, because peers regard its start time as outdated. */
   renumber(incarnation: number, now: number): void {
     this.#put({ ...this.current, incarnation, version: 1, reuses: undefined }, now);
   }

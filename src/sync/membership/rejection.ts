@@ -5,10 +5,12 @@
  * One refusal is not sufficient, since a peer can be wrong. Writes stop only after this node was without any link for
  * `downAfterMs`, and continue when a member connects again.
  *
- * Without a secret, any process can connect to a node. A refusal then counts at once only if this node has dialled the
- * peer, or if the peer is a member and no newcomer. A member that refuses a handshake sends no PROOF, so it signs the
- * refusal instead. Any other refusal counts if it is repeated after `newcomerMs`: a member that has restarted or joined
- * since the last link looks like a stranger, and this node may be unable to dial it.
+ * If the cluster has no secret, any process can connect and send a refusal. So a refusal is *credible* only if this
+ * node has dialled the peer, or has known the peer as a member for `newcomerMs`. A member that refuses a handshake has
+ * not proved its identity yet, so it signs the refusal.
+ *
+ * Other refusals count only if they still occur after `newcomerMs`. They cannot be ignored for ever: a member that has
+ * restarted or joined while this node was cut off looks like a stranger, and this node may be unable to dial it.
  *
  * Example: `eu-1` was evicted by mistake while it was disconnected. When it returns, all members refuse it. Its clients
  * then receive errors, instead of confirmations for writes that no other node will ever have.
@@ -31,7 +33,7 @@ export interface RejectionOptions {
   readonly newcomerMs: number;
 }
 
-/** The first refusal that counts since the last link. */
+/** A peer's refusal of this process, and the time of its arrival. */
 interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
@@ -45,6 +47,7 @@ export class Rejection {
   readonly #members: Members;
   readonly #links: Links;
   readonly #options: RejectionOptions;
+  /** The first credible or persistent refusal since this node last had a link to a member. */
   #refusal: Refusal | undefined;
   /** When any peer, credible or not, first refused this process since the last link. */
   #refusedSince: number | undefined;
@@ -56,7 +59,7 @@ export class Rejection {
     this.#options = options;
   }
 
-  /** Signs that another process is no member here; undefined if it is one. */
+  /** For the refusing side: signs the refusal of another process. Returns undefined if that process is a member. */
   sign(refused: ProcessId): string | undefined {
     const member = this.#members.get(refused.node);
     if (member !== undefined && isSameProcess(member, refused)) return undefined;
@@ -69,6 +72,7 @@ export class Rejection {
     if (hasSecret || link.dialled) return true;
     const member = link.process && this.#members.get(link.process.node);
     if (member === undefined || isNewcomer(member, now, newcomerMs)) return false;
+    // An admitted peer has proved its identity in the handshake. Any other peer must have signed the refusal.
     if (link.isCurrent) return true;
     const { node, incarnation } = this.#store.replica;
     const text = refusalText({ node, incarnation, key: identity.key });

@@ -8,8 +8,9 @@
  * Example: `a` and `b` have stopped, and `a` is started first. It reads from its disk that `b` is a member, so it does
  * not take over the rights of `b`.
  *
- * In a cluster that was never declared new, the saved members may not be all, and stay out of the member table until
- * this node hears of them. They are `unmet`: fresh reads and `status` report them, and an operator can evict them.
+ * If no operator has ever declared the cluster new, the saved table is not *complete*: it may lack members. Its rows
+ * then stay out of the member table until this node hears of their nodes. Meanwhile these members are `unmet`: fresh
+ * reads and `status` report them as missing, and an operator can evict them.
  *
  * The saved members have another use (`isAwaited`). A member that has just appeared is a *newcomer*, and its full
  * frames cannot remove keys here (replication/frame-claims.ts). After a restart, all members have just appeared, so the
@@ -44,15 +45,15 @@ export class SavedMembers {
   readonly #times: Times;
   /** The time of the first `tick` with saved members. */
   #waitingSince: number | undefined;
-  /** Whether `temporaryMs` have passed since then. */
+  /** Whether `temporaryMs` have passed since `#waitingSince`. Members with generated names are then given up. */
   #areTemporaryOverdue = false;
-  /** The member table on the disk, until it is clear whether it is needed. */
+  /** The member table from the disk. `load` sets it, and `resume` or `discard` clears it. */
   #saved: SavedTable | undefined;
   /** Nodes in the member table that are known from the disk only. */
   readonly #fromDisk = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
   readonly #awaited = new Set<string>();
-  /** Whether this node has continued with the members of its disk. */
+  /** Whether `resume` has added the saved members to the member table. */
   hasResumed = false;
 
   constructor(table: MemberTable, members: Members, own: OwnRow, times: Times) {
@@ -73,12 +74,12 @@ export class SavedMembers {
     return this.#awaited.has(node);
   }
 
-  /** The data of the node has arrived, or no data will come. */
+  /** Stops awaiting a node, because its data has arrived, or because it has left or was evicted. */
   noteArrived(node: string): void {
     this.#awaited.delete(node);
   }
 
-  /** The disk is not needed: the node has learnt the members from the cluster. */
+  /** Drops the saved table from memory. Called once this node knows all members. */
   discard(): void {
     this.#saved = undefined;
   }
@@ -101,7 +102,10 @@ export class SavedMembers {
     return this.#onlyOnDisk.filter((row) => !hasLeftOrWasEvicted(row));
   }
 
-  /** The `unmet` members that may still return. A complete table keeps temporary ones for longer, to evict them. */
+  /**
+   * The `unmet` members that may still return, which excludes overdue temporary members. Those are still `unmet` if the
+   * saved table is complete, because they must enter the member table to be evicted.
+   */
   get expected(): readonly MemberRow[] {
     return this.unmet.filter((row) => !(row.temporary && this.#areTemporaryOverdue));
   }
@@ -118,14 +122,15 @@ export class SavedMembers {
   }
 
   /**
-   * The saved rows, except those of processes that the cluster has forgotten since. The saved time `forgotten` excludes
-   * none: a member that has run for long is older than the forgotten ones.
+   * The saved rows, except for processes that the cluster may have forgotten since the table was saved. The rows are
+   * filtered only if `forgotten` has advanced. The saved value of `forgotten` must not filter them, because a
+   * long-running member can have started before that time.
    */
   get #validRows(): readonly MemberRow[] {
     if (this.#saved === undefined) return [];
-    const { rows, forgotten: forgottenThen } = this.#saved;
+    const { rows, forgotten: savedForgotten } = this.#saved;
     const { forgotten } = this.#own.current;
-    return forgotten > forgottenThen ? rows.filter(({ incarnation }) => incarnation > forgotten) : rows;
+    return forgotten > savedForgotten ? rows.filter(({ incarnation }) => incarnation > forgotten) : rows;
   }
 
   /** The addresses of the `unmet` members. */
@@ -143,7 +148,7 @@ export class SavedMembers {
     return this.#validRows.length === 0;
   }
 
-  /** Whether the disk has all members. */
+  /** Whether the saved table is complete: it names all members. */
   get areAll(): boolean {
     return this.#saved?.complete === true;
   }
@@ -157,7 +162,8 @@ export class SavedMembers {
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#validRows;
-    if (rows.filter(({ node }) => this.#table.get(node) === undefined).length > this.#table.room) return false;
+    const newRows = rows.filter(({ node }) => this.#table.get(node) === undefined);
+    if (newRows.length > this.#table.room) return false;
     this.#saved = undefined;
     this.hasResumed = true;
     if (saved.forgotten > own.forgotten) {
@@ -176,6 +182,7 @@ export class SavedMembers {
   prepareEviction(node: string, force: boolean, now: number): void {
     const row = this.unmet.find((saved) => saved.node === node);
     if (row === undefined) return;
+    // All unmet members count as down from the same moment, `downAfterMs` after the first tick.
     if (!force && this.unmetMembers(now).some(({ down }) => !down))
       throw new MerganserError('MEMBER_ALIVE', `this node has just started, and ${node} may still answer`);
     this.#add(withMark(row, 'suspect'), now);
@@ -187,7 +194,8 @@ export class SavedMembers {
     const saved = this.#saved;
     if (saved === undefined) return;
     this.#waitingSince ??= now;
-    // Temporary members are evicted after this time (evictions.ts), but only those in the member table.
+    // evictions.ts evicts overdue temporary members only if they are in the member table. The rows of an incomplete
+    // saved table may never get there, so drop its overdue temporary members here.
     this.#areTemporaryOverdue = now - this.#waitingSince >= this.#times.temporaryMs;
     if (saved.complete || !this.#areTemporaryOverdue) return;
     this.#saved = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };

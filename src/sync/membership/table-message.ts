@@ -1,7 +1,7 @@
 /**
- * Codec of the TABLE message: rows of the member table (one per node), with the hashes of the sender's and the
- * receiver's complete tables. The receiver answers if its table has changed since, so both ends learn when their tables
- * are equal (gossip.ts).
+ * Codec of the TABLE message: some rows of the member table (one per node), the hash of the sender's whole table, and
+ * the last hash that the sender has seen of the receiver's table. The receiver replies if that second hash is out of
+ * date, so both ends learn when their tables are equal (gossip.ts).
  *
  *   TABLE = hash of the sender's table, hash of the receiver's table, rows
  *   row   = node, incarnation, key, version, state, mark, region, addresses, protocol, flags,
@@ -19,7 +19,7 @@ import { TABLE } from '../wire/message.js';
 import { withMark, MARKS, MAX_VERSION, type MemberRow, OWN_STATES } from './member-table.js';
 
 export interface TableMessage {
-  /** Hash of the sender's complete table. */
+  /** Hash of the sender's whole table, not only of `rows`. */
   readonly senderHash: number;
   /** The hash that the receiver last reported. */
   readonly receiverHash: number;
@@ -36,7 +36,7 @@ const TYPES = 32;
 const BUCKETS = 64;
 const ALL_FLAGS = 127;
 
-/** Minimum length of a row. */
+/** A lower bound for the length of a row. `Reader.count` uses it to refuse a count that cannot fit into the message. */
 const MIN_ROW_BYTES = 12;
 
 export function writeTable({ senderHash, receiverHash, rows }: TableMessage): Uint8Array {
@@ -108,7 +108,7 @@ function flagsOf({ complete, reuses, searching, forgetting, temporary, types = [
   );
 }
 
-/** Does not check the signature. Errors: MALFORMED_MESSAGE. */
+/** Reads a row. The caller must verify its signature. Errors: MALFORMED_MESSAGE. */
 export function readRow(r: Reader): MemberRow {
   const node = readName(r);
   const incarnation = r.uint();
@@ -159,9 +159,9 @@ export function readRow(r: Reader): MemberRow {
   return mark === undefined ? row : withMark(row, mark);
 }
 
-/** Returns a number that was read, if it is small enough. Errors: MALFORMED_MESSAGE, which names the `unit`. */
-function bounded(count: number, most: number, unit: string): number {
-  if (count > most)
-    throw new MerganserError('MALFORMED_MESSAGE', `${count} ${unit} in the member table; the limit is ${most}`);
+/** Returns `count`, or throws MALFORMED_MESSAGE if it exceeds `max`. `unit` names the number in the error message. */
+function bounded(count: number, max: number, unit: string): number {
+  if (count > max)
+    throw new MerganserError('MALFORMED_MESSAGE', `${count} ${unit} in the member table; the limit is ${max}`);
   return count;
 }

@@ -54,7 +54,7 @@ export class ActorReuse {
   readonly #barriers: Barriers;
   /** For each peer, the hash of the member table at the last request, and the time of the request. */
   readonly #requests = new WeakMap<Link, { readonly tableHash: number; readonly at: number }>();
-  /** When the node began to delay serving clients, only to wait for the reuse. */
+  /** When `shouldWait` first returned true. */
   #waitingSince: number | undefined;
 
   constructor(replica: Replica, options: ActorReuseOptions, links: Links, membership: Membership, barriers: Barriers) {
@@ -119,7 +119,10 @@ export class ActorReuse {
     return !down && suspectedAt === undefined && now - contactAt < this.#options.downAfterMs / 2;
   }
 
-  /** Whether each node that has written is a member or has ended. An unknown node could have further dots. */
+  /**
+   * Whether each node that has written is a member or has ended. An unknown node cannot be asked, and could have dots
+   * of the earlier actor that all members lack.
+   */
   get #knowsAllWriters(): boolean {
     return knowsAllWriters(this.#replica, this.#membership);
   }
@@ -134,6 +137,7 @@ export class ActorReuse {
     const { actors, node, vv } = this.#replica;
     const found: number[] = [];
     for (let actor = INITIAL_ACTOR + 1; actor < actors.size; actor++) {
+      // The newest issuer is the last incarnation that wrote as the actor.
       const isEarlier = actors.get(actor).node === node && actors.newestIssuer(actor).incarnation < actors.incarnation;
       const dots = vv.get(actor);
       // A faulty peer may have claimed a dot near MAX_DOT. Such an actor would have too few dots left for this process.

@@ -3,8 +3,8 @@
  * client before the barrier began.
  *
  * This node requests the version vector of every member, and the barrier is over when this replica covers all answers.
- * Members without a link are reported (`missing`), because the barrier cannot include writes that only they have. So are
- * members that a restarted node knows only from its disk. A barrier has no timeout of its own: the caller stops
+ * `missing` reports the members without a link, because the barrier cannot include writes that only they have. It also
+ * reports members that a restarted node knows only from its disk. A barrier has no timeout of its own: the caller stops
  * waiting, and calls `end`.
  *
  * Example: a client writes in `eu`, and the write is confirmed. Then another client begins a fresh read in `us`.
@@ -17,9 +17,9 @@
  * requests that arrive while the link is congested, it answers the newest one later. That answer also serves all
  * earlier barriers, because it was made after they began.
  *
- * An answer also contains the hash of the member table. If that equals the hash here (`knewTable`), the member knew
- * which processes have ended, and already refused their writes. Its version vector is then an upper limit of the writes
- * that it will ever take from them directly, which finality.ts and actor-reuse.ts need.
+ * An answer also contains the hash of the member's table. If it equals the local hash (`knewTable`), the member already
+ * knew which processes have ended, and accepts no more writes directly from them. So the answer covers all writes that
+ * the member will ever receive from these processes. finality.ts and actor-reuse.ts rely on this.
  *
  * Cost: one small message per member in each direction; the delay is a round trip to the farthest member plus the
  * changes in transit.
@@ -43,6 +43,7 @@ interface Query {
   readonly member: Member;
   /** The link on which the request was sent. */
   readonly linkId: number;
+  /** The member's version vector; undefined until the member has answered. */
   answer: VersionVector | undefined;
 }
 
@@ -50,9 +51,10 @@ interface Query {
 export class Barrier {
   readonly id: number;
   readonly #queries: Query[] = [];
+  /** The members that had no link when the barrier began. The barrier does not wait for them. */
   readonly #unreachable: Pick<Member, 'region'>[];
 
-  /** @param unmet the members that are not in the member table yet */
+  /** @param unmet the members that this node knows only from its disk, and has not met since its restart */
   constructor(id: number, unmet: readonly Pick<Member, 'region'>[]) {
     this.id = id;
     this.#unreachable = [...unmet];
@@ -66,7 +68,7 @@ export class Barrier {
 
   noteAnswer(linkId: number, vv: VersionVector): void {
     const query = this.#queries.find((entry) => entry.linkId === linkId);
-    // The first answer stays. With later ones, the barrier would never end while the member writes.
+    // Keep the first answer. Later answers would keep raising the target for as long as the member writes.
     if (query !== undefined) query.answer ??= vv;
   }
 
@@ -138,8 +140,8 @@ export class Barriers {
   }
 
   /**
-   * Lets a member confirm the frames that were sent to it so far. It answers on arrival, whereas an ACK waits for its
-   * next step. Does nothing if the member has no link.
+   * Requests a quick acknowledgement of the frames sent so far. A member answers a barrier request on arrival, whereas
+   * it sends an ACK only in its next step. Does nothing if the member has no writable link.
    */
   requestConfirmation(member: Member): void {
     const link = this.#links.to(member);
@@ -147,8 +149,8 @@ export class Barriers {
   }
 
   /**
-   * Whether this replica has all writes that a member had at the first call for its present link. That call sends the
-   * member a request.
+   * A barrier for a single member, which the caller polls. The first call requests the member's version vector. Later
+   * calls return true once the member has answered and this replica covers the vector. A new link starts over.
    */
   hasCaughtUpWith(node: string): boolean {
     const member = this.#members.get(node);
@@ -176,7 +178,7 @@ export class Barriers {
     return link !== undefined && this.#answers.get(link)?.tableHash === this.#table.hash;
   }
 
-  /** Errors: MALFORMED_MESSAGE. */
+  /** Handles a BARRIER message, which is a request or an answer. Errors: MALFORMED_MESSAGE. */
   receive(link: Link, r: Reader): void {
     const message = readBarrier(r, link.actors);
     if (message.kind === 'answer') return this.#receiveAnswer(link, message);

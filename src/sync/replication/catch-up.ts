@@ -6,8 +6,9 @@
  * Example: this node has just started. `eu-2` has 50,000 writes that it lacks, and `us-1` has 51,000. Both have nearly
  * all of them, so this node chooses `eu-2`, which is in its own region.
  *
- * A peer with which this node was up to date is not on hold, so that a slow source does not delay its writes. That
- * changes once it has received the missing writes itself: it would send them too, and its own writes build on them.
+ * The chosen peer is the *source*. One kind of peer is exempt from the hold: a peer with which this node was already up
+ * to date. Its new writes should not be delayed by a slow source. The exemption ends once that peer has received the
+ * source's writes itself, because it would then send them too, and its own writes depend on them.
  *
  * The catch-up ends once this node has everything that the source had at the start. A source is replaced if it sends no
  * message for SILENT_FOR, or only messages without data, such as heartbeats, for WITHOUT_DATA_FOR.
@@ -33,8 +34,8 @@ const FAR_BEHIND = 2000;
 /** A suitable peer has at least this share of the largest lead. */
 const NEARLY_ALL = 0.9;
 /**
- * The limits for a source, as multiples of `lateAfterMs`. The second one is long, because a healthy source sends no
- * data while it merges a large frame, or skips cells that this node has.
+ * The timeouts for a source, as multiples of `lateAfterMs`. WITHOUT_DATA_FOR is long, because even a healthy source
+ * sends no data while it merges a large frame, or skips cells that this node has.
  */
 const SILENT_FOR = 2;
 const WITHOUT_DATA_FOR = 30;
@@ -85,12 +86,13 @@ export class CatchUp {
   mustHold({ node, acknowledged }: Candidate, vv: VersionVector): boolean {
     if (this.#choice === undefined) return false;
     if (this.#newPeers.has(node)) return true;
+    // `meet` takes the minimum, which leaves the writes of the catch-up that this peer has too.
     const shared = acknowledged.clone();
     shared.meet(this.#choice.target);
     return leadOf(shared, vv) >= FAR_BEHIND;
   }
 
-  /** Returns the present choice, unless the catch-up is over, or the peer has stopped sending or lost its link. */
+  /** Returns the source. Ends the catch-up instead if it is complete, or if the source is stuck or disconnected. */
   #continue(vv: VersionVector, peers: readonly Candidate[], now: number, lateAfterMs: number): string | undefined {
     const choice = this.#choice;
     if (choice === undefined) return undefined;
@@ -103,7 +105,7 @@ export class CatchUp {
     const isStuck =
       now - choice.progressAt >= SILENT_FOR * lateAfterMs || now - dataAt >= WITHOUT_DATA_FOR * lateAfterMs;
     if (isStuck) {
-      // A peer that has stopped sending is not chosen again.
+      // `#begin` chooses only among `#newPeers`, so the stuck peer is not chosen again until it reconnects.
       this.#newPeers.delete(choice.from);
     } else if (source !== undefined) {
       if (!vv.covers(choice.target)) return choice.from;

@@ -8,6 +8,10 @@
  *
  * An answer about "all nodes" would be wrong if this node did not know all members. A node is *complete* once its
  * member table names every node that has ever written (membership/completeness.ts).
+ *
+ * The answers come from two sources. `table` has the gossiped row of each node, and `own` is the row of this node.
+ * `members` has this node's own observations of each other member: its link and its acknowledged version vector. A
+ * *temporary* node has a generated name, so it never returns after it has stopped. All other nodes are *permanent*.
  */
 import type { Actor } from '../../base/actor.js';
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
@@ -33,7 +37,7 @@ export class MemberClusterView implements ClusterView {
   readonly #membership: Membership;
   readonly #barriers: Barriers;
   readonly #backup: WriteBackup;
-  /** The time of the last tick. The store passes no time with its questions. */
+  /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
   #now = 0;
   /** When the version vectors of all members were last requested. */
   #requestedAt = Number.NEGATIVE_INFINITY;
@@ -56,7 +60,10 @@ export class MemberClusterView implements ClusterView {
     return this.#backup.ensure(dot);
   }
 
-  /** Whether every member has this node's write `dot`, and all writes that the members had then have arrived here. */
+  /**
+   * Whether every member has this node's write `dot`, and all writes that a member had before it received that write
+   * have arrived here. False while any node may not know all members.
+   */
   isKnownToAll(dot: number): boolean {
     const { self, vv } = this.#replica;
     const { members, table } = this.#membership;
@@ -66,19 +73,25 @@ export class MemberClusterView implements ClusterView {
     return knowsAllWriters(this.#replica, this.#membership);
   }
 
+  /** The part of `vv` that all connected members have acknowledged. Joining members that lag behind are ignored. */
   acknowledged(vv: VersionVector): VersionVector {
     return this.#membership.members.seenByAll(vv, isAcknowledging);
   }
 
   // Which writes of other processes have arrived here.
 
-  /** Whether all writes of this node's earlier processes are here. Asks the members if that is not known yet. */
+  /**
+   * Whether all writes of this node's earlier processes have arrived here. If that is not known yet, requests the
+   * version vectors of the members, so that a later call can return true.
+   */
   confirmEarlierWrites(): boolean {
     const { members, own } = this.#membership;
-    // A joining node may still reuse an earlier actor; once it has written, it does not.
+    // Return false while joining. The caller may write after a confirmation, and a node that has written can no longer
+    // reuse the actor of its earlier process (actor-reuse.ts).
     const hasJoined = own.state === 'alive' || own.state === 'leaving';
     if (!hasJoined || !knowsAllWriters(this.#replica, this.#membership)) return false;
-    // Each member must also know of this process. Otherwise it could still receive writes of an earlier one.
+    // A member that does not know of this process could still accept writes from an earlier process. `knewTable` rules
+    // that out: the member had the same member table as this node when it reported its version vector.
     const hasNothingMore = (member: Member): boolean =>
       this.#barriers.knewTable(member) && this.#replica.vv.covers(member.acknowledged);
     if ([...members.others()].every(hasNothingMore)) return true;
@@ -86,6 +99,7 @@ export class MemberClusterView implements ClusterView {
     return false;
   }
 
+  /** Whether the incarnation has ended, and this replica has all of its writes that exist anywhere. */
   isFinal(node: string, incarnation: number): boolean {
     return isFinal(this.#replica, this.#membership, this.#barriers, node, incarnation);
   }
@@ -94,10 +108,12 @@ export class MemberClusterView implements ClusterView {
   requestFinality(): void {
     if (this.#now - this.#requestedAt < REQUEST_INTERVAL_MS) return;
     this.#requestedAt = this.#now;
-    // Only the requests are needed: `Barriers` records the answers even after the barrier has ended.
+    // Beginning a barrier sends the requests. End the barrier at once, because no caller waits for it, and `Barriers`
+    // records the answers anyway.
     this.#barriers.end(this.#barriers.begin());
   }
 
+  /** The time up to which all writes of the other members have arrived here; undefined if it is unknown. */
   horizon(members: 'all' | 'linked'): Horizon | undefined {
     const onlyLinked = members === 'linked';
     return horizonOf(this.#replica, this.#membership, onlyLinked, this.#now);
@@ -108,6 +124,7 @@ export class MemberClusterView implements ClusterView {
     for (const member of this.#membership.members.others()) {
       const { last } = member.writeTimeline;
       if (!isLinked(member) || last === undefined || last.at < since) continue;
+      // Extrapolate the clock in the member's last heartbeat to the present.
       const memberWall = last.wall + this.#now - last.at;
       if (Math.abs(memberWall - wall) <= SAME_TIME_MS) return true;
     }
@@ -124,6 +141,7 @@ export class MemberClusterView implements ClusterView {
     return this.#membership.own.state === 'alive';
   }
 
+  /** Whether this node has served clients, and is now stopping or leaving. */
   isEnding(): boolean {
     const { own } = this.#membership;
     return isEnding(own) && this.#membership.hasServed(own.node);
@@ -164,33 +182,53 @@ export class MemberClusterView implements ClusterView {
     return isServing && own.node !== node && row.node < own.node;
   }
 
-  /** The actors of the other members that serve clients. A permanent node leaves out the temporary ones. */
+  /**
+   * The actors of the other members that serve clients. Temporary members count only if this node is temporary too.
+   * @param also `ending` includes the members that are stopping or leaving
+   */
   servers(also?: 'ending'): Actor[] {
     const { members, own, table } = this.#membership;
     const servers: Actor[] = [];
     for (const row of table.all()) {
       const { node, incarnation, state, temporary, reuses } = row;
-      const counts = state === 'alive' || (also === 'ending' && isEnding(row));
-      const isServing = node !== own.node && counts && members.get(node)?.down === false;
+      const hasWantedState = state === 'alive' || (also === 'ending' && isEnding(row));
+      const isServing = node !== own.node && hasWantedState && members.get(node)?.down === false;
       if (!isServing || (temporary && !own.temporary)) continue;
+      // A restarted process that reuses an earlier actor writes under the incarnation of that actor.
       servers.push({ node, incarnation: reuses?.actorIncarnation ?? incarnation });
     }
     return servers;
   }
 
+  /** The name of a node that does not know the data type `tag`; undefined if all nodes know it. */
   memberWithoutType(tag: number): string | undefined {
     for (const row of this.#membership.table.all())
       if (!hasLeftOrWasEvicted(row) && row.types?.includes(tag) !== true) return row.node;
     return undefined;
   }
 
+  /**
+   * Whether a node is about to end, and may pass its rights in bounded counters to this node. Never true for a node
+   * that is embedded in an application and ends with it.
+   */
   mayInheritRights(): boolean {
     const { own, table } = this.#membership;
-    // A temporary node that is closed has the state `stopping`, and gives its rights away too.
+    // A permanent node also counts the state `stopping`, because a temporary node gives its rights away in that state.
     const mayGive = (row: MemberRow): boolean => (own.temporary ? row.state === 'leaving' : isEnding(row));
     return !endsWithApplication(own) && [...table.all()].some(mayGive);
   }
 
+  /**
+   * The actors that may receive this node's rights in bounded counters when it leaves. The members are grouped by how
+   * likely they are to stay, and the first group that is not empty is returned:
+   *
+   * - `permanent`: permanent members that are up and not about to end
+   * - `temporary`: temporary members that are up and not about to end
+   * - `away`: permanent members that are down or stopping, and can return
+   * - `leaving`: all other members
+   *
+   * @param only with `lasting`, a permanent node skips the temporary members that could vanish with the rights
+   */
   receiversOfRights(only?: 'lasting'): number[] {
     const { actors, vv } = this.#replica;
     const { members, own, table } = this.#membership;
@@ -198,13 +236,14 @@ export class MemberClusterView implements ClusterView {
     for (const { node, incarnation, down } of members.others()) {
       const actor = actors.actorOfIncarnation(node, incarnation);
       const row = table.get(node) as MemberRow;
+      // Rights are given to an actor, and a member's actor is known only after its first write.
       if (actor === undefined || vv.get(actor) === 0) continue;
       const mayVanish = endsWithApplication(row) || (row.temporary && (down || row.state === 'stopping'));
       if (only === 'lasting' && mayVanish && !own.temporary) continue;
       if (!down && !isEnding(row)) (row.temporary ? temporary : permanent).push(actor);
       else (row.temporary || row.announced === 'leaving' ? leaving : away).push(actor);
     }
-    // The last of several leaving nodes stays.
+    // Leaving members are the last resort: if all nodes leave at the same time, the last of them stays.
     return [permanent, temporary, away].find((group) => group.length > 0) ?? leaving;
   }
 }

@@ -63,22 +63,30 @@ export function checkClaim({ actors, node, vv }: ReplicaView, peer: string, { ac
 }
 
 /**
- * Refuses a peer's statement that an incarnation has continued an actor, if that cannot be true. The dots before such a
- * reuse belong to an ended process, which cannot deny them, so a false statement would let the peer claim any writes.
- * Errors: MALFORMED_MESSAGE; CLOCK_SKEW if no later incarnation would be left for the node.
+ * Validates the newest issuer in a claim, which states that a restarted process has *reused* the actor and continues
+ * after the dot `since`. The dots up to `since` belong to an ended process, which cannot deny them. So an invented
+ * reuse would let the peer claim any number of writes.
+ * Errors: MALFORMED_MESSAGE; CLOCK_SKEW if the incarnation (a start time) lies too far in the future, because
+ * every later process of the node needs a still higher one.
  * @param wall milliseconds since 1970
  */
 export function checkNewIssuers({ actors, node: ownName, vv }: ReplicaView, wall: number, claim: Claim): void {
   const { node } = claim.actor;
   const { incarnation, since } = claim.issuers.at(-1) as Issuer;
+  // The actor was never reused.
   if (since === 0) return;
   const local = actors.actorNamed(claim.actor);
   const known = local === undefined ? undefined : actors.issuers(local).find((one) => one.incarnation === incarnation);
+  // This reuse is already known here.
   if (known?.since === since) return;
   if (incarnation > Math.max(wall + MAX_START_AHEAD_MS, actors.nodes.newest(node) ?? 0))
     throw new MerganserError('CLOCK_SKEW', `the peer names a process of ${node} that starts in more than 100 years`);
+  // The remaining checks apply only to the running process of the node.
   if (incarnation !== actors.nodes.running(node)) return;
-  // A process reuses an actor once, and only before its first write. Its own replica learns of that first.
+  // The claim is false in three cases:
+  // - It is about this process, which would have known of its own reuse before any peer.
+  // - The process is known to continue after a different dot, and a process reuses an actor only once.
+  // - The process has written as a new actor, and a reuse is possible only before the first write.
   const initialActor = actors.actorNamed({ node, incarnation });
   const hasWrittenAsNewActor = initialActor !== undefined && vv.get(initialActor) > 0;
   if (node === ownName || known !== undefined || hasWrittenAsNewActor)
@@ -111,7 +119,8 @@ export function checkOwnWrites(vv: VersionVector, { actors, self, sentDot }: Rep
   // If this process has reused an actor, the dots up to `since` were sent by earlier processes.
   const lastSent = Math.max(sentDot, actors.since(self));
   const claimed = vv.get(self);
-  // A process that has reused an actor has never written as its initial one.
+  // Each process begins with a new actor, INITIAL_ACTOR. If it has switched to a reused actor, it did so before its
+  // first write, so INITIAL_ACTOR has no dots.
   const claimsUnused = self !== INITIAL_ACTOR && vv.get(INITIAL_ACTOR) > 0;
   if (claimed <= lastSent && !claimsUnused) return;
   throw new MerganserError(

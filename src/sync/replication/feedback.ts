@@ -20,14 +20,14 @@ import { isSameSelection, type Selection, type SourceSelection } from './source-
 
 /** How often an ACK includes the changes of third nodes ("others" in this file), per `lateAfterMs`. */
 const REPORTS_OF_OTHERS = 4;
-/** How often a hold (the request to send nothing at all) is renewed within HOLD_MS, after which it would end. */
+/** A *hold* asks a peer to send nothing, and expires after HOLD_MS. It is renewed this many times per HOLD_MS. */
 const HOLD_RENEWALS = 3;
 
-/** What was last reported to a peer. */
+/** The state of the ACKs and WANTs to one peer. */
 interface Reported {
   /** Whether an ACK is to be sent at the end of this step. */
   isAckDue: boolean;
-  /** The peer knows from ACKs that this node has these changes, and perhaps more. */
+  /** The union of the version vectors in the ACKs so far. The next ACK lists only the entries that have grown. */
   vv: VersionVector;
   /** When an ACK last included the changes of third nodes. */
   othersReportedAt: number;
@@ -61,7 +61,7 @@ export class Feedback {
     this.#reported.of(link).isAckDue = true;
   }
 
-  /** Makes the next ACK complete, because earlier ones may have been lost. */
+  /** Makes the next ACKs repeat the entries that were already reported, because earlier ACKs may have been lost. */
   repeatAll(link: Link): void {
     this.#reported.of(link).vv = new VersionVector();
   }
@@ -82,7 +82,7 @@ export class Feedback {
     this.#ack(link, stream, 'all nodes', now);
   }
 
-  /** Sends an ACK for the new writes of these writers. */
+  /** Sends an ACK with the entries of the version vector that have grown. `writers` selects the entries to consider. */
   #ack(link: Link, stream: ReceiveStream, writers: 'the peer' | 'all nodes', now: number): void {
     const includesOthers = writers === 'all nodes';
     const { vv, actors } = this.#replica;
@@ -92,6 +92,7 @@ export class Feedback {
     const isIncluded = (actor: number): boolean => includesOthers || actor === peerActor;
     // An entry of 0 is left out of the message.
     const changed = vv.dots.map((n, actor) => (n > reported.vv.get(actor) && isIncluded(actor) ? n : 0));
+    // The ACK also confirms the peer's definitions of actor numbers, and repeats this node's unconfirmed definitions.
     const { receivedDefinitions, confirmedDefinitions } = link.actors;
     const { epoch, firstUnapplied } = stream;
     const message = { receivedDefinitions, epoch, nextSeq: firstUnapplied, vv: new VersionVector(changed) };
@@ -107,7 +108,8 @@ export class Feedback {
     const peers = [...streams];
     const candidates = peers.map(([link, { parked, postponed, receivedAt }]) => {
       const { node, region, acknowledged } = link.admittedMember;
-      // Another source would not help while this node itself delays the frames.
+      // `dataAt` shows whether the peer still delivers frames. Count the peer as delivering while its frames are queued
+      // here or refused for lack of memory, because switching to another source would not help.
       const dataAt = parked.length > 0 || postponed !== undefined ? now : receivedAt;
       return { node, region, acknowledged, bytes: this.#links.traffic(link).receivedBytes, dataAt };
     });
@@ -122,7 +124,8 @@ export class Feedback {
     const isUnchanged = last !== undefined && isSameSelection(last, selection);
     const mustRenewHold = selection.hold && now - reported.wantAt > HOLD_MS / HOLD_RENEWALS;
     if (isUnchanged && !mustRenewHold) return;
-    // After a hold, the peer must know the changes that others have sent meanwhile.
+    // When a hold ends, first acknowledge everything. Otherwise the peer would send the changes that other peers have
+    // delivered during the hold.
     const endsHold = last?.hold === true && !selection.hold;
     if (endsHold) this.ackAll(link, stream, now);
     reported.want = { version: (last?.version ?? 0) + 1, ...selection };

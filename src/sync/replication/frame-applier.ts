@@ -36,13 +36,14 @@ type Queues = readonly (readonly [Link, ReceiveStream])[];
 export type Outcome =
   | { readonly kind: 'applied'; readonly link: Link; readonly top: VersionVector; readonly cells: number }
   /**
-   * A frame names cells by numbers that earlier frames have defined. One of them is unknown here, or no longer valid,
-   * so the peer must begin a new epoch.
+   * The frame refers to a cell by a number that is undefined here, or no longer valid. The receiver sends a NACK, so
+   * that the peer begins a new epoch and defines its cell numbers again.
    */
   | { readonly kind: 'unusable'; readonly link: Link }
+  /** Verifying or decoding the frame threw `error`. The replicator closes the link, unless memory was short. */
   | { readonly kind: 'invalid'; readonly link: Link; readonly error: MerganserError };
 
-/** The result of stage 2 or 3 if it failed. The peer's queue is empty then. */
+/** The result of stage 2 or 3 if the frame failed, and the peer's queue was discarded. */
 const DISCARDED = 'discarded';
 /** The result of stage 2 if the frame must wait for an answer of another node. */
 const WAITING = 'waiting';
@@ -69,10 +70,14 @@ export class FrameApplier {
   readonly #isSendingSmallerTransfer: IsSendingSmallerTransfer;
   /** Holds the decoded states of a small frame until they are merged. Reused for each frame. */
   readonly #scratchSlots: Slots;
+  /** Collects the results during one call of `apply`. */
   #outcomes: Outcome[] = [];
-  /** Whether the last call of `selectJoint` found no frames. It is called again after a frame was parked or merged. */
+  /** True if `selectJoint` last found no frames. This skips the search until another frame is parked or merged. */
   #hasNoJointFrames = false;
-  /** True from a large frame until the next step in which this node can send its own writes (see `#mustWait`). */
+  /**
+   * Set when a large frame is applied. `noteStep` clears it once the frame is merged and this node has had a step to
+   * send its own writes. Until then, `#mustWait` delays further large frames.
+   */
   #awaitsSendStep = false;
   /**
    * Whether the caller must call `apply` although no message has arrived: frames that waited for a large frame
@@ -169,7 +174,8 @@ export class FrameApplier {
     for (const { link, stream, frame } of frames) {
       const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
       if (decoded === DISCARDED) {
-        // Decoding changes the cell numbers of a stream, so the frames of other peers cannot be decoded a second time.
+        // The frames in `ready` are decoded, but cannot be applied without the failed frame. They cannot stay queued
+        // either: decoding has changed the cell numbers of their streams, and cannot be repeated. So refuse them too.
         for (const [otherLink, other] of queues)
           if (other !== stream && ready.some((each) => each.stream === other)) this.#refuse(otherLink, other);
         return true;
@@ -182,7 +188,7 @@ export class FrameApplier {
     return true;
   }
 
-  /** Stage 4. */
+  /** Stage 4: merges the frames into the replica atomically, and records an outcome for each. */
   #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
     const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
@@ -192,7 +198,7 @@ export class FrameApplier {
       // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
       stream.postponed = undefined;
       this.#replica.clock.observe(frame.hlc);
-      // For statistics. The cells of a large frame are in its staging area instead of `cells`.
+      // Count the cells for the traffic statistics. A bulk transfer keeps its cells in `area` instead of `cells`.
       const cells = decoded.area?.unmerged ?? decoded.cells.length;
       this.#outcomes.push({ kind: 'applied', link, top: decoded.top, cells });
     }
@@ -226,7 +232,7 @@ export class FrameApplier {
     return transfer !== undefined && this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
   }
 
-  /** Stage 2. */
+  /** Stage 2: verifies the frame's claims about the writes and removals of other nodes. */
   #verifyClaims(
     link: Link,
     stream: ReceiveStream,
@@ -257,6 +263,7 @@ export class FrameApplier {
       const decoded = frame.transfer
         ? frame.transfer.finish(r, stream, frame, removesOmitted)
         : decodeCells(this.#replica, stream, r, frame, removesOmitted, slots);
+      // The frame uses a cell number that is undefined here.
       if (decoded === undefined) {
         this.#refuse(link, stream);
         return DISCARDED;
@@ -266,7 +273,7 @@ export class FrameApplier {
     });
   }
 
-  /** Discards the queue of a peer, which must then start again. */
+  /** Discards the peer's queue and reports it as unusable, so that the receiver requests the changes again (NACK). */
   #refuse(link: Link, stream: ReceiveStream): void {
     this.#outcomes.push({ kind: 'unusable', link });
     stream.discard();

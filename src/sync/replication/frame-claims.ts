@@ -3,20 +3,22 @@
  * cover the writes of all nodes. After a false claim, this node would count writes as received that never arrived, and
  * ignore them for ever.
  *
+ * Two terms are needed. A *newcomer* is a process that has just become a member, and is trusted less. The *ghost floor*
+ * of a node is a version vector that covers all tombstones that the node has dropped.
+ *
  * Two kinds of claims are checked:
  *
  * 1. Writes. If a peer claims many more writes of a connected member than that member has reported, this node first
  *    requests the member's own version vector. Example: a faulty peer sends a frame that covers a million writes of
- *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused. A newcomer (see
- *    below) needs this confirmation even for a single write, but such a frame waits only briefly for it: the peer may
- *    forward the write because the link to its writer is broken. The same holds for any peer whose ghost floor (see
- *    below) covers writes that this node lacks.
+ *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused.
+ *    The check is *strict* if the peer is a newcomer, or if its ghost floor covers writes that this node lacks: even a
+ *    single unreported write then needs the confirmation. For so small a claim the frame waits only briefly, because
+ *    the peer may be forwarding the write precisely because the link to the writer is broken.
  *
- * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if the sender claims to
- *    have dropped the cell's tombstone. The claim is the sender's *ghost floor*, a version vector that covers all
- *    dropped tombstones. A *newcomer*, a process that has just become a member, could erase all data with such a claim.
- *    It does not need the claim, because the other members would send real removals too. So its frame is refused if it
- *    would remove a write of another process here. In rare cases, an honest peer sends such a frame:
+ * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if its ghost floor shows
+ *    that the sender has dropped the cell's tombstone. A newcomer could erase all data with a false ghost floor. So a
+ *    newcomer's frame is refused if it would remove a write of another process in this way. No real removal is lost,
+ *    because the other members send it too. In rare cases, an honest peer sends such a frame:
  *      - The peer has dropped tombstones early (ghost-collection.ts), or its group of nodes did not know this one. The
  *        peer is then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
@@ -38,17 +40,17 @@ import { isNewcomer } from '../membership/member.js';
 import type { Barriers } from './barrier.js';
 import type { ParkedFrame } from './parked-frames.js';
 
-/** A claim within `maxAhead` waits this share of `lateAfterMs` for its confirmation. */
+/** The timeout for confirming a small claim (up to `maxAhead` unreported writes), as a fraction of `lateAfterMs`. */
 const BRIEF_WAIT_SHARE = 1 / 4;
 
 export interface FrameClaimsOptions {
   /** Number of writes by which a frame may exceed the report of the member that made them. */
   readonly maxAhead: number;
-  /** A member that has not answered for this long is treated as if it had no link. */
+  /** The timeout for a writer's confirmation. After it, the claim is believed. */
   readonly lateAfterMs: number;
   /** How long a new member counts as a newcomer. */
   readonly newcomerMs: number;
-  /** How long a frame may wait for others. */
+  /** How long a newcomer's full frame waits for other members to send the removals that it claims. */
   readonly parkMs: number;
 }
 
@@ -57,7 +59,10 @@ export class FrameClaims {
   readonly #options: FrameClaimsOptions;
   readonly #links: Links;
   readonly #barriers: Barriers;
-  /** The last request that each writer did not answer in time, so that not every frame waits for a broken link. */
+  /**
+   * For each link to a writer, the id of the last request that timed out. Until that request is answered, small claims
+   * are believed at once, so that a broken link does not delay every frame.
+   */
   readonly #overdueRequests = new WeakMap<Link, number>();
 
   constructor(replica: Replica, options: FrameClaimsOptions, links: Links, barriers: Barriers) {
@@ -78,7 +83,8 @@ export class FrameClaims {
     for (const { actor, base, top } of frame.entries) {
       // Known writes need no confirmation, and neither do the sender's own writes.
       if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
-      const isStrict = (isFromNewcomer && top > base) || frame.ghostFloor.get(actor) > vv.get(actor);
+      const isNewcomersClaim = isFromNewcomer && top > base;
+      const isStrict = isNewcomersClaim || frame.ghostFloor.get(actor) > vv.get(actor);
       if (!this.#verifyWrite(frame, actor, top, isStrict, now)) isConfirmed = false;
     }
     if (!isConfirmed) return false;
@@ -87,8 +93,8 @@ export class FrameClaims {
   }
 
   /**
-   * Checks a decoded full frame whose sender has dropped removals that this node lacks. Errors: MALFORMED_MESSAGE,
-   * after the frame was discarded.
+   * Refuses a newcomer's decoded full frame if it would remove writes of other processes by omitting their cells (claim
+   * 2 in the header). Errors: MALFORMED_MESSAGE; the decoded frame is released first.
    */
   verifyOmitted(link: Link, frame: DecodedFrame, now: number): void {
     const floor = this.#doubtfulFloor(link, frame.ghostFloor, now);
@@ -108,12 +114,14 @@ export class FrameClaims {
   #verifyWrite(frame: ParkedFrame, actor: number, top: number, isStrict: boolean, now: number): boolean {
     const { maxAhead, lateAfterMs } = this.#options;
     const writerLink = this.#linkToWriter(actor, top);
+    // Without a link to the writer, the claim cannot be checked and is believed.
     if (writerLink === undefined) return true;
     const { node, acknowledged } = writerLink.admittedMember;
     const reported = acknowledged.get(actor);
     if (top <= reported) return true;
     const isPlausible = top - reported <= maxAhead;
     if (isPlausible && (!isStrict || this.#isAnswerOverdue(writerLink))) return true;
+    // Request the writer's version vector, but only once per frame: this method runs again while the frame waits.
     frame.requests ??= new Map();
     const request = frame.requests.get(actor) ?? { id: this.#barriers.request(writerLink), at: now };
     frame.requests.set(actor, request);
@@ -123,6 +131,7 @@ export class FrameClaims {
       if (isOverdue) this.#overdueRequests.set(writerLink, request.id);
       return isOverdue;
     }
+    // The writer has answered, so `reported` is up to date, and it is still below the claim.
     throw new MerganserError(
       'MALFORMED_MESSAGE',
       `the peer claims write ${top} of ${node}, which has made ${reported}`,
@@ -149,8 +158,8 @@ export class FrameClaims {
   /**
    * Whether a full frame with removals that this node lacks must wait, because other members may still send them.
    *
-   * It does not wait if this node has dropped ghosts as far as the sender. That is usual if the sender served alone
-   * before it joined, and has received this node's ghost floor since.
+   * The frame does not wait if this node's own ghost floor covers the doubtful part of the sender's. That is usual if
+   * the sender served alone before it joined, and has since received this node's ghost floor.
    */
   #waitsForRemovals(link: Link, { ghostFloor, parkedAt }: ParkedFrame, now: number): boolean {
     const isDroppedHereToo = this.#replica.ghostFloor.covers(this.#doubtfulFloor(link, ghostFloor, now));

@@ -13,9 +13,10 @@
  * In the first two cases, a joining member that has lacked writes for long counts as down, despite its link.
  *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
- * have written. `Ghosts.collect` explains why.
+ * have written. A node that has not seen a reset still sends its old sum, and only the ghost records how much of that
+ * sum must be subtracted.
  *
- * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts
+ * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`. A call that drops ghosts
  * requests the next step of the driver, so that the round continues at once. Example: 5,000 ghosts exist, and all must
  * stay. The first call inspects 2,048 of them, and the next two calls inspect the others.
  */
@@ -33,9 +34,12 @@ const MAX_PER_CALL = 2048;
 const PORTION = 256;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
-/** The least memory of a ghost: the record of its cell. */
+/** The minimum memory that a ghost takes: the record of its cell. */
 const GHOST_BYTES = 64;
-/** A node that is full of ghosts waits for its members for so many heartbeats. That is enough unless they are slow. */
+/**
+ * After memory has been full of ghosts for this many heartbeats, the node stops waiting for its members (the third case
+ * in the header). Only slow members need longer to acknowledge.
+ */
 const PATIENCE_HEARTBEATS = 5;
 
 export interface GhostCollectionOptions {
@@ -45,7 +49,10 @@ export interface GhostCollectionOptions {
 }
 
 export class GhostCollection {
-  /** Whether ghosts wait for their inspection, and some were dropped within the last heartbeat. */
+  /**
+   * Whether another call of `collect` would probably drop more ghosts: inspections are due, and ghosts were dropped
+   * within the last heartbeat. The driver reads this to pace its cleanup.
+   */
   hasBacklog = false;
   readonly #replica: Replica;
   readonly #membership: Membership;
@@ -56,7 +63,7 @@ export class GhostCollection {
   #leftToInspect = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
-  /** The start of the first round in a row at which memory was full, and ghosts outweighed the data. */
+  /** Since when every round has found memory full and the ghosts outweighing the data; infinity if the last did not. */
   #fullOfGhostsSince = Number.POSITIVE_INFINITY;
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
@@ -67,12 +74,15 @@ export class GhostCollection {
     this.#options = options;
   }
 
-  /** Inspects the next portion. @param journaled covers the removals that watchers and the journal have received */
+  /**
+   * Inspects the next ghosts, and drops those that are no longer needed.
+   * @param journaled covers the removals that watchers and the journal have received
+   */
   collect(now: number, journaled: VersionVector): void {
     const { ghosts } = this.#replica;
     this.#inspect(now, journaled, Math.max(0, ghosts.count - this.#previousCount));
     this.#previousCount = ghosts.count;
-    // Without ghosts, no further round begins that would notice the end.
+    // Usually the next round resets this time. Reset it here too, because no round begins without ghosts.
     if (ghosts.count === 0) this.#fullOfGhostsSince = Number.POSITIVE_INFINITY;
     this.hasBacklog = this.#hasInspectionsDue(now) && now - this.#droppedAt < this.#options.heartbeatMs;
   }
@@ -89,7 +99,10 @@ export class GhostCollection {
     return ghosts.count > cells.count / 2 && ghosts.count * GHOST_BYTES > valueBytes;
   }
 
-  /** @param newCount the number of ghosts that were added since the last call */
+  /**
+   * Continues the current round, or begins a new one if that is due.
+   * @param newCount the number of ghosts that were added since the last call
+   */
   #inspect(now: number, journaled: VersionVector, newCount: number): void {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts, memory } = this.#options;
@@ -110,14 +123,19 @@ export class GhostCollection {
       this.#leftToInspect = 0;
       return;
     }
-    // Most ghosts can be dropped once the members have seen the removal.
-    const isPatient = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
-    const isAwaited = (member: Member): boolean =>
-      isPatient && (areTooMany ? isAcknowledging(member) : !(needsMemory && (member.down || member.isLateJoiner)));
+    // Most ghosts can be dropped once the awaited members have seen the removal. `isAwaited` implements the three cases
+    // in the header.
+    const waitsForMembers = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
+    const isAwaited = (member: Member): boolean => {
+      if (!waitsForMembers) return false;
+      if (areTooMany) return isAcknowledging(member);
+      if (needsMemory) return !member.down && !member.isLateJoiner;
+      return true;
+    };
     const seen = members.seenByAll(journaled, isAwaited);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
-    // This ignores members that are named only on the disk and have never written, because no ghost has a sum that they
-    // could continue.
+    // `stableVector` ignores members that are named only on the disk and have never written. That is safe, because
+    // these members have contributed to no sum.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
     let droppedCount = 0;
@@ -127,8 +145,8 @@ export class GhostCollection {
       if (droppedCount > 2 * newCount) break;
     }
     if (droppedCount > 0) this.#droppedAt = now;
-    // A node without writes has ten steps a second. At that rate, ten million deleted keys would hold their memory for
-    // an hour.
+    // Request the next step at once. An idle node runs only ten steps a second, and at that rate ten million deleted
+    // keys would hold their memory for an hour.
     if (droppedCount > 0 && this.#leftToInspect > 0) replica.changes.requestStep();
   }
 }

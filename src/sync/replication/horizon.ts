@@ -14,8 +14,8 @@ import { receivedThrough } from './progress.js';
 /** The writes of a member that is connected only to other members are assumed to arrive within this time. */
 const RELAY_DELAY_MS = 60_000;
 /**
- * A node that has data here, but is in no member table, is no longer waited for after this time. It belongs to another
- * cluster, of which a backup was restored here.
+ * How long the horizon waits for a node that has writes in this replica but is not in the member table. Such writes
+ * come from a restored backup of another cluster, so their node never connects.
  */
 const FOREIGN_WRITER_MS = 3_600_000;
 
@@ -31,19 +31,22 @@ export function horizonOf(
 ): Horizon | undefined {
   const { members, own, savedMembers } = membership;
   const areWritersKnown = knowsAllWriters(replica, membership);
-  // Without any sign that it knows the other nodes, this node cannot tell which writes it lacks.
+  // A node that may not know its members cannot tell which writes it lacks. (`own.complete` means that the member table
+  // names every node that has ever written.)
   const mayKnowMembers = areWritersKnown || own.complete || members.isAnyLinked;
   if (own.state !== 'alive' || !mayKnowMembers) return undefined;
-  // Members that only the disk names count as members without a link. Temporary ones never return.
+  // After a restart, the disk may name members that this node has not met again. They count as members without a link,
+  // except for temporary members, which never return.
   const hasUnmetMembers = savedMembers.unmet.some(({ temporary }) => !temporary);
   if (hasUnmetMembers && !onlyLinked) return undefined;
 
+  // Take the minimum over all members, both by their wall clocks and by this node's monotonic clock.
   let wall = Number.POSITIVE_INFINITY;
   let monotonic = areWritersKnown ? Number.POSITIVE_INFINITY : now - FOREIGN_WRITER_MS;
   let hasReadClock = false;
   for (const member of members.others()) {
     if (isRemote(member)) {
-      // The member sends no heartbeats to this node, so its wall clock is unknown.
+      // The member is connected only to other members. It sends no heartbeats here, so its wall clock is unknown.
       monotonic = Math.min(monotonic, now - RELAY_DELAY_MS);
       continue;
     }

@@ -36,9 +36,12 @@ export class LazyPush {
   #heldUntil = 0;
   /** For each actor, whether the peer has lacked some of its changes for longer than `lateAfterMs`. */
   #late: boolean[] = [];
-  /** This node's version vector at the last check. What the peer lacks of it at the next check is late. */
+  /**
+   * The time and this node's version vector at the last check by `findLate`. A change in this vector is late if the
+   * peer still lacks it at the next check.
+   */
   #lastCheck: { readonly at: number; readonly vv: VersionVector };
-  /** Set for one frame after the peer has refused frames (NACK): that frame omits no actor. */
+  /** Whether the next frame omits no actor. The sender sets this after a NACK, and `SendStream.noteSent` clears it. */
   includesAll = false;
 
   /**
@@ -60,7 +63,7 @@ export class LazyPush {
     this.#heldUntil = want.hold ? now + HOLD_MS : 0;
   }
 
-  /** Whether the peer has sent a WANT that is no hold, and names no other source for the changes of this writer. */
+  /** Whether the peer expects the changes of the node `writer` from this node, according to its last WANT. */
   isSourceOf(writer: string): boolean {
     return this.#want?.hold === false && !this.#want.lazy.has(writer);
   }
@@ -82,7 +85,7 @@ export class LazyPush {
     this.#lastCheck = { at: now, vv: vv.clone() };
   }
 
-  /** Compensates for a stall of this process, during which the peer's messages could not be read. */
+  /** Delays the next check by the time for which this process was blocked, because it could not read ACKs meanwhile. */
   excludeStall(stallMs: number): void {
     this.#lastCheck = { at: this.#lastCheck.at + stallMs, vv: this.#lastCheck.vv };
   }

@@ -38,8 +38,8 @@ export interface ParkedFrame extends FrameVectors {
   readonly transfer?: BulkReceive;
   readonly parkedAt: number;
   /**
-   * For each actor of which the frame claims suspiciously many writes: the request that the actor's node confirm them
-   * (frame-claims.ts).
+   * Actor → the request that asks the actor's node to confirm its writes. frame-claims.ts adds an entry if the frame
+   * claims suspiciously many writes of the actor.
    */
   requests?: Map<number, { readonly id: number; readonly at: number }>;
 }
@@ -53,9 +53,9 @@ export function isApplicable(frame: FrameVectors, have: VersionVector): boolean 
 export function jointCover(queues: readonly (readonly FrameVectors[])[], vv: VersionVector): number[] {
   const taken = queues.map((queue) => queue.length);
   for (;;) {
-    // Step 1.
+    // Step 1: compute the version vector that the taken frames reach together.
     const cover = coverOf(queues, taken, vv);
-    // Step 2.
+    // Step 2: truncate each queue at the first frame that this vector does not make applicable.
     let isTruncated = false;
     queues.forEach((queue, i) => {
       const firstUncovered = queue.slice(0, taken[i]).findIndex((frame) => !isApplicable(frame, cover));

@@ -76,8 +76,9 @@ export class Progress {
   #sentThrough(member: Member, link: Link | undefined, now: number): Pick<Reading, 'wall' | 'at'> | undefined {
     const acknowledgedDot = member.acknowledged.get(this.#replica.self);
     if (acknowledgedDot < this.#lastDot) return this.#ownTimeline.timeOfDot(acknowledgedDot);
-    // The member has all writes, which normally holds up to now. But a member that has lost its link or is down may
-    // have lost its data since its last message. A member that this node has never met is not suspected of that.
+    // The member has all writes, so it is normally up to date as of now. But if it has lost its link or is down, it may
+    // have lost its data since, so report the time of its last message. A running member that this node has never been
+    // connected to counts as up to date.
     const isOutOfContact = link === undefined && (member.wasConnected || member.down);
     const at = isOutOfContact ? Math.min(member.receivedAt, now) : now;
     const ageMs = now - at;
@@ -89,7 +90,7 @@ export class Progress {
     return this.#replica.vv.get(this.#replica.self);
   }
 
-  /** An upper limit: counts the list of changed cells from a position before which the member has everything. */
+  /** An upper bound of the keys that the member lacks: the cells changed since the newest checkpoint that it covers. */
   #keysLackedBy({ acknowledged }: Member): number {
     const { vv, changes } = this.#replica;
     return acknowledged.covers(vv) ? 0 : changes.countAfter(this.#checkpoints.positionFor(acknowledged));

@@ -30,7 +30,8 @@ export interface QueueLimits {
 
 /**
  * A *full* frame, one with all cells of its sender, can make this node inspect all local cells. A leaky bucket limits
- * this work per peer. It holds a few times the cells of the largest store, and drains by INSPECTED_PER_MS.
+ * this work per peer. Its capacity, MAX_INSPECTED, is a few times the cell count of the largest store. It drains by
+ * INSPECTED_PER_MS cells per millisecond.
  */
 const MAX_INSPECTED = 2 ** 28;
 const INSPECTED_PER_MS = 1000;
@@ -38,8 +39,9 @@ const INSPECTED_PER_MS = 1000;
 /** A pause because this node had no memory for a frame. The next pause is twice as long if memory is still short. */
 interface Postponement {
   /**
-   * Whether freed memory has ended the pause early. The next pause is then not longer: collections of garbage would
-   * otherwise double it to a minute within seconds, and the peer's deletions would wait that long.
+   * Whether the pause ended early because memory was freed. In that case the next pause is not doubled. Otherwise each
+   * garbage collection would end a pause and double the next, which would reach a minute within seconds and delay the
+   * peer's deletions for that long.
    */
   wasCutShort: boolean;
   /** Frames of this epoch and earlier ones are refused. */
@@ -54,8 +56,12 @@ interface Postponement {
 /** The longest pause, as a multiple of the first. */
 const LONGEST_WAIT = 32;
 
+/** Multiples of the in-flight limits that a queue may reach behind an applicable frame (see `isStuck`). */
+const BACKLOG_FRAMES_FACTOR = 4;
+const BACKLOG_BYTES_FACTOR = 8;
+
 export class ReceiveStream implements DecoderState {
-  /** Translate the sender's numbers of actors and cells. */
+  /** `actors` and `cells` translate the sender's actor numbers and cell numbers into local ones. */
   readonly actors: ActorNumbers;
   cells: CellNumbers = new CellNumbers();
   /** The sender's version vector in the last accepted frame. */
@@ -76,9 +82,12 @@ export class ReceiveStream implements DecoderState {
   isRefused = false;
   /** The last NACK: all epochs up to this one were refused. */
   lastNack: { readonly epoch: number; readonly at: number } = { epoch: 0, at: 0 };
-  /** The pause of a postponed stream. It remains until a frame is applied again, because the next pause is longer. */
+  /**
+   * The current or last pause. It is kept after its end, because the backoff computes the next pause from it. It is
+   * cleared when a frame is applied (frame-applier.ts), or when the peer has nothing left to send (receiver.ts).
+   */
   postponed: Postponement | undefined;
-  /** The peer's version vector when the link began. */
+  /** The version vector in the peer's first ACK: the writes that the peer had when the link began. */
   initialVector: VersionVector | undefined;
   /** Whether this replica has covered `initialVector`. */
   isSynced = false;
@@ -150,7 +159,8 @@ export class ReceiveStream implements DecoderState {
   }
 
   /**
-   * Removes and returns the first unapplied bulk transfer, complete or not, so that it can continue over another link.
+   * Removes and returns the first unapplied bulk transfer, complete or not. Called when the link has closed, so that
+   * the transfer can resume over the next link.
    */
   releaseTransfer(): BulkReceive | undefined {
     const firstComplete = this.parked.findIndex(({ transfer }) => transfer !== undefined);
@@ -161,8 +171,8 @@ export class ReceiveStream implements DecoderState {
   }
 
   /**
-   * Counts the local cells that a full frame makes this node inspect. Even a short frame can cause that. Errors:
-   * MESSAGE_TOO_LARGE.
+   * Adds the local cells that a full frame makes this node inspect to the leaky bucket. The length of the frame is no
+   * measure of this work. Errors: MESSAGE_TOO_LARGE if the bucket overflows.
    */
   noteInspected(cells: number, now: number): void {
     const drained = (now - this.#inspectedAt) * INSPECTED_PER_MS;
@@ -180,12 +190,19 @@ export class ReceiveStream implements DecoderState {
       const isLate = now - head.parkedAt > parkMs;
       return isLate || this.parked.length > maxInFlight || this.parkedBytes > 2 * maxInFlightBytes;
     }
-    // The head is applicable, but may be a large frame that has to wait. A correct peer stays near `maxInFlight` and
-    // `maxInFlightBytes` behind it, so only a multiple of these limits counts as too much.
-    return this.parked.length > 4 * maxInFlight || this.parkedBytes - head.bytes > 8 * maxInFlightBytes;
+    // The head lacks no changes, but it may be a large frame that waits for its turn (frame-applier.ts). That is no
+    // reason for a NACK. So refuse only a queue that is far beyond the in-flight limits, which a correct peer observes.
+    const bytesBehindHead = this.parkedBytes - head.bytes;
+    return (
+      this.parked.length > BACKLOG_FRAMES_FACTOR * maxInFlight ||
+      bytesBehindHead > BACKLOG_BYTES_FACTOR * maxInFlightBytes
+    );
   }
 
-  /** Excludes a stall of this process from the waiting time, because the missing frames may lie in the sockets. */
+  /**
+   * Extends the timeouts of parked frames by the time for which this process was blocked. The changes that they wait
+   * for may have arrived meanwhile, and still be unread in the sockets.
+   */
   excludeStall(stallMs: number): void {
     this.parked = this.parked.map((frame) => ({ ...frame, parkedAt: frame.parkedAt + stallMs }));
   }

@@ -33,7 +33,10 @@ import type { SourceSelection } from './source-selection.js';
 
 /** Postponed frames are requested again at once if the memory use has fallen by this fraction of the limit. */
 const FREED_FRACTION = 0.05;
-/** After a frame has waited this fraction of `lateAfterMs` for other peers, its sender must send all nodes' changes. */
+/**
+ * If a frame has waited this fraction of `lateAfterMs` for changes from other peers, this node requests the changes of
+ * all nodes from the frame's sender.
+ */
 const LONG_WAIT_FRACTION = 0.2;
 
 /** The place of a frame in its stream. */
@@ -48,8 +51,9 @@ export class Receiver {
   readonly #feedback: Feedback;
   readonly #bulk: ReceiveSessions;
   /**
-   * The limits of a queue that are checked when a frame arrives: all but the waiting time. That time is too high just
-   * after a *stall*, in which this process was blocked. `excludeStall` corrects it before `tick` checks it.
+   * The queue limits without the timeout `parkMs`, for the check when a frame arrives. Just after a *stall*, in which
+   * this process was blocked, parked frames would time out wrongly. So only `tick` checks the timeout, after
+   * `excludeStall` has extended it.
    */
   readonly #lengthLimits: QueueLimits;
   /** The streams of all admitted peers. */
@@ -73,7 +77,7 @@ export class Receiver {
     this.applier = new FrameApplier(replica, options.sliceCells, claims, isSendingSmallerTransfer);
   }
 
-  /** Starts with a newly admitted peer. */
+  /** Begins to receive from a peer that the handshake has just admitted. */
   open(link: Link, now: number): void {
     const stream = new ReceiveStream(link.actors);
     this.#streams.set(link, stream);
@@ -138,7 +142,7 @@ export class Receiver {
     this.#bulk.confirm(link, stream, now);
   }
 
-  /** Handles everything that concerns all peers together, after their ticks. */
+  /** Does the periodic work that concerns all peers. Must be called after `tick` was called for each link. */
   finishTick(now: number): void {
     this.applier.noteStep();
     this.#bulk.expire(now);
@@ -179,7 +183,7 @@ export class Receiver {
     }
   }
 
-  /** Refuses frames up to this epoch, and at least those of the current one. */
+  /** Postpones the peer's frames for lack of memory, up to `epoch` or the current epoch, whichever is later. */
   #postponeEpoch(link: Link, epoch: number, now: number): void {
     const { memory, postponeMs } = this.#options;
     this.#stream(link).postpone(epoch, memory.share, now, postponeMs);
@@ -193,6 +197,7 @@ export class Receiver {
   #receiveFragment(link: Link, stream: ReceiveStream, fragment: Fragment, now: number): void {
     // The complete message; or 'more' if further fragments follow, 'gap' if one is missing.
     const message = stream.fragments.add(fragment);
+    // `fragment.length` is the length of the whole message, so memory is checked only at the first fragment.
     if (fragment.index === 0 && !this.#options.memory.hasRoomFor(fragment.length))
       return this.#postponeEpoch(link, fragment.epoch, now);
     if (message === 'gap') return this.#refuse(link, stream, fragment.epoch, now);
@@ -230,6 +235,7 @@ export class Receiver {
     // A chunk is unusable if it has a cell number without a definition.
     const isUsable = transfer.receiveChunk(r, link.actors, bytes);
     if (!isUsable) return this.#refuse(link, stream, epoch, now);
+    // Chunks are held in memory (*staged*) until their transfer is applied, so limit their total size.
     const { stagedBytes } = stream;
     if (stagedBytes <= maxStagedBytes) return;
     stream.discard();

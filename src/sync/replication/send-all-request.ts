@@ -1,6 +1,7 @@
 /**
- * Lets one peer send the changes of all nodes for a while, because its frames wait for changes that it has left out and
- * that do not arrive from elsewhere (source-selection.ts).
+ * Tracks a temporary request that one peer send the changes of all nodes. Normally a peer omits the changes that this
+ * node receives from other peers (source-selection.ts). If the omitted changes do not arrive, the peer's frames cannot
+ * be applied, and this request unblocks them.
  *
  * One peer at a time is enough, because the frames of all peers wait for the same changes. That peer sends the changes
  * of all nodes, not only the missing ones, because nodes may wait for each other in a circle.
@@ -32,7 +33,10 @@ export class SendAllRequest {
     return this.#current?.peer;
   }
 
-  /** Begins a period, unless the current one has the same peer or has just begun. Returns whether it did. */
+  /**
+   * Begins a period in which `peer` sends everything, and returns true. Returns false instead if `peer` already sends
+   * everything, or if the period of another peer has only just begun.
+   */
   begin(peer: string, now: number, lateAfterMs: number): boolean {
     const current = this.#current;
     if (current?.peer === peer) return false;
@@ -51,6 +55,7 @@ export class SendAllRequest {
     this.#current = undefined;
   }
 
+  /** The length of the next period in milliseconds. It doubles if the last period ended only recently. */
   #nextLength(now: number, lateAfterMs: number): number {
     const last = this.#last;
     const longestMs = LONGEST_PERIOD * lateAfterMs;

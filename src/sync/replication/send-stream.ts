@@ -24,8 +24,9 @@ interface Unacked {
 }
 
 export class SendStream implements EncoderState {
-  /** The cells whose keys the peer has received in this epoch, so that their numbers suffice. */
+  /** The cells that frames of this epoch have defined by their keys. Later frames send only their numbers. */
   definedCells: CellBitSet = new CellBitSet();
+  /** The changes that the peer will have once it has applied all frames in flight. */
   readonly sent: SentChanges = new SentChanges();
   /** This node's version vector in the previous frame. The next frame contains only the difference. */
   lastTop: VersionVector = new VersionVector();
@@ -36,18 +37,22 @@ export class SendStream implements EncoderState {
   seq = 0;
   /** Whether the next frame is a *full* one, with all cells instead of recent changes. */
   full = false;
-  /** Number of frames and chunks sent so far; identifies the fragments of each. */
+  /** Number of frames and chunks sent so far. It serves as the message id when a message is split into fragments. */
   messageCount = 0;
   /** Frames that the peer has not acknowledged. */
   unacked: Unacked[] = [];
   unackedBytes = 0;
-  /** When the peer last acknowledged a frame. */
+  /** The start of the timeout in `isStalled`: the last acknowledgement, or the first frame after an idle period. */
   progressAt = 0;
   readonly openedAt: number;
-  /** Whether the peer has sent an ACK on this link. */
+  /** Whether the peer has sent an ACK on this link. Until then, it may still ask to resume a bulk transfer. */
   hasAcked = false;
+  /** Decides which actors' changes are omitted, because the peer receives them from another node. */
   readonly lazyPush: LazyPush;
-  /** Whether the peer holds parts of an abandoned bulk transfer. A frame is then due, which makes it drop them. */
+  /**
+   * Whether the peer still holds chunks of an abandoned bulk transfer. If so, a frame is due even without changes,
+   * because the first frame of the new epoch makes the peer free these chunks.
+   */
   #hasAbandoned = false;
 
   constructor(lazyPush: LazyPush, now: number) {
@@ -56,7 +61,7 @@ export class SendStream implements EncoderState {
   }
 
   /**
-   * Starts an epoch.
+   * Starts a new epoch from the peer's version vector, and forgets the frames in flight and the cell definitions.
    * @param feedPosition the position in the changes feed from which the first frame is encoded
    * @param hasAbandoned whether a bulk transfer was abandoned for the new epoch
    */
@@ -96,7 +101,10 @@ export class SendStream implements EncoderState {
     this.sent.noteSent(isIncluded, top);
   }
 
-  /** Checks that this epoch has begun, and that its frames before `next` were sent. Errors: MALFORMED_MESSAGE. */
+  /**
+   * Validates an ACK or NACK: `epoch` must have begun, and its frames before `next` must have been sent. Errors:
+   * MALFORMED_MESSAGE.
+   */
   checkSent(epoch: number, next = 0): void {
     if (epoch < this.epoch || (epoch === this.epoch && next <= this.seq)) return;
     throw new MerganserError('MALFORMED_MESSAGE', `frame ${next} of epoch ${epoch} was never sent`);

@@ -37,6 +37,8 @@ import { SendStream } from './send-stream.js';
 import type { ActorFilter } from './sent-changes.js';
 
 const FIRST_EPOCH = 0;
+/** The position in the changes feed before all changes. */
+const FEED_START = 0;
 /**
  * A frame that is longer than this fraction of `maxInFlightBytes` becomes a bulk transfer, however few cells it has. As
  * one message, it could be as large as the store, which would double the memory use of both nodes.
@@ -61,7 +63,7 @@ export class Sender {
   }
 
   /**
-   * Starts with a newly admitted peer.
+   * Begins to send to a peer that the handshake has just admitted.
    * @param hasOtherSources whether the peer may also receive changes from a third node
    */
   open(link: Link, peerVector: VersionVector, hasOtherSources: boolean, now: number): void {
@@ -95,13 +97,13 @@ export class Sender {
     this.#selectCells(link, stream, wanted, base, now);
     // A frame with many cells is sent as a bulk transfer instead, which `advance` continues.
     if (this.#bulk.takeOver(link, stream, now)) return;
-    // Equals `wanted`, except that a full frame includes all actors.
+    // Get the actors again, because `#selectCells` may have made this a full frame, which includes all actors.
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
     const { confirmedDefinitions } = link.actors;
     const header = { epoch, seq, full, confirmedDefinitions, base };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
-    // The frame has few cells, but too many bytes.
+    // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
     for (const fragment of fragmentsOf(bytes, epoch, stream.messageCount++, this.#options.fragmentBytes))
@@ -111,7 +113,7 @@ export class Sender {
   /** Whether the next frame can be encoded, and its peer can apply it. */
   #canSend(link: Link, stream: SendStream): boolean {
     const { maxInFlight, maxInFlightBytes } = this.#options;
-    // A peer that does not know one of the types here cannot apply frames (known-types.ts).
+    // Send nothing if this replica uses a data type that the peer does not know, because the peer could not decode it.
     if (unknownType(this.#replica, link.admittedMember.types) !== undefined) return false;
     // A frame must not overtake a bulk transfer in progress. And while a large received frame is only partly merged,
     // the changes feed lacks changes that the version vector already covers.
@@ -138,6 +140,7 @@ export class Sender {
   receiveNack(link: Link, { epoch, vv }: Nack, now: number): void {
     const stream = this.#stream(link);
     stream.checkSent(epoch);
+    // Ignore an outdated NACK: a later epoch has already begun.
     if (epoch < stream.epoch) return;
     this.#beginEpoch(link, stream, vv, epoch + 1, now);
     stream.lazyPush.includesAll = true;
@@ -168,7 +171,7 @@ export class Sender {
     return this.#bulk.canAdvance;
   }
 
-  /** See `SendScheduler.isUrgent`. */
+  /** Whether a bulk transfer is resending cells that changed meanwhile, and must outpace the writers to finish. */
   get hasUrgentTransfer(): boolean {
     return this.#bulk.isUrgent;
   }
@@ -192,18 +195,18 @@ export class Sender {
     this.#bulk.expire(now);
   }
 
-  /** Whether a bulk transfer in progress has sent the cell. */
+  /** Whether a bulk transfer in progress has sent the cell. The store must not drop the cell while this is true. */
   isInTransfer(cell: number): boolean {
     return this.#bulk.isInTransfer(cell);
   }
 
-  /** Handles cells whose tombstones were dropped here. Their numbers will be given to other cells. */
+  /** Forgets the definitions of cells that were dropped here, because their numbers will be reused for other cells. */
   noteDropped(dropped: ReadonlySet<number>): void {
     this.#bulk.noteDropped(dropped);
     for (const { definedCells } of this.#streams.values()) for (const cell of dropped) definedCells.delete(cell);
   }
 
-  /** Excludes a stall of this process from all waiting times. */
+  /** Extends all timeouts by the time for which this process was blocked. */
   excludeStall(stallMs: number): void {
     for (const { lazyPush } of this.#streams.values()) lazyPush.excludeStall(stallMs);
   }
@@ -248,17 +251,21 @@ export class Sender {
 
   /**
    * Moves `stream.feedPosition` past cells that the peer has received from other nodes, if they are too many for a
-   * usual frame. Otherwise the first write of a node that mostly reads would wait for a scan of all that others wrote.
+   * usual frame. A node that rarely writes sends few frames, so its position falls far behind. Without this skip, its
+   * next write would wait for a scan of all cells that other nodes have changed meanwhile.
    */
   #skipKnownCells(stream: SendStream): void {
     const { changes, ghosts } = this.#replica;
+    // The largest number of cells that a frame can have without becoming a bulk transfer.
     const maxCells = this.#options.sliceCells * this.#options.lightCells;
     const cells = changes.countAfter(stream.feedPosition);
     if (cells <= maxCells) return;
     const position = this.#checkpoints.positionFor(stream.sent.vv);
-    if (cells - changes.countAfter(position) <= maxCells) return;
+    const skippedCells = cells - changes.countAfter(position);
+    if (skippedCells <= maxCells) return;
     stream.feedPosition = position;
-    // The scan would also have found the removed cells, and the peer may forget their numbers (wire/cell-encoder.ts).
+    // The peer may drop a removed cell and forget its number, so the scan marks removed cells as undefined
+    // (wire/cell-encoder.ts). The skipped cells may include removed ones, so mark all cells as undefined instead.
     if (ghosts.count > 0) stream.definedCells.clear();
   }
 
@@ -271,6 +278,6 @@ export class Sender {
   /** Starts an epoch at the beginning of the changes feed. Its first frame is a full one if the peer needs that. */
   #restartEpoch(link: Link, stream: SendStream, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
-    stream.rewind(stream.sent.vv, stream.epoch + 1, 0, now, hasAbandoned);
+    stream.rewind(stream.sent.vv, stream.epoch + 1, FEED_START, now, hasAbandoned);
   }
 }

@@ -9,8 +9,8 @@
  * and eu:4: the peer must receive eu:4 elsewhere. If that does not happen in time, the next frame includes `eu`, and
  * the feed is scanned again from before eu:4.
  *
- * Invariant: if a frame includes an actor of which the peer still lacks omitted changes, the feed is scanned from a
- * position before the first of these changes.
+ * Invariant: when a frame includes an actor that earlier frames omitted, the scan of the feed begins before the first
+ * omitted change that the peer still lacks.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
@@ -60,14 +60,18 @@ export class SentChanges {
     return top.dots.some((n, actor) => n > this.#vv.get(actor) && isIncluded(actor));
   }
 
-  /** The base of a frame with the changes of these actors that is encoded at `top`. It covers all omitted changes. */
+  /**
+   * Returns the base of a frame that is encoded at `top`. For an included actor, the base is the dot that the peer will
+   * already have. For an omitted actor it is the dot in `top`, so the peer must first get these changes elsewhere.
+   */
   baseOf(isIncluded: ActorFilter, top: VersionVector): VersionVector {
     return new VersionVector(top.dots.map((n, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), n) : n)));
   }
 
   /**
-   * The position from which the changes feed is scanned for a frame with this base: the end of the last scan, or an
-   * earlier one if that scan omitted changes which the frame includes.
+   * Returns the position in the changes feed at which the scan for the next frame begins. Usually that is `lastScan`,
+   * the end of the previous scan. If the frame includes changes that were omitted before, the scan goes back to a
+   * checkpoint that `base` covers.
    */
   scanFrom(lastScan: number, isIncluded: ActorFilter, base: VersionVector, checkpoints: FeedCheckpoints): number {
     const includesOmitted = this.#omitted.dots.some((n, actor) => n > this.#vv.get(actor) && isIncluded(actor));

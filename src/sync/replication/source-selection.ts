@@ -43,7 +43,7 @@ export function isSameSelection(one: Selection, two: Selection): boolean {
   return one.hold === two.hold && one.lazy.size === two.lazy.size && [...one.lazy].every((node) => two.lazy.has(node));
 }
 
-/** How long a choice by rule 1 stays at least, as a multiple of `lateAfterMs`. */
+/** The minimum time for which a source chosen by rule 1 is kept, as a multiple of `lateAfterMs`. */
 const PINNED_FOR = 30;
 /** Number of selections per `lateAfterMs`. */
 const SELECTIONS = 4;
@@ -58,6 +58,7 @@ export class SourceSelection {
   readonly #isSourceFor: (peer: string, writer: string) => boolean;
   /** Returns whether a peer has finished joining. */
   readonly #hasServed: (peer: string) => boolean;
+  /** Chooses a single source for all changes while this node is far behind. */
   readonly #catchUp: CatchUp;
   /**
    * Writer → its source by rule 1 or 5, which is kept (*pinned*) until the given time. An entry expires only while
@@ -67,14 +68,14 @@ export class SourceSelection {
   readonly #sendAll = new SendAllRequest();
   /** Cache for one call of `select`: number of writes per node in each version vector. */
   readonly #sums = new Map<VersionVector, Map<string, number>>();
-  /** Number of dots in this node's version vector at the last selection. */
+  /** The sum of this node's version vector at the last selection. `#expirePinned` detects new writes with it. */
   #dotsAtSelection = 0;
-  /** Whether the basis of the last selection has changed. */
+  /** Whether a link has changed, or a peer was requested to send everything, since the last selection. */
   #isOutdated = true;
   #selectedAt = Number.NEGATIVE_INFINITY;
   /** Version of the actor table at the last selection. */
   #actorsVersion = -1;
-  /** For each actor, the highest dot that any peer had at the last comparison. */
+  /** For each actor, the highest dot that any peer had at `#comparedAt`, when rule 1 was last checked. */
   #offered = new VersionVector();
   #comparedAt = Number.NEGATIVE_INFINITY;
 
@@ -103,7 +104,9 @@ export class SourceSelection {
     if (node !== undefined) this.#catchUp.noteConnected(node);
   }
 
-  /** Lets a peer send everything for a while, because its frames wait for changes that it has. */
+  /**
+   * Makes a peer send the changes of all nodes for a while. Called when its frames wait for changes that it omitted.
+   */
   requestAll(peer: string, now: number, lateAfterMs: number): void {
     if (this.#sendAll.begin(peer, now, lateAfterMs)) this.#isOutdated = true;
   }
@@ -114,7 +117,7 @@ export class SourceSelection {
     return hasChanged || this.#catchUp.isActive || now - this.#selectedAt >= lateAfterMs / SELECTIONS;
   }
 
-  /** The request for each peer, in the given order. */
+  /** Selects the sources, and returns the content of the WANT for each peer, in the order of `peers`. */
   select(peers: readonly Candidate[], vv: VersionVector, now: number, lateAfterMs: number): Selection[] {
     this.#isOutdated = false;
     this.#selectedAt = now;
@@ -134,6 +137,10 @@ export class SourceSelection {
     });
   }
 
+  /**
+   * While this node is far behind, `source` sends everything. Peers that could send the same backlog are put on hold,
+   * and the remaining peers send only their own changes.
+   */
   #selectForCatchUp(source: string, peers: readonly Candidate[], vv: VersionVector): Selection[] {
     return peers.map((peer) => {
       if (peer.node === source) return { hold: false, lazy: new Set() };
@@ -144,9 +151,7 @@ export class SourceSelection {
     });
   }
 
-  /**
-   * Ends the choices that rule 1 has made, if their time is over, and if anything was written since the last selection.
-   */
+  /** Removes the expired entries of `#pinned`. Does nothing if there was no write since the last selection. */
   #expirePinned(vv: VersionVector, now: number): void {
     const dots = vv.dots.reduce((sum, n) => sum + n, 0);
     if (dots === this.#dotsAtSelection) return;
@@ -155,8 +160,8 @@ export class SourceSelection {
   }
 
   /**
-   * Rule 1: finds the writers of changes that a peer had at the last comparison and this node still lacks. The source
-   * of each is now the peer with most of its changes.
+   * Rule 1: a writer is late if this node still lacks some of its changes that a peer had at the previous call. For
+   * each late writer, pins the peer that has most of the writer's changes as the source.
    */
   #pinSourcesOfLateWriters(peers: readonly Candidate[], vv: VersionVector, now: number, lateAfterMs: number): void {
     this.#offered.dots.forEach((offeredDot, actor) => {
@@ -184,17 +189,18 @@ export class SourceSelection {
     // Rule 1, or an earlier choice by rule 5.
     const pinned = this.#pinned.get(writer);
     if (pinned !== undefined) return pinned.source;
-    // Rule 2.
+    // Rule 2: a connected writer in this region sends its changes itself.
     const isLinked = peers.some((peer) => peer.node === writer);
     if (isLinked && this.#regionOf(writer) === this.#region) return writer;
-    // Rule 3.
+    // Rule 3: the writer's relay in this region forwards the changes.
     const sameRegion = peers.filter((peer) => peer.region === this.#region && peer.node !== writer);
     const relay = rendezvous(writer, [this.#ownName, ...sameRegion.map((peer) => peer.node).filter(this.#hasServed)]);
-    // A relay without a link to the writer may depend on this node. Each would then wait for the other.
+    // Skip a relay that requests these changes from this node, as it may if it has no link to the writer. Otherwise the
+    // two nodes would wait for each other.
     if (relay !== this.#ownName && !this.#isSourceFor(relay, writer)) return relay;
-    // Rule 4.
+    // Rule 4: no other node relays the changes, so get them directly from the writer.
     if (isLinked) return writer;
-    // Rule 5.
+    // Rule 5: there is no link to the writer. Keep the best peer as the source until a link changes.
     const otherRegions = peers.filter((peer) => peer.region !== this.#region);
     const source = this.#peerWithMostWrites(writer, otherRegions.length > 0 ? otherRegions : peers);
     if (source !== undefined) this.#pinned.set(writer, { source, until: Number.POSITIVE_INFINITY });
@@ -202,7 +208,7 @@ export class SourceSelection {
   }
 
   #peerWithMostWrites(writer: string, peers: readonly Candidate[]): string | undefined {
-    // Hashing decides between equal peers. The key includes this node's name, so that not all nodes choose the same.
+    // Break ties by hashing. The key includes this node's name, so that different nodes choose different peers.
     const tieKey = writer + this.#ownName;
     let best: string | undefined;
     let mostWrites = 0;
@@ -232,7 +238,10 @@ export class SourceSelection {
   }
 }
 
-/** Rendezvous hashing (Thaler, Ravishankar, 1998): nodes that know the same names choose the same one. */
+/**
+ * Returns the name that has the highest hash together with `key` (rendezvous hashing; Thaler, Ravishankar, 1998). Nodes
+ * that know the same names therefore choose the same name, without coordination.
+ */
 function rendezvous(key: string, names: readonly string[]): string {
   let best = '';
   let highest = -1;

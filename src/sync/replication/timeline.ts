@@ -7,7 +7,7 @@
  * `us` up to 12:00.
  *
  * Memory is bounded: older readings are kept at growing distances, which makes answers coarser but never wrong. While
- * nothing is written, a single reading moves along.
+ * nothing is written, each new reading replaces the previous one.
  * Cost: a look at 64 readings per heartbeat.
  */
 export interface Reading {
@@ -24,7 +24,7 @@ const MAX_READINGS = 64;
 export class Timeline {
   #readings: Reading[] = [];
 
-  /** Times and dots must not decrease. */
+  /** Appends a reading. Its times and its dot must not be lower than those of the previous reading. */
   note(reading: Reading): void {
     const [secondLast, last] = this.#readings.slice(-2);
     // For a period without writes, its first and its last reading suffice.
@@ -48,9 +48,9 @@ export class Timeline {
 }
 
 /**
- * Removes the entry that is missed least: the one that leaves the smallest gap, relative to its age. Example: a gap of
- * a minute an hour ago (1/60) is smaller than a gap of two seconds ten seconds ago (1/5). The first and the last entry
- * always stay.
+ * Removes one entry from a list that is sorted by `at`: the entry that leaves the smallest gap, relative to its age.
+ * Example: a gap of a minute an hour ago (1/60) is smaller than a gap of two seconds ten seconds ago (1/5). The first
+ * and the last entry always stay.
  */
 export function thin(entries: { readonly at: number }[], now: number): void {
   let smallestGap = Number.POSITIVE_INFINITY;
@@ -58,7 +58,7 @@ export function thin(entries: { readonly at: number }[], now: number): void {
   for (let i = 1; i < entries.length - 1; i++) {
     const before = entries[i - 1]?.at as number;
     const after = entries[i + 1]?.at as number;
-    // The age is at least 1, because it is a divisor.
+    // Add 1 to avoid a division by zero.
     const age = now - after + 1;
     const relativeGap = (after - before) / age;
     if (relativeGap >= smallestGap) continue;

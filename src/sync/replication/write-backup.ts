@@ -58,7 +58,8 @@ export class WriteBackup {
    */
   ensure(dot: number): boolean {
     const { members, own } = this.#membership;
-    // An empty member table proves that the node is alone only if the table is complete (completeness.ts).
+    // Having no members proves that this node is alone only if `own.complete` is set, which means that its member table
+    // names every node that has ever written.
     if (members.isEmpty) return own.complete;
     if (!this.#isOnEnoughMembers(dot)) return false;
     if (!this.#disk.isPending(dot)) return true;
@@ -66,7 +67,10 @@ export class WriteBackup {
     return false;
   }
 
-  /** An overdue write needs one member. A newer write also needs every connected member, except late joiners. */
+  /**
+   * An overdue write needs the acknowledgement of any one member. A newer write also needs that of every connected
+   * member, except for joining members that lag behind (`isAcknowledging`).
+   */
   #isOnEnoughMembers(dot: number): boolean {
     const isOverdue = dot <= this.#overdueDot;
     let isOnAnyMember = false;

@@ -36,7 +36,7 @@ export function groupDigests(walk: DigestWalk): Int32Array {
   return digests;
 }
 
-/** The groups that differ from those of the other side. */
+/** Returns the numbers of the groups for which this side's digest differs from the other side's in `theirs`. */
 export function differingGroups(walk: DigestWalk, theirs: Int32Array): number[] {
   const own = groupDigests(walk);
   const differing: number[] = [];
@@ -50,7 +50,7 @@ export function bucketsOf(walk: DigestWalk, group: number): Int32Array {
   return walk.sums.slice(group * halves, (group + 1) * halves);
 }
 
-/** The buckets of a group that differ from those of the other side. */
+/** Returns the numbers of the buckets in `group` with a digest that differs from `theirs`. Skips excluded buckets. */
 export function differingBuckets(walk: DigestWalk, group: number, theirs: Int32Array): number[] {
   const own = bucketsOf(walk, group);
   const first = group * bucketsPerGroup(walk);

@@ -35,19 +35,19 @@ class Ceiling extends VersionVector {
 }
 
 const CEILING = new Ceiling();
-/** In place of the receiver's version vector: nothing is left out of the encoded state. */
+/** Passed to `Crdt.write` instead of the receiver's version vector, to encode the whole state rather than a delta. */
 const WHOLE_STATE = undefined;
 
 /**
- * Deletes the slots of a cell that cannot be valid, and returns its encoded state; undefined if it has none, or if the
- * state is too large.
+ * Returns the encoded state of a cell; undefined if the cell has no state, or if the state is too large. As a side
+ * effect, first deletes the slots of the cell that cannot be valid, so that this damage is not sent to the peer.
  */
 export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | undefined {
   const { cells, slots } = replica;
   const cell = cellAt(replica, path);
   if (cell === NO_CELL) return undefined;
   replica.repair(() => {
-    // A large frame may still have changes for the cell.
+    // Large frames are merged lazily, so first merge their pending changes for this cell.
     replica.resolveTree(cell);
     dropImpossible(replica, cell);
   });
@@ -58,7 +58,10 @@ export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | 
   return w.length <= MAX_STATE_BYTES ? w.finish() : undefined;
 }
 
-/** Recognises a long log, doc or top without reading it, which could take seconds. */
+/**
+ * Whether the state exceeds MAX_STATE_BYTES, judged without encoding it, which could take seconds. Types with long
+ * states, such as logs and docs, implement `divide`, which returns parts only for a state above the limit.
+ */
 function isTooLarge(replica: Replica, cell: number): boolean {
   const head = replica.cells.head(cell);
   return replica.type(cell).divide?.(replica.slots, head, replica.vv, MAX_STATE_BYTES) !== undefined;
@@ -66,9 +69,9 @@ function isTooLarge(replica: Replica, cell: number): boolean {
 
 /**
  * Joins a peer's state of a cell into the local one. Returns whether anything changed. Errors: MALFORMED_MESSAGE.
- * @param mayGuess whether to repair also one write with two contents, such as `us:5` with the values 3 and 7. Two
- *   replicas cannot tell which is damaged. The guess prefers the replica that made the write, or else the larger value.
- *   It also decides if only one side has the trace of an old removal (store/repair.ts, rule 2)
+ * @param mayGuess whether to repair even if two replicas cannot tell which of them is damaged. Example: the write
+ *   `us:5` has the value 3 here and 7 at the peer. The guess prefers the replica that made the write, or else the
+ *   larger value. A guess is also needed if only one side has the trace of an old removal (store/repair.ts, rule 2)
  */
 export function mergeForRepair(
   replica: Replica,
@@ -84,13 +87,13 @@ export function mergeForRepair(
   const actor = (remote: number): number => link.actors.toLocal(remote);
   const highestDots = new VersionVector();
   const peerHead = type.read(peerSlots, new Reader(state), { top: CEILING, actor, highestDots });
-  // Writes that this replica has not seen will arrive in a frame, or do not exist.
+  // Ignore a state with dots that this replica has not seen. If these writes are real, a frame will deliver them.
   if (peerHead === NO_SLOT || hasDotsBeyond(peerSlots, peerHead, vv) || !vv.covers(highestDots)) return false;
   const cell = findOrCreate(replica, path);
-  // A guess must know which writes the peer has made itself.
+  // A guess prefers the replica that made a write, so it needs the peer's actor.
   const peerActor = link.process && actors.actorOfIncarnation(link.process.node, link.process.incarnation);
   return replica.repair(() => {
-    // A large frame may still have changes for the cell.
+    // Large frames are merged lazily, so first merge their pending changes for this cell.
     replica.resolveTree(cell);
     if (isTooLarge(replica, cell)) return false;
     const before = cellDigest(replica, cell);

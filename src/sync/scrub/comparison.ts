@@ -51,7 +51,7 @@ export const MAX_REPAIRED = 1000;
 export const ABSENT: Digest = { high: 0, low: 0 };
 
 export interface ComparisonResult {
-  /** False if no comparison was possible; `reason` explains that. */
+  /** False if the comparison failed or was cancelled; `reason` has the cause. */
   readonly compared: boolean;
   readonly reason: string;
   /** The fraction of the buckets that were compared. The others were being written. */
@@ -100,6 +100,7 @@ export abstract class Comparison {
     if (this.outcome === undefined) this.handle(message);
   }
 
+  /** Processes a message from the other side. Not called after the comparison has ended. */
   protected abstract handle(message: DigestMessage): void;
   /** Called at each step until there is a cut. */
   protected abstract awaitCut(): void;
@@ -107,7 +108,7 @@ export abstract class Comparison {
   protected abstract finishWalk(walk: DigestWalk): void;
   /** Called when the cells of the buckets that differ are listed. */
   protected abstract finishList(list: CellList): void;
-  /** Like `giveUp`, but also tells the other side to stop. */
+  /** Ends the comparison without a result, and sends the other side a message to do the same. */
   protected abstract fail(reason: string): void;
 
   /** Whether there are cells to process now. */
@@ -118,7 +119,7 @@ export abstract class Comparison {
     return canWalk || this.list?.done === false;
   }
 
-  /** Whether the last step ended before it had processed its number of cells, because long cells used up its time. */
+  /** Whether the last `step` processed fewer cells than requested, because large cells used up its time. */
   get isInterrupted(): boolean {
     return (this.list ?? this.walk)?.isInterrupted === true;
   }
@@ -130,7 +131,7 @@ export abstract class Comparison {
     if (this.outcome !== undefined || replica.unmergedCells > 0) return;
     if (walk === undefined) return this.awaitCut();
     if (!walk.done) {
-      // The other side chose the cut, so some of its writes may still be in transit.
+      // Wait until this replica has reached the cut. If the other side chose it, some writes may still be in flight.
       if (!replica.vv.covers(walk.cut)) return;
       walk.step(cells);
       if (walk.done) this.finishWalk(walk);
@@ -140,7 +141,7 @@ export abstract class Comparison {
     }
   }
 
-  /** Excludes the buckets of cells that are about to be dropped from the comparison. */
+  /** Called before the replica drops tombstones. Excludes their buckets, so that the cells do not appear to be lost. */
   noteDropped(dropped: ReadonlySet<number>): void {
     if (this.walk !== undefined) for (const cell of dropped) this.walk.exclude(cell);
   }
@@ -161,8 +162,8 @@ export abstract class Comparison {
    * @param bits log2 of the number of buckets
    */
   protected startWalk(cut: VersionVector, seed: number, bits: number): void {
-    // The ghost floor covers all removals whose tombstones were dropped. If such a removal lies after the cut, the cell
-    // existed at the cut, but has left no trace here. It would look like a lost cell.
+    // The ghost floor covers all removals whose tombstones were dropped. Fail if one of them is newer than the cut: its
+    // cell existed at the cut but has left no trace here, so it would be reported as lost.
     if (cut.covers(this.replica.ghostFloor)) this.walk = new DigestWalk(this.replica, cut, seed, bits);
     else this.fail('removals are forgotten too fast');
   }
@@ -183,7 +184,7 @@ export abstract class Comparison {
 
   /**
    * Merges the other side's state of a cell, unless the cell has changed here since the cut.
-   * @param compared the digest that this side's cell had
+   * @param compared the digest of this side's cell in the comparison; ABSENT if this side did not have the cell
    */
   protected repair({ path, state, mayGuess }: CellState, compared: Digest): void {
     if (state === undefined || !this.#isUnchanged(path, compared)) return;
@@ -193,6 +194,7 @@ export abstract class Comparison {
   /** Whether the cell still has the compared state. */
   #isUnchanged(path: CellPath, compared: Digest): boolean {
     const cell = cellAt(this.replica, path);
+    // Large frames are merged lazily, so first merge their pending changes for this cell.
     this.replica.resolveTree(cell);
     if (cell === NO_CELL) return isSameDigest(compared, ABSENT) && !this.wasDropped(path);
     return !hasNewerChanges(this.replica, cell, (this.walk as DigestWalk).cut);
@@ -217,7 +219,7 @@ export function pathAsText({ tag, parent, key }: CellPath): string {
   return `${parent === undefined ? '' : pathAsText(parent)}/${tag} ${key.join(' ')}`;
 }
 
-/** The error for a message that only the other side may send. */
+/** The error for a message that does not fit its sender's role, such as a CUT from the requester. */
 export function wrongSide(kind: DigestMessage['kind']): MerganserError {
   return new MerganserError('MALFORMED_MESSAGE', `${kind} from the wrong side`);
 }

@@ -34,6 +34,7 @@ export const MAX_BITS = 16;
 /** The first eight hash bits select the group, regardless of the number of buckets. */
 export const GROUPS = 256;
 
+/** The index of a kind in this list is its byte on the wire, so the order must not change. */
 export const DIGEST_KINDS = [
   'ask',
   'cut',
@@ -52,17 +53,17 @@ export const DIGEST_KINDS = [
 /** The state of a cell at one side, for the repair of the other. */
 export interface CellState {
   readonly path: CellPath;
-  /** Undefined if the side has none. */
+  /** The encoded state; undefined if the sender has no state for the cell, or if the state is too large. */
   readonly state: Uint8Array | undefined;
-  /** Whether it answers a state of the other side. */
+  /** False in the requester's REPAIR, true in the responder's reply. */
   readonly isAnswer: boolean;
-  /** Whether to repair also one write with two contents, of which neither is known to be right (cell-repair.ts). */
+  /** Whether to repair even if the two replicas cannot tell which of them is damaged (cell-repair.ts). */
   readonly mayGuess: boolean;
 }
 
 /**
- * `sums` is a list of digests, with two integers for each. `excluded` has one bit per bucket. `numbers` are those of
- * groups in OPEN, and of buckets in LIST.
+ * `sums` is a list of digests, with two 32-bit integers per digest. `excluded` is a bitmap of the buckets that are left
+ * out of the comparison. `numbers` holds group numbers in OPEN, and bucket numbers in LIST.
  */
 export type DigestMessage = { readonly id: number } & (
   | {
@@ -87,13 +88,13 @@ export type DigestMessage = { readonly id: number } & (
       readonly kind: 'end';
       /** False if the comparison has failed. */
       readonly compared: boolean;
-      /** A lower limit of the number of differing cells, and the first of them. */
+      /** A lower bound of the number of differing cells. `paths` names the first of these cells. */
       readonly differing: number;
       readonly paths: readonly CellPath[];
     }
 );
 
-/** Flag of ASK, in the byte with the number of bits. */
+/** In ASK, this flag shares a byte with `bits`. */
 const IS_URGENT = 0x80;
 /** Flags of REPAIR. */
 const IS_ANSWER = 1;
@@ -108,6 +109,7 @@ const INT_BYTES = 4;
 const MIN_PATH_BYTES = 3;
 const MIN_CELL_BYTES = MIN_PATH_BYTES + 9;
 
+/** @param confirmed number of this node's actor definitions that the peer has confirmed. Only later ones are sent */
 export function writeDigestMessage(message: DigestMessage, table: ActorTable, confirmed: number): Uint8Array {
   const w = new Writer();
   w.byte(DIGEST);
@@ -257,7 +259,7 @@ function readCells(r: Reader): { cells: ListedCell[]; last: boolean } {
 const NO_PARENT = 0;
 const SAME_TYPE = 1;
 const BY_PATH = 2;
-/** Maximum nesting: a map, a set in one of its fields, an element of that set. */
+/** Maximum number of ancestors of a cell. The deepest case is an element of a set in a field of a map. */
 const MAX_DEPTH = 2;
 
 function writePath(w: Writer, { tag, parent, key }: CellPath): void {

@@ -24,17 +24,17 @@ import { type CellState, type DigestMessage, MAX_BITS, MIN_BITS } from './digest
 const MAX_LISTED = 64;
 /** Maximum number of cells that the other side may list. */
 const MAX_THEIR_CELLS = 65_536;
-/** Maximum number of differing cells that the other side learns by name. */
+/** Maximum number of differing cells that the END message names. */
 const MAX_REPORTED_PATHS = 100;
-/** Cells per bucket, unless there are very few or very many. */
+/** The targeted number of cells per bucket. MIN_BITS and MAX_BITS limit the resulting number of buckets. */
 const CELLS_PER_BUCKET = 4;
 
 /**
  * What to do with differences:
  *
- *   report   nothing else: a comparison on request
- *   repair   repairs those where one side clearly lost data: a comparison in the background
- *   guess    repairs also those that two replicas cannot decide: on request, if an operator allows it
+ *   report   only reports them. Used for a comparison that an operator has requested
+ *   repair   repairs cells of which one side has clearly lost data. Used in the background
+ *   guess    also repairs cells for which it is unclear which side is right. An operator must allow this
  */
 export type RepairMode = 'report' | 'repair' | 'guess';
 
@@ -67,7 +67,7 @@ export class Requester extends Comparison {
   #hasAllTheirCells = false;
   /** Undefined until the cells of both sides were compared. */
   #differences: readonly Difference[] | undefined;
-  /** Differing cells whose state the other side has not sent yet. */
+  /** The differing cells for which this side has sent REPAIR and awaits the reply, by `pathAsText`. */
   readonly #awaitedStates = new Map<string, Difference>();
 
   /** Starts the comparison. */
@@ -111,7 +111,10 @@ export class Requester extends Comparison {
     this.#compareTotals();
   }
 
-  /** Continues when the totals of both sides are known. */
+  /**
+   * Compares the digests of all cells, and requests the group digests unless they match. Called when the local walk
+   * ends and when TOTAL arrives. These happen in either order, and only the later call proceeds.
+   */
   #compareTotals(): void {
     const { walk } = this;
     if (walk?.done !== true || this.#theirTotal === undefined || this.#haveComparedTotals) return;
@@ -122,6 +125,7 @@ export class Requester extends Comparison {
     this.send({ kind: 'excluded', id: this.id, excluded: walk.excluded });
   }
 
+  /** Handles GROUPS: requests the bucket digests of each group that differs. */
   #compareGroups(excluded: Uint8Array, theirs: Int32Array): void {
     const { walk } = this;
     if (walk?.done !== true) return;
@@ -131,6 +135,7 @@ export class Requester extends Comparison {
     this.send({ kind: 'open', id: this.id, numbers: [...this.#requestedGroups] });
   }
 
+  /** Handles BUCKETS for one group. After the last group, both sides list the cells of the differing buckets. */
   #compareBuckets(group: number, theirs: Int32Array): void {
     const { walk } = this;
     if (walk?.done !== true || !this.#requestedGroups.delete(group)) return;
@@ -153,10 +158,13 @@ export class Requester extends Comparison {
     this.#compareCells();
   }
 
-  /** Continues when the cells of both sides are known. */
+  /**
+   * Finds the differing cells and starts their repair. Does nothing until the cell lists of both sides are complete.
+   */
   #compareCells(): void {
     if (this.list?.done !== true || !this.#hasAllTheirCells || this.#differences !== undefined) return;
     const found = differencesOf(this.list.found, this.#theirCells);
+    // A cell is not lost if this side has merely dropped its tombstone during the comparison.
     this.#differences = found.filter(({ path }) => !this.wasDropped(path));
     if (this.#mode === 'report' || this.#differences.length === 0) return this.#complete();
     for (const difference of this.#differences.slice(0, MAX_REPAIRED)) {
@@ -186,7 +194,8 @@ export class Requester extends Comparison {
 
   #endBothSides({ compared, reason }: Pick<ComparisonResult, 'compared' | 'reason'>): void {
     const paths = (this.#differences ?? []).map(({ path }) => path);
-    // Not all buckets are listed, but each one that differs contains at least one such cell.
+    // `paths` covers at most MAX_LISTED buckets. Every differing bucket has at least one differing cell, so the number
+    // of these buckets is a lower bound too.
     const differing = Math.max(paths.length, this.#differingBuckets.length);
     this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
     this.finish({ compared, reason, differing: paths });

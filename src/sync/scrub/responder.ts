@@ -19,7 +19,7 @@ export class Responder extends Comparison {
   readonly #ask: Ask;
   /** Groups whose buckets were sent. */
   readonly #sentGroups = new Set<number>();
-  /** Number of states that the requester has sent. */
+  /** Number of REPAIR messages received. Messages beyond MAX_REPAIRED are ignored. */
   #receivedStates = 0;
 
   constructor(replica: Replica, link: Link, ask: Ask, send: (message: DigestMessage) => void) {
@@ -36,6 +36,7 @@ export class Responder extends Comparison {
     this.send({ kind: 'cut', id: this.id, vv });
   }
 
+  /** Called when all local cells are hashed. Sends TOTAL, the digest of all buckets. */
   protected finishWalk(walk: DigestWalk): void {
     this.send({ kind: 'total', id: this.id, total: totalOf(walk), isAnyExcluded: walk.excludedShare > 0 });
   }
@@ -62,6 +63,7 @@ export class Responder extends Comparison {
     }
   }
 
+  /** Answers EXCLUDED with the digest of each group, leaving out the buckets that changed on either side. */
   #sendGroups(walk: DigestWalk, excluded: Uint8Array): void {
     walk.excludeAll(excluded);
     this.send({ kind: 'groups', id: this.id, excluded: walk.excluded, sums: groupDigests(walk) });
@@ -73,6 +75,7 @@ export class Responder extends Comparison {
     this.send({ kind: 'buckets', id: this.id, group, sums: bucketsOf(walk, group) });
   }
 
+  /** Called when the cells that LIST has requested are collected. Sends their names and digests. */
   protected finishList({ found }: CellList): void {
     // At least one message is sent, even for an empty list.
     for (let at = 0; at === 0 || at < found.length; at += CELLS_PER_MESSAGE) {
@@ -88,7 +91,7 @@ export class Responder extends Comparison {
     if (this.#receivedStates > MAX_REPAIRED) return;
     const compared = this.#comparedDigest(cell.path);
     if (compared === undefined) return;
-    // Must be sent before anything changes: the other side decides by the compared state.
+    // Reply before repairing, because the requester must base its own repair on the state that was compared.
     this.sendState(cell.path, { isAnswer: true, mayGuess: cell.mayGuess });
     this.repair(cell, compared);
   }

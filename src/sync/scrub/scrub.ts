@@ -50,6 +50,7 @@ const IDLE_FACTOR = 10;
 const RETRY_FACTOR = 4;
 /** Number of differing cells whose names are kept for `status`. */
 const KEPT_NAMES = 100;
+/** The reason that is reported if a comparison is refused or cancelled in favour of another one. */
 const BUSY = 'it is being compared with another node';
 
 /** The result of the last comparison with a peer. */
@@ -64,13 +65,14 @@ interface Verdict {
 }
 
 export interface ScrubOptions {
+  /** The usual interval between two background comparisons with the same peer. */
   readonly scrubMs: number;
 }
 
 /** A requested comparison; `outcome` is set when it has finished. */
 export interface RequestedComparison {
   readonly member: Member;
-  /** Whether an operator allows to repair differences, also those that two replicas cannot decide. */
+  /** Whether to repair the differences, even if that requires guessing which replica is right. */
   readonly repair: boolean;
   outcome: ComparisonResult | undefined;
 }
@@ -78,6 +80,7 @@ export interface RequestedComparison {
 /** A comparison in progress. */
 interface Running {
   readonly comparison: Comparison;
+  /** Undefined for a background comparison, and for a comparison that a peer has started. */
   readonly request: RequestedComparison | undefined;
   /** The start of the timeout: when the other side last sent a message, or this side last read a long cell. */
   activeAt: number;
@@ -92,6 +95,7 @@ export class Scrub {
   readonly #nextAt = new WeakMap<Member, number>();
   /** This node's version vector at the last comparison with each member. */
   readonly #comparedVectors = new WeakMap<Member, VersionVector>();
+  /** Requested comparisons that have not started yet, oldest first. */
   #requests: RequestedComparison[] = [];
   /** The comparison that this node started. */
   #started: Running | undefined;
@@ -109,7 +113,7 @@ export class Scrub {
     });
   }
 
-  /** Requests a comparison with a peer. It waits only for earlier requests. */
+  /** Queues a comparison with a peer, ahead of all background comparisons. Its result will appear in `outcome`. */
   request(member: Member, repair: boolean): RequestedComparison {
     const request: RequestedComparison = { member, repair, outcome: undefined };
     this.#requests.push(request);
@@ -123,7 +127,8 @@ export class Scrub {
   }
 
   /**
-   * Whether `tick` should be called again at once: a comparison was requested, or long cells cut its last step short.
+   * Whether `tick` should be called again at once. That is the case if a requested comparison can start or continue, or
+   * if large cells made a comparison end its last step early.
    */
   get hasUrgentWork(): boolean {
     if (this.#requests.length > 0 && this.#started?.request === undefined) return true;
@@ -144,9 +149,10 @@ export class Scrub {
     };
   }
 
-  /** Processes a message of a comparison. Ignores those of comparisons that have ended. Errors: MALFORMED_MESSAGE. */
+  /** Processes a DIGEST message, or ignores it if its comparison has ended. Errors: MALFORMED_MESSAGE. */
   receive(link: Link, r: Reader, now: number): void {
     const message = readDigestMessage(r, link.actors);
+    // Throws if the peer claims writes of this node that this node has never sent.
     if ('vv' in message) checkOwnWrites(message.vv, this.#replica);
     if (message.kind === 'ask') return this.#serve(link, message, now);
     const running = this.#running.find(({ comparison }) => comparison.link === link && comparison.id === message.id);
@@ -180,7 +186,7 @@ export class Scrub {
     return [this.#started, this.#served].filter((running) => running !== undefined);
   }
 
-  /** Makes room for an urgent comparison. */
+  /** Cancels `running` if it is a background comparison, to make room for an urgent one. */
   #cancelBackground(running: Running | undefined, now: number): void {
     if (running === undefined || running.comparison.isUrgent) return;
     running.comparison.cancel(BUSY);
@@ -211,7 +217,8 @@ export class Scrub {
   #start(link: Link, request: RequestedComparison | undefined, now: number): void {
     // Both sides may start at the same time, so their ids must differ: the node with the higher name uses odd ids.
     const hasHigherName = this.#replica.node > link.admittedMember.node;
-    const id = 2 * ++this.#lastId + (hasHigherName ? 1 : 0);
+    this.#lastId++;
+    const id = 2 * this.#lastId + (hasHigherName ? 1 : 0);
     // The seed differs for each comparison (0x9e3779b1 scatters consecutive ids), so that the cells are distributed
     // differently over the buckets.
     const seed = (Math.imul(this.#lastId, 0x9e3779b1) ^ (now * 1000)) >>> 0;
@@ -287,7 +294,7 @@ function modeOf(request: RequestedComparison | undefined): RepairMode {
   return request.repair ? 'guess' : 'report';
 }
 
-/** Decodes a name; one that is not valid text is shown as numbers. */
+/** Decodes a name as UTF-8. If the name is not valid UTF-8, returns its bytes as numbers. */
 export function readable(bytes: Uint8Array): string {
   try {
     return fromUtf8(bytes);

@@ -7,8 +7,8 @@
  * Example: the sender has the number 3 for the actor of `eu`, and this node has the number 1. After the definition "3
  * is `eu`", the dot (3, 20) in a message means the dot (1, 20) here.
  *
- * A node counts its definitions: the *index* of a definition is the number of earlier ones. Each message contains those
- * that the peer has not confirmed, usually none:
+ * A node numbers its definitions from 0; this number is the *index*, and `ActorTable.version` is their total count.
+ * Each message contains the definitions that the peer has not confirmed, usually none:
  *
  *   definitions = number of confirmed definitions, number of all definitions, count, definition…
  *   definition  = actor number, index − confirmed, node, incarnation, issuers
@@ -65,15 +65,18 @@ export class ActorNumbers {
   /** Version of the local actor table at the last `recheckDivergedWrites`. */
   #checkedVersion = 0;
 
-  /** @param wall the clock, to check the definitions of a peer. Those of the node's own files need no check */
+  /**
+   * @param wall returns the wall clock time, which is needed to validate the issuers in a peer's definitions. It is
+   * omitted when the node reads its own files, which need no validation
+   */
   constructor(replica: ReplicaView, wall?: () => number) {
     this.#replica = replica;
     this.#wall = wall;
   }
 
   /**
-   * The local number for a number of the sender. Errors: MALFORMED_MESSAGE for an undefined number; those of
-   * `ActorTable.intern`; DIVERGED_WRITES.
+   * Translates one of the sender's actor numbers. The first call for an actor adds it to the local actor table.
+   * Errors: MALFORMED_MESSAGE for an undefined number; DIVERGED_WRITES; the errors of `ActorTable.intern`.
    */
   toLocal(remote: number): number {
     const defined = this.#defined[remote];
@@ -87,12 +90,18 @@ export class ActorNumbers {
     return defined.local;
   }
 
-  /** Checks whether the sender can have all dots of a defined actor up to `n`. Errors: DIVERGED_WRITES. */
+  /**
+   * Checks the peer's claim to have the dots 1 to `n` of an actor. Errors: DIVERGED_WRITES if either node has a write
+   * with a dot that a restarted process has issued again.
+   */
   checkClaimed(remote: number, n: number): void {
     checkClaim(this.#replica, this.peer, claimOf(this.#defined[remote] as DefinedActor, n));
   }
 
-  /** Checks an actor before a frame that raises it to `n` is applied. Errors: DIVERGED_WRITES. */
+  /**
+   * Called before a frame raises the actor's entry in the version vector to `n`. Like `checkClaimed`, but also refuses
+   * dots that a restarted process has announced it will issue again. Errors: DIVERGED_WRITES.
+   */
   checkRaised(local: number, n: number): void {
     const claim = claimOf(this.#byLocal.get(local) as DefinedActor, n);
     checkClaim(this.#replica, this.peer, claim);
@@ -100,7 +109,8 @@ export class ActorNumbers {
   }
 
   /**
-   * Compares the peer's writes with the issuers again, if more of them became known. Errors: DIVERGED_WRITES.
+   * Repeats the check for diverged writes if the local actor table has changed, because a newly known issuer can
+   * invalidate claims that passed before. Errors: DIVERGED_WRITES.
    * @param peerVector the peer's version vector, in local numbers
    */
   recheckDivergedWrites(peerVector: VersionVector): void {
@@ -111,7 +121,7 @@ export class ActorNumbers {
       checkClaim(this.#replica, this.peer, claimOf(defined, peerVector.get(local)));
   }
 
-  /** The peer has confirmed this number of local definitions. */
+  /** Records that the peer's ACK has confirmed the first `count` local definitions. */
   noteConfirmed(count: number): void {
     this.confirmedDefinitions = Math.max(this.confirmedDefinitions, Math.min(count, this.#replica.actors.version));
   }
@@ -125,12 +135,12 @@ export class ActorNumbers {
   }
 
   /**
-   * Stores a definition: new issuers of a known actor, or a new actor. A number can be given to another actor only as
-   * long as it has no local number.
+   * Stores a definition, which either updates the issuers of a known actor or introduces a new actor. The sender may
+   * reassign a number to another actor only if `toLocal` has never translated that number.
    */
   #define({ remote, index, actor, issuers }: Definition): void {
     const before = this.#defined[remote];
-    // The message is outdated.
+    // Ignore a repeated or outdated definition.
     if (before !== undefined && index <= before.index) return;
     const isSameActor = before?.actor.node === actor.node && before.actor.incarnation === actor.incarnation;
     if (isSameActor) {
@@ -158,7 +168,7 @@ function claimOf({ actor, issuers }: DefinedActor, n: number): Claim {
   return { actor, issuers, n };
 }
 
-/** Writes all definitions that the peer has not confirmed. @param confirmed number of definitions that it has */
+/** Writes the local actor definitions, except for the first `confirmed`, which the peer already has. */
 export function writeActors(w: Writer, table: ActorTable, confirmed: number): void {
   w.uint(confirmed);
   w.uint(table.version);
@@ -187,8 +197,8 @@ interface Definition {
 }
 
 /**
- * The counterpart of `writeActors`. The message has the definitions with indexes from `from` to before `until`. Errors:
- * MALFORMED_MESSAGE.
+ * Reads the output of `writeActors`. The indexes of the definitions lie in the range [`from`, `until`).
+ * Errors: MALFORMED_MESSAGE.
  */
 export function readDefinitions(r: Reader): {
   readonly from: number;
@@ -209,7 +219,7 @@ export function readDefinitions(r: Reader): {
   return { from, until, definitions };
 }
 
-/** @param first the incarnation that names the actor */
+/** Writes a list of issuers in the format shown in the header. `first` is the incarnation in the actor's name. */
 export function writeIssuers(w: Writer, first: number, issuers: Issuers): void {
   w.uint(issuers.length === 1 ? 0 : issuers.length);
   if (issuers.length === 1) return;
@@ -230,6 +240,7 @@ export function readIssuers(r: Reader, first: number): Issuers {
   let before: Issuer = { incarnation: first, since: 0 };
   for (let i = 0; i < count; i++) {
     const issuer = { incarnation: before.incarnation + r.uint(), since: before.since + r.uint() };
+    // Both numbers must increase strictly. Only the first entry may instead be the actor's original incarnation.
     const isLater = issuer.incarnation > before.incarnation && issuer.since > before.since;
     const isFirst = i === 0 && issuer.incarnation === first && issuer.since === 0;
     const isInRange = issuer.since <= MAX_DOT && Number.isSafeInteger(issuer.incarnation);

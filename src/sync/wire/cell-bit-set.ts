@@ -7,14 +7,14 @@
 
 export class CellBitSet {
   #bits = new Uint32Array(16);
-  readonly #before: CellBitSet | undefined;
+  readonly #linkSet: CellBitSet | undefined;
 
   /**
-   * @param before a set from which `delete` removes cells as well. A bulk transfer has its own definitions, but those
-   * of the link are used again after it, and must not keep cells that were dropped meanwhile
+   * @param linkSet the set of the link, if this is the separate set of a bulk transfer. `delete` removes a cell from
+   * both sets, because the link's set is used again after the transfer and must not contain dropped cells
    */
-  constructor(before?: CellBitSet) {
-    this.#before = before;
+  constructor(linkSet?: CellBitSet) {
+    this.#linkSet = linkSet;
   }
 
   has(cell: number): boolean {
@@ -30,14 +30,14 @@ export class CellBitSet {
   delete(cell: number): void {
     const word = cell >>> 5;
     if (word < this.#bits.length) this.#bits[word] = (this.#bits[word] as number) & ~(1 << (cell & 31));
-    this.#before?.delete(cell);
+    this.#linkSet?.delete(cell);
   }
 
   clear(): void {
     this.#bits.fill(0);
   }
 
-  /** Adds the definitions of a completed bulk transfer. */
+  /** Adds all cells of another set. Used to keep the definitions of a completed bulk transfer. */
   join(transfer: CellBitSet): void {
     const other = transfer.#bits;
     if (other.length > this.#bits.length) this.#widen(other.length);

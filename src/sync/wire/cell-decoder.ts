@@ -1,11 +1,12 @@
 /**
  * Decodes the cells of a message, which cell-encoder.ts explains, in two phases:
  *
- *   1. `read` checks the whole message and decodes the states into *staging* slots, a store of their own. The replica
- *      does not change.
+ *   1. `read` checks the whole message and decodes the states into *staging* slots, which are separate from the
+ *      replica's slots. The replica does not change.
  *   2. `create` creates the defined cells that do not exist yet, still without state.
  *
- * A *container*, such as the key of a set, has no state. A message contains it *bare*, only to define it as a parent.
+ * A message refers to cells by number. At its first use, a number is *defined* by the cell's type, parent and key. A
+ * *container*, such as the key of a set, has no state. A message contains it *bare*, only to define it as a parent.
  *
  * Names that begin with `remote` are the sender's numbers, those that begin with `local` this replica's.
  */
@@ -60,15 +61,15 @@ export function stageCells(
   try {
     if (decoder.read(top, staging)) staged = decoder.create();
   } finally {
-    // Decoding may have moved long values to disk, where they would stay without this.
+    // Release the states after a failure. Decoding may have moved long values to disk, where they would leak.
     if (staged === undefined) decoder.releaseStates(staging);
   }
   return staged;
 }
 
-/** The tag of docs that had a generation. */
+/** The type tag of an earlier encoding of docs. It is recognised only to give a helpful error message. */
 const EARLIER_DOC_TAG = 12;
-/** The highest code with which a cell begins: the difference of two cell numbers, then a sign bit and two flags. */
+/** Each cell begins with a *code*: its distance from the previous cell number, a sign bit and two flag bits. */
 const MAX_CODE = MAX_CELLS * 8 + 7;
 /** Decoded values may take many times their bytes, so the free memory is checked again after this many bytes. */
 const CHECKED_BYTES = 64 << 10;
@@ -78,8 +79,8 @@ const PREFETCH_GROUP = 32;
 const HASHES = new Int32Array(PREFETCH_GROUP);
 
 /**
- * The sender's numbers of the cells with a state in the message that is being read; empty between messages. A `Set`
- * for each message would take longer than decoding a counter.
+ * The sender's numbers of the cells for which the current message had a state so far; used to detect duplicates. All
+ * decoders share this set, and `read` empties it, because a new `Set` would cost more than decoding a counter.
  */
 const WITH_STATE = new CellBitSet();
 
@@ -133,6 +134,7 @@ class CellDecoder {
         leftAtCheck = r.left;
       }
       const code = r.uint();
+      // The two lowest bits are the flags BARE and DEFINED. The other bits are the distance from the previous number.
       const remote = previous + unzigzag(code >>> 2);
       if (code > MAX_CODE || remote <= 0 || remote > MAX_CELLS) throwMalformed('a cell number is out of range');
       previous = remote;
@@ -226,7 +228,8 @@ class CellDecoder {
       container.hasChild = true;
       return container.type;
     }
-    // The number may have been that of a container, before this message defined it again.
+    // This message gave the cell a state, so it is no container. Check that first: if the message has redefined the
+    // number, `#toLocal` still returns the previous cell, which may be a container.
     if (WITH_STATE.has(remote)) throwMisplaced(child);
     const local = this.#toLocal(remote);
     if (local === NO_CELL) return undefined;
@@ -235,8 +238,8 @@ class CellDecoder {
   }
 
   /**
-   * Returns the type of a cell with a state that an earlier message defined; undefined if its number is undefined.
-   * Errors: MALFORMED_MESSAGE for a container.
+   * Returns the type of a cell that an earlier message has defined; undefined if the number is unknown.
+   * Errors: MALFORMED_MESSAGE if the cell is a container, because the caller expects a cell with a state.
    */
   #typeOf(remote: number): Crdt | undefined {
     const local = this.#toLocal(remote);
@@ -256,8 +259,8 @@ class CellDecoder {
   }
 
   /**
-   * Loads the index entries of these definitions into the processor's cache. Children of containers that do not exist
-   * yet are looked up as usual.
+   * Loads the hash index entries for the definitions in [`from`, `to`) into the CPU cache, to speed up their look-ups.
+   * This has no benefit for a child of a container that is not created yet, because the hash includes the parent.
    */
   #prefetch(from: number, to: number): void {
     const definitions = this.#definitions;
@@ -307,7 +310,7 @@ function isText(message: Uint8Array, start: number, end: number): boolean {
   return i === end || isUtf8(message.subarray(i, end));
 }
 
-/** The inverse of `zigzag` in cell-encoder.ts. */
+/** Decodes a signed integer: 0, 1, 2, 3 become 0, −1, 1, −2. */
 function unzigzag(n: number): number {
   return (n >>> 1) ^ -(n & 1);
 }

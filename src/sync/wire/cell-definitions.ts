@@ -6,8 +6,8 @@
  * Example: "cell 8 is the element `blue` of the set in cell 7" is stored as five integers: 8, the tag of sets, 7, and
  * the start and end of `blue` in the message.
  *
- * Cost: 20 bytes per definition, in memory that the next message uses again. Without that, a million cells would keep
- * the garbage collector busy.
+ * Cost: 20 bytes per definition, in an array that all messages reuse. Allocating memory for each of a million
+ * definitions would keep the garbage collector busy.
  */
 
 /** Positions in the record of a definition. */

@@ -34,7 +34,10 @@ const WITH_STATE = 0;
 
 /** Writes the cells of a message in sequence. */
 export class CellEncoder {
-  /** The further parts of a cell of which only a part was written. The message must then end. */
+  /**
+   * Set if only a part of the last cell's state was written; holds the remaining parts. The caller must then end the
+   * message, and can continue with `writePart` in the next one.
+   */
   rest: StateParts | undefined;
   readonly #replica: Replica;
   readonly #w: Writer;
@@ -44,7 +47,7 @@ export class CellEncoder {
   /** The number that was written last. */
   #previous = 0;
 
-  /** @param partBytes a longer state is divided, if its type can do that (`Crdt.divide`) */
+  /** @param partBytes a state longer than this is split into parts, if its type supports that (`Crdt.divide`) */
   constructor(replica: Replica, w: Writer, defined: CellBitSet, partBytes: number = Number.POSITIVE_INFINITY) {
     this.#partBytes = partBytes;
     this.#replica = replica;
@@ -53,7 +56,7 @@ export class CellEncoder {
   }
 
   /**
-   * Writes the part of a cell's state that the peer can lack. Returns whether there was anything to write.
+   * Writes a cell with the changes that the peer may lack. Returns whether anything was written.
    * @param since the peer's version vector; undefined to write the whole state
    * @param isRequired whether to write the cell even if the peer lacks nothing of it
    */
@@ -62,7 +65,10 @@ export class CellEncoder {
     const head = cells.head(cell);
     if (head === NO_SLOT) return false;
     const isNeeded = since === undefined || isRequired || hasDotsBeyond(slots, head, since);
-    // The peer may have received the removal from another node, so it also counts if this node never sends it.
+    // The peer may drop a removed cell and forget its number, so a removed cell must be defined again at its next use.
+    // That holds even if this node never sends the removal, because the peer may get it from another node. There are
+    // two such cases: the peer already has the removal (`!isNeeded`), or the cell was written again since (`isLive`;
+    // the flag GHOST is cleared only later).
     const flags = cells.flags(cell);
     const isOrWasGhost = (flags & GHOST) !== 0;
     const isLive = (flags & LIVE) !== 0;
@@ -76,6 +82,7 @@ export class CellEncoder {
     }
     this.#writeNumber(cell, WITH_STATE);
     type.write(slots, head, this.#w, vv, since);
+    // This message carries the removal, so the peer may drop the cell afterwards.
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;
   }
@@ -87,7 +94,9 @@ export class CellEncoder {
     this.rest = parts.writeNext(cells.head(cell), this.#w, vv) ? parts : undefined;
   }
 
-  /** Writes the number of a cell, after the definitions that the peer lacks. */
+  /**
+   * Writes the code of a cell, followed by its definition if the peer lacks it. An undefined parent is written first.
+   */
   #writeNumber(cell: number, bareFlag: typeof BARE | typeof WITH_STATE): void {
     const { cells } = this.#replica;
     const w = this.#w;
@@ -105,15 +114,16 @@ export class CellEncoder {
   }
 
   /**
-   * Forgets that a cell was defined which is removed, or was a moment ago, because the peer may drop it at any time.
-   * Its next use then defines it again. The same holds for the containers around it that have no other content.
+   * Marks a removed (or recently removed) cell as undefined, so that its next use sends its key again. Does the same
+   * for its containers if they have no other live child, because the peer may drop them together with the cell.
    */
   #forgetDefinitions(removed: number): void {
     const { cells, containers } = this.#replica;
     this.#defined.delete(removed);
     let container = cells.parent(removed);
-    const ownShare = cells.hasFlag(removed, LIVE) ? 1 : 0;
-    while (container !== NO_CELL && containers.live(container) === ownShare) {
+    // If the cell was written again, it counts among the live children of its container.
+    const ownLiveCount = cells.hasFlag(removed, LIVE) ? 1 : 0;
+    while (container !== NO_CELL && containers.live(container) === ownLiveCount) {
       this.#defined.delete(container);
       container = cells.parent(container);
     }

@@ -5,14 +5,15 @@
  * Example: `calls` is cell 7 at the sender. Its first frame with this cell also contains "7 is the counter `calls`",
  * and the receiver notes that 7 means its own cell 4. Later frames contain only the 7.
  *
- * When the receiver drops a cell, another cell gets its number, so entries that lead to it must become invalid at
- * once. With ten million cells, searching the table for them would block the node for a second. The table is therefore
- * divided into pages, which are cleaned lazily:
+ * When the receiver drops a cell, the local number is reused for another cell. So all entries that point to the dropped
+ * cell must become invalid at once. With ten million cells, searching the table for these entries would block the node
+ * for a second. The table is therefore divided into pages, which are cleaned lazily:
  *
- *   1. A *drop* (one call of `forget`) gets the next number, and its cells are noted with that number.
- *   2. Each page knows the last drop that it has processed. Before the page is changed, it processes the later ones.
- *      A look-up checks only its own entry against them.
- *   3. Each drop also cleans a few pages in turn. After a *pass* over all pages, earlier notes are deleted.
+ *   1. Each *drop* (one call of `forget`) gets a sequence number, which `#dropped` records for each of its cells.
+ *   2. Each page remembers the last drop that it has processed. `set` first *cleans* the page: it clears the entries
+ *      of all cells that were dropped since. `get` cleans nothing, and only checks its one entry against `#dropped`.
+ *   3. Each drop also cleans a few pages in turn. After a *pass* over all pages, the drops from before that pass are
+ *      deleted from `#dropped`.
  *
  * Example: drop 5 removes the local cell 4. The page with "7 means 4" has processed drop 3. A look-up of 7 sees that
  * cell 4 was dropped later, and so finds 7 undefined.
@@ -29,9 +30,9 @@ import { NO_CELL } from '../../store/cells.js';
  */
 const PAGE_BITS = 7;
 const PAGE_MASK = (1 << PAGE_BITS) - 1;
-/** A drop (one call of `forget`) cleans CLEANED_PAGES pages, and one more per CELLS_PER_PAGE dropped cells. */
+/** Each drop cleans CLEANED_PAGES pages, and one more per DROPPED_PER_EXTRA_PAGE dropped cells. */
 const CLEANED_PAGES = 64;
-const CELLS_PER_PAGE = 4;
+const DROPPED_PER_EXTRA_PAGE = 4;
 
 const NO_PAGE = -1;
 
@@ -45,7 +46,7 @@ interface Page {
 /** Maps the sender's cell numbers to local cells, in pages. */
 export class CellNumbers {
   #pages = new Map<number, Page>();
-  /** The page that was used last, because neighbouring numbers mostly follow each other. */
+  /** Caches the last result of `#page`, because consecutive calls mostly use the same page. */
   #lastIndex = NO_PAGE;
   #lastPage: Page | undefined;
   /** Number of drops so far. */
@@ -61,7 +62,8 @@ export class CellNumbers {
     const page = this.#page(remote >>> PAGE_BITS);
     if (page === undefined) return NO_CELL;
     const cell = page.cells[remote & PAGE_MASK] as number;
-    return page.processedDrops !== this.#drops && this.#isDroppedAfter(cell, page.processedDrops) ? NO_CELL : cell;
+    const isStale = page.processedDrops !== this.#drops && this.#isDroppedAfter(cell, page.processedDrops);
+    return isStale ? NO_CELL : cell;
   }
 
   set(remote: number, cell: number): void {
@@ -69,6 +71,7 @@ export class CellNumbers {
     if (page === undefined) {
       page = { cells: new Int32Array(PAGE_MASK + 1), processedDrops: this.#drops };
       this.#pages.set(remote >>> PAGE_BITS, page);
+      // `#page` has just cached this index as missing, so update the cache.
       this.#lastPage = page;
     } else this.#clean(page);
     page.cells[remote & PAGE_MASK] = cell;
@@ -83,7 +86,7 @@ export class CellNumbers {
       this.#dropped.delete(cell);
       this.#dropped.set(cell, this.#drops);
     }
-    this.#continuePass(CLEANED_PAGES + dropped.size / CELLS_PER_PAGE);
+    this.#continuePass(CLEANED_PAGES + dropped.size / DROPPED_PER_EXTRA_PAGE);
   }
 
   #continuePass(pages: number): void {
@@ -102,7 +105,7 @@ export class CellNumbers {
   joined(transfer: CellNumbers): CellNumbers {
     if (transfer === this) return this;
     const [large, small] = this.#pages.size < transfer.#pages.size ? [transfer, this] : [this, transfer];
-    // Where both have an entry, that of the transfer is the newer one.
+    // If both tables define a number, the transfer's entry is newer and wins.
     const isSmallNewer = small === transfer;
     for (const [index, from] of small.#pages) {
       small.#clean(from);
@@ -116,6 +119,7 @@ export class CellNumbers {
         if (cell !== NO_CELL && (isSmallNewer || to.cells[i] === NO_CELL)) to.cells[i] = cell;
       });
     }
+    // Invalidate the cache of `#page`, which may list a newly added page as missing.
     large.#lastIndex = NO_PAGE;
     return large;
   }
@@ -135,7 +139,7 @@ export class CellNumbers {
     return this.#lastPage;
   }
 
-  /** Removes the dropped cells from a page, if there are new ones. */
+  /** Clears the entries of dropped cells in a page, unless the page has already processed all drops. */
   #clean(page: Page): void {
     if (page.processedDrops !== this.#drops) this.#cleanNow(page);
   }

@@ -17,6 +17,7 @@ export type Packer = (message: Uint8Array) => Uint8Array | undefined;
 
 /** A compression algorithm. */
 export interface Compression {
+  /** Creates the compressor for one link. */
   packer(): Packer;
   /**
    * Decompresses to exactly `length` bytes and never allocates more. Errors: MALFORMED_MESSAGE if the length does not
@@ -40,6 +41,7 @@ export function pack(message: Uint8Array, packer: Packer): Uint8Array {
 export function unpack(bytes: Uint8Array, compression: Compression | undefined): Uint8Array {
   if (compression === undefined || bytes[0] !== DEFLATED) return bytes;
   const r = new Reader(bytes);
+  // Skip the kind, DEFLATED.
   r.byte();
   const length = r.uint();
   if (length > MAX_PEER_MESSAGE_BYTES) {

@@ -12,9 +12,9 @@ import { MAX_STAGED_FRAME_BYTES } from '../../base/limits.js';
 import { FRAGMENT } from './message.js';
 
 /**
- * Maximum length of a fragment. A peer notices a message only when it is complete. On a slow link, a message of
- * megabytes would take longer than the silence after which the peer closes the link, again and again. A fragment
- * arrives in time at seven kilobytes per second.
+ * Maximum length of a fragment. A peer closes a link on which no complete message arrives within a timeout. On a slow
+ * link, a message of several megabytes would exceed that timeout at every retry. A fragment of this size arrives in
+ * time even at seven kilobytes per second.
  */
 export const FRAGMENT_BYTES: number = 32 << 10;
 
@@ -37,7 +37,7 @@ export function writeFragment(fragment: Fragment): Uint8Array {
   w.uint(fragment.messageId);
   w.uint(fragment.index);
   w.uint(fragment.length);
-  // Joined, because the writer would copy the bytes twice.
+  // Append the payload with `joinBytes`, because passing it through the writer would copy it twice.
   return joinBytes([w.finish(), fragment.bytes]);
 }
 
@@ -60,7 +60,9 @@ export function fragmentsOf(message: Uint8Array, epoch: number, messageId: numbe
 interface PartialMessage extends Pick<Fragment, 'epoch' | 'messageId' | 'length'> {
   nextIndex: number;
   receivedBytes: number;
-  /** At most twice as long as the received bytes, so that announcing a huge message costs this node no memory. */
+  /**
+   * Grows as fragments arrive, to at most twice `receivedBytes`. So merely announcing a huge message costs no memory.
+   */
   buffer: Uint8Array;
 }
 
@@ -100,7 +102,7 @@ export class FragmentAssembler {
   }
 }
 
-/** Errors: MALFORMED_MESSAGE. */
+/** Copies a fragment to the end of the buffer, which grows as needed. Errors: MALFORMED_MESSAGE. */
 function append(partial: PartialMessage, { length, bytes }: Fragment): void {
   const receivedBytes = partial.receivedBytes + bytes.length;
   if (receivedBytes > length || length !== partial.length || bytes.length === 0)

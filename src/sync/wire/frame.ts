@@ -38,14 +38,14 @@ import { CellEncoder } from './cell-encoder.js';
 import type { CellBitSet } from './cell-bit-set.js';
 import { checkPartition, FRAME, PARTITION } from './message.js';
 
-/** Flag of a frame. */
+/** The bit in `flags` that marks a full frame. */
 const FULL = 1;
 /** An entry of the version vector consists of three numbers. */
 const MIN_ENTRY_BYTES = 3;
 
 /** State of the sending direction of a link within an epoch. */
 export interface EncoderState {
-  /** The cells whose keys the peer has received, so that their numbers suffice. */
+  /** The cells that earlier frames have defined by their keys. Later frames send only their numbers. */
   readonly definedCells: CellBitSet;
   /** The `top` of the previous frame. */
   readonly lastTop: VersionVector;
@@ -79,8 +79,9 @@ export function encodeShortFrame(
   const w = draft;
   w.restart();
   w.byte(FRAME);
-  // `writeFrameStart` raises the vector that it receives. It gets a copy, because the frame may still be given up.
+  // Pass a copy of `lastTop`, because `writeFrameStart` modifies it and the frame may still turn out to be too long.
   writeFrameStart(w, replica, sender.lastTop.clone(), header);
+  // `seal` returns the current end of the feed. All later changes come after this position.
   const feedEnd = replica.changes.seal();
   const encoder = new CellEncoder(replica, w, sender.definedCells, maxBytes);
   // The encoder sets `rest` if it has written only the first part of a long cell.
@@ -92,8 +93,8 @@ export function encodeShortFrame(
   if (header.full) replica.cells.forEach(write);
   else replica.changes.scan(sender.feedPosition, write);
   if (isTooLong()) {
-    // The encoder has marked cells as defined whose keys the peer will not receive. Clearing all marks is safe: it only
-    // makes later frames repeat some keys.
+    // The encoder has marked cells as defined, but the peer will never receive these definitions. So clear all marks.
+    // That is safe, because it only makes later frames repeat some keys.
     sender.definedCells.clear();
     w.restart();
     return undefined;
@@ -123,7 +124,7 @@ export function writeFrameStart(w: Writer, replica: Replica, lastTop: VersionVec
   if (header.full) writeFloor(w, replica.ghostFloor);
 }
 
-/** Writes the changed entries of the version vector, and raises `lastTop` to them. */
+/** Writes the entries that encode `top` (which is `vv`) and `base`, and raises `lastTop` to `vv`. */
 function writeTop(w: Writer, vv: VersionVector, lastTop: VersionVector, { full, base }: FrameHeader): void {
   const changed: number[] = [];
   for (let actor = 0; actor < vv.dots.length; actor++) {
@@ -198,7 +199,7 @@ export function readFrameVectors(replica: Replica, receiver: DecoderState, r: Re
   return { entries, top, ghostFloor };
 }
 
-/** The counterpart of `writeTop`. Raises `lastTop` to the entries. */
+/** Reads the output of `writeTop`. Updates `lastTop` in place, from the previous frame's `top` to this frame's. */
 function readEntries(r: Reader, actors: ActorNumbers, lastTop: VersionVector): FrameEntry[] {
   const entries: FrameEntry[] = [];
   const listed = new Set<number>();

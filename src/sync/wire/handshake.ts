@@ -1,5 +1,6 @@
 /**
- * The messages with which a link begins: HELLO and PROOF (membership/admission.ts shows their order).
+ * The messages with which a link begins. In HELLO, each side states its identity and sends a challenge. In PROOF, it
+ * signs the other side's challenge. membership/admission.ts shows their order.
  *
  * Later versions must write a HELLO that this one can read, so new fields are only added at its end.
  */
@@ -112,7 +113,9 @@ function readNamedDot(r: Reader): NamedDot {
 }
 
 export interface Proof {
-  /** Signature of `proofText` (identity.ts) by the key in HELLO. */
+  /**
+   * The signature of the receiver's challenge (`proofText` in identity.ts), made with the key in the sender's HELLO.
+   */
   readonly signature: string;
   /** The sender's row of the member table. */
   readonly row: MemberRow;

@@ -30,11 +30,11 @@ export interface Report {
   readonly memory: MemoryReport;
 }
 
-/** Flag in the byte with the memory use in percent. */
+/** One byte encodes a `MemoryReport`: this bit is `isFull`, and the lower seven bits are the used percentage. */
 const IS_FULL = 128;
 
 export interface Heartbeat {
-  /** The sender's clock, in milliseconds since any point in time. */
+  /** The sender's monotonic clock, in milliseconds. Only the sender interprets it, when it returns as `echo`. */
   readonly sentAt: number;
   /** `sentAt` of the last heartbeat that the sender has received; 0 if there was none. */
   readonly echo: number;

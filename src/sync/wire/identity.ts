@@ -13,10 +13,11 @@ export interface Identity {
 }
 
 /**
- * The text that a process signs to prove its identity: the peer's challenge, together with the peer's key, so that the
- * signature is worthless to any other node. It includes the signer's end of the connection, so that a stranger cannot
- * connect to two nodes and pass the proof of one to the other.
- * @param verifier the public key of the peer @param hasDialled whether the signer has opened the connection
+ * The text that a process signs to prove its identity. Besides the peer's challenge, the text contains the peer's key,
+ * so that no other node accepts the signature. It also states which side has dialled, so that an attacker cannot dial
+ * two nodes and relay the proof of one to the other.
+ * @param verifier the public key of the peer
+ * @param hasDialled whether the signer has opened the connection
  */
 export function proofText(challenge: string, verifier: string, hasDialled: boolean): string {
   return JSON.stringify(['link', challenge, verifier, hasDialled]);

@@ -47,13 +47,10 @@ export const DEFLATED = 15;
 /** The signature that proves the sender's key, and the sender's row of the member table (handshake.ts). */
 export const PROOF = 17;
 
-/**
- * The number of the partition to which a frame belongs. There is only one today. The number is for dividing the data of
- * a region among several nodes.
- */
+/** The partition number in every frame. The field is reserved for sharding a region's data, and is always 0. */
 export const PARTITION = 0;
 
-/** Errors: MALFORMED_MESSAGE. */
+/** Reads the partition number. Errors: MALFORMED_MESSAGE unless it is PARTITION. */
 export function checkPartition(r: Reader): void {
   const partition = r.uint();
   if (partition !== PARTITION) throw new MerganserError('MALFORMED_MESSAGE', `partition ${partition} does not exist`);
@@ -85,7 +82,7 @@ export function readVector(r: Reader, actors: ActorNumbers): VersionVector {
   return vv;
 }
 
-/** Errors: MALFORMED_MESSAGE if the number is too large for a slot. */
+/** Reads the sequence number of a write. Errors: MALFORMED_MESSAGE if it exceeds MAX_DOT. */
 export function readDot(r: Reader): number {
   const n = r.uint();
   if (n > MAX_DOT) throw new MerganserError('MALFORMED_MESSAGE', `dot ${n} is out of range`);
@@ -94,8 +91,8 @@ export function readDot(r: Reader): number {
 
 export interface Ack {
   /**
-   * Number of the receiver's actor definitions that the sender knows. Example: A has sent 5 definitions to B. B answers
-   * with 5, and A does not repeat them.
+   * How many actor definitions the acknowledging node has received. Example: A has sent 5 definitions to B. B answers
+   * with 5, and A stops repeating them.
    */
   readonly receivedDefinitions: number;
   readonly epoch: number;
@@ -150,9 +147,9 @@ export function readNack(r: Reader, actors: ActorNumbers): Nack {
 
 /** Which changes the sender of a WANT needs from the peer. */
 export interface Want {
-  /** Increases with every message on a link. */
+  /** Increases with every WANT on a link, so that the peer can ignore an outdated one. */
   readonly version: number;
-  /** Whether to send nothing until the next WANT. A hold is renewed while it lasts. */
+  /** Whether the peer must send no frames at all. A hold expires unless another WANT renews it. */
   readonly hold: boolean;
   /** Nodes whose changes the sender gets from another peer. These changes should only be sent if they are late. */
   readonly lazy: ReadonlySet<string>;
@@ -192,7 +189,7 @@ export interface Goodbye {
   readonly newestIncarnation: number;
   /** With STALE_INCARNATION: unknown processes that started up to this time are refused. */
   readonly excludedUpTo?: number;
-  /** Proves the sender of a refusal that comes instead of its PROOF (membership/rejection.ts). */
+  /** Authenticates a refusal during the handshake, when the sender has not sent PROOF (membership/rejection.ts). */
   readonly signature?: string | undefined;
 }
 
