@@ -7,8 +7,9 @@
  * before the WRITES_DONE that covers it, so the client learns of the error without waiting for durability. WRITE_RESULT
  * precedes the WRITES_DONE of a write that has a result.
  *
- * If the client asks for it in HELLO, a message that shows data ends with a SESSION_TOKEN that covers this data, unless
- * the previous token does. The client handles a message as a whole, so it has seen nothing that its token lacks.
+ * A *session token* names the writes that a client has seen, so that another node can wait for them before it serves
+ * the client. If the client requests tokens in HELLO, a message ends with a SESSION_TOKEN whenever it shows data that
+ * the previous token does not cover. The client handles a message as a whole, so its token never lags behind its data.
  *
  * Example: of the writes 1 to 1,000, number 7 is refused. The answers are WRITE_FAILED for 7, and WRITES_DONE up to
  * 1,000.
@@ -43,8 +44,9 @@ const PARTS_FOR_NEW_IDS = 15;
 const SESSION_TOKEN = 16;
 
 /**
- * In WRITE_FAILED, stands for all executed writes that wait for the disk: they are done, but this node has no disk. No
- * write has this number, so a client that does not know it waits for its timeout, and never takes them for refused.
+ * A special write number in WRITE_FAILED. It addresses all writes that wait for `durable: 'disk'` at a node without a
+ * disk: they were executed, but cannot become durable. Real writes never have the number 0. So a client without support
+ * for it lets these writes time out, and never mistakes them for refused.
  */
 export const WRITES_AWAITING_DISK = 0;
 
@@ -63,7 +65,7 @@ export interface Welcome {
   readonly incarnation: number;
   /** The number of the last write of this session whose effect is visible here. */
   readonly done: number;
-  /** Whether this process already holds the session, including its gauge shares. */
+  /** Whether this process already holds the session, including its shares (its contributions to gauges). */
   readonly isKnown: boolean;
   /** The refused writes that the client does not know of yet: those after `acked` in its HELLO, and up to `done`. */
   readonly failures: readonly FailedRun[];
@@ -90,7 +92,11 @@ export interface NodeMessageHandler {
   ready(): void;
   /** Receives a session token that covers all answers so far. */
   sessionToken(token: string): void;
-  /** Receives the parts in which `add` should choose its ids (store/collections/key-parts.ts). */
+  /**
+   * Set by PARTS_FOR_NEW_IDS: a bit set of the hash partitions of document keys that this node owns. `Collection.add`
+   * chooses ids in them, so that the node can serve `take` for these documents by itself
+   * (store/collections/key-parts.ts).
+   */
   partsForNewIds?: number | undefined;
 }
 
@@ -104,7 +110,7 @@ export class AnswerWriter {
     return this.#out.writer;
   }
 
-  /** Whether the message is more than a sign of life. */
+  /** Whether the message contains anything besides pongs. */
   get hasAnswers(): boolean {
     return this.size > this.#pongs;
   }
@@ -118,7 +124,7 @@ export class AnswerWriter {
     writer.uint(welcome.done);
     writer.byte(welcome.isKnown ? 1 : 0);
     writer.uint(welcome.failures.length);
-    // Each run is encoded as its first number, then a failure with its last one.
+    // Each run is encoded as `from`, `to`, code and message.
     for (const { from, to, code, message } of welcome.failures) {
       writer.uint(from);
       this.#writeError(to, code, message);
@@ -136,14 +142,14 @@ export class AnswerWriter {
     this.#writeError(writeNumber, code, message);
   }
 
-  /** @param value encoded */
+  /** @param value the return value of the write, already encoded */
   writeResult(writeNumber: number, value: Uint8Array): void {
     this.#writer.byte(WRITE_RESULT);
     this.#writer.uint(writeNumber);
     this.#out.add([value]);
   }
 
-  /** Errors: VALUE_TOO_LARGE, and those of encoding the value; then the message contains nothing of the answer. */
+  /** Adds the result of a read. Errors: VALUE_TOO_LARGE, and encoding errors. An error leaves the message unchanged. */
   readDone(id: number, value: unknown): void {
     if (EncodedValue.is(value)) return this.encodedReadDone(id, [value.encoded]);
     const start = this.#writer.length;
@@ -245,7 +251,10 @@ export function* fragmentsOf(message: Pieces): Generator<Uint8Array, void, undef
   }
 }
 
-/** Reads the first message of a node, or its answer to a probe. Returns the error if the node refuses the client. */
+/**
+ * Reads the first message of a node, or its answer to a probe (a HELLO that only tests whether the client could move
+ * there). Returns undefined if the node is ready, and otherwise the reason for the refusal.
+ */
 export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
   const reader = new Reader(bytes);
   try {
@@ -260,9 +269,10 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
 }
 
 /**
- * Creates the error that a node has sent. Any code in capitals is accepted, because a newer node may have new codes. A
- * check against the table of codes would also add its texts to the client, a sixth of its size in a browser.
- * Pages accept any code.
+ * Creates the error that a node has sent. Any code in capitals is accepted, because a newer node may have new codes.
+ * Checking against the table of known codes would also add a sixth to the browser bundle. The browser build (IN_PAGE)
+ * skips even the check for capitals.
+ * @param mayBeDone whether the failed write may have been executed nevertheless
  */
 export function errorOf(code: string, message: string, mayBeDone?: boolean): MerganserError {
   return IN_PAGE || /^[A-Z_]+$/.test(code)
@@ -282,7 +292,7 @@ export function readNodeMessage(bytes: Uint8Array, handler: NodeMessageHandler, 
   while (!reader.done) readAnswer(reader, handler);
 }
 
-/** Arguments are evaluated from left to right, which is the order of the fields. */
+/** Decodes one answer. The calls rely on left-to-right evaluation of arguments to read the fields in wire order. */
 function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
   const tag = reader.byte();
   switch (tag) {

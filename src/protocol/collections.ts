@@ -29,13 +29,14 @@ import { restoreQuery } from './query-codec.js';
 export interface CollectionOperand {
   readonly name: string;
   readonly query?: Query<AnyDocument>;
-  /** Lists only the ids of documents that begin with it. */
+  /** For `ids`: lists only the ids that begin with this text. */
   readonly prefix?: string;
   readonly options?: CollectionKeysOptions;
 
   // The policy: the settings of the collection, which all regions share.
   /** For each index, its field or fields. */
   readonly indexes?: readonly (string | readonly string[])[];
+  /** For each unique constraint, its field or fields. */
   readonly unique?: readonly (string | readonly string[])[];
   /** The lifetime of documents in milliseconds; null if they never expire. */
   readonly ttl?: number | null;
@@ -44,19 +45,22 @@ export interface CollectionOperand {
   /** Whether to replace an existing policy (`Collection.configure`), instead of declaring one. */
   readonly replaces?: boolean;
 
+  // For `take`, which claims a matching document, like a job from a queue.
   /** The fields to set and to remove in a taken document. Without `set`, the document is deleted. */
   readonly set?: object;
   readonly remove?: readonly string[];
   /** Takes a document without asking the node that is responsible for it, so two regions may take the same one. */
   readonly atLeastOnce?: boolean;
-  /** From a client that repeats its `take`: a number that all attempts share, and how long it repeats them. */
+  /** Set if the client retries `take` until a document is available: an id for all its attempts, and their timeout. */
   readonly waiter?: readonly [id: number, timeoutMs: number];
 }
 
-/** More fields than any operand has. */
+/** Limits the work for a malformed operand. Every valid operand has fewer fields. */
 const MAX_FIELDS = 16;
 
-/** Errors: MALFORMED_MESSAGE, VALUE_TOO_LARGE. */
+/**
+ * Decodes an operand. Of its fields, validates only `name` and `waiter`. Errors: MALFORMED_MESSAGE, VALUE_TOO_LARGE.
+ */
 export function readCollectionOperand(operation: Operation): CollectionOperand {
   const fields = Object.entries(readFields(operation));
   if (fields.length > MAX_FIELDS)
@@ -67,6 +71,7 @@ export function readCollectionOperand(operation: Operation): CollectionOperand {
   const { waiter = [0, 0] } = operand;
   if (!Array.isArray(waiter) || waiter.length !== 2 || waiter.some((n) => typeof n !== 'number'))
     throw new MerganserError('MALFORMED_MESSAGE', 'the waiter of a take must be two numbers');
+  // Infinite numbers in a query travel as bytes. Convert them back, in place.
   restoreQuery(operand['query']);
   return operand as unknown as CollectionOperand;
 }
@@ -78,7 +83,7 @@ function decodeField(field: string, value: unknown): unknown {
   return field === 'set' ? openValue(value) : decodeLimited(value);
 }
 
-/** Errors: MALFORMED_MESSAGE. */
+/** Decodes the operand of `backing`, a request about a collection's backing store. Errors: MALFORMED_MESSAGE. */
 export function readBackingRequest(operation: Operation): BackingRequest {
   const { name, method, id } = readCollectionOperand(operation) as CollectionOperand & Partial<BackingRequest>;
   if (method === 'save' || method === 'fresh') return { name, method, id };
@@ -86,7 +91,7 @@ export function readBackingRequest(operation: Operation): BackingRequest {
   throw new MerganserError('MALFORMED_MESSAGE', 'a backing store has the methods save, fresh and load');
 }
 
-/** Returns the fields of an object. Long ones stay encoded. Errors: MALFORMED_MESSAGE. */
+/** Decodes the top level of an object operand. Nested values and long texts stay encoded. Errors: MALFORMED_MESSAGE. */
 export function readFields({ value }: Operation): Readonly<Record<string, unknown>> {
   const fields = openValue(value);
   if (!isPlainObject(fields)) throw new MerganserError('MALFORMED_MESSAGE', 'an operand is not an object');

@@ -31,8 +31,8 @@ export interface ClientType extends Methods {
 }
 
 /**
- * Registers a type in a process that has clients but no node (see register-type.ts). Errors: TYPE_TAKEN; then nothing
- * is registered.
+ * Registers a custom data type for the clients of this process. A process with a node calls `registerType` instead,
+ * which includes this call. Errors: TYPE_TAKEN, in which case nothing is registered.
  */
 export function registerClientType({ name, tag, ...methods }: ClientType): void {
   if (!Number.isInteger(tag) || tag < FIRST_REGISTERED_TAG || tag > LAST_TAG)
@@ -50,7 +50,7 @@ export function isBuiltIn(type: TypeName): type is BuiltIn {
   return Object.hasOwn(SCHEMA, type);
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** The number that stands for a type in messages. Errors: BAD_ARGUMENT for an unknown type. */
 export function tagOf(type: TypeName): number {
   const tag = TYPE_BY_TAG.indexOf(type);
   if (tag < 0) throw new MerganserError('BAD_ARGUMENT', `unknown type ${describeValue(type)}`);

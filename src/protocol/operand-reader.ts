@@ -9,6 +9,9 @@
  * Example: `set` of a map has the shape `named value`. Its reader puts the field into `name` and the value into
  * `value`, and calls `map.set(name, value)` on the handle, the store's object with the methods of the key's type.
  *
+ * Values are read in two ways. `readEncoded` leaves objects, arrays and long texts encoded, as an `EncodedValue`.
+ * `readLimited` decodes a value, but refuses one with too many nested parts.
+ *
  * Invariant: `read` mirrors what operands.ts writes, and checks the encoding. The method of the handle checks the
  * operands themselves, such as the items of an array of numbers.
  */
@@ -90,7 +93,7 @@ const KEY_PAGE: ShapeReader = {
   call: (handle, method, { value, name, n }) => (handle[method] as Method)(value, name, n),
 };
 
-/** An empty array stands for undefined. */
+/** Optional bytes. Omitted bytes are encoded with the length 0. */
 const BYTES: ShapeReader = {
   ...VALUE,
   read(reader, operation) {
@@ -128,6 +131,7 @@ const ENTRY: ShapeReader = {
   call: (handle, method, { value, at }) => (handle[method] as Method)(value, at === undefined ? {} : { at }),
 };
 
+/** An integer (in `n`), and an optional time (in `at`). */
 const INTEGER_AT: ShapeReader = {
   read(reader, operation) {
     operation.n = reader.int();
@@ -154,7 +158,10 @@ const SERIES: ShapeReader = {
   call: (handle, method, { n, at, step }) => (handle[method] as Method)(n, at, step),
 };
 
-/** A field or member, followed by the operand of another shape. */
+/**
+ * Creates the reader for the name of a field or member, followed by the operand of `inner`.
+ * @param operand the field of the operation into which `inner` reads
+ */
 function withName(inner: ShapeReader, operand: 'n' | 'value'): ShapeReader {
   return {
     read(reader, operation) {
@@ -194,14 +201,14 @@ interface Execution {
   readonly shape: ShapeReader;
   /** The method of the store's handle. */
   readonly handleMethod: string;
-  /** The method that `perform` calls, once it was looked up: `handleMethod`, or its version that works in steps. */
+  /** Caches the result of `methodFor`. Undefined until the first `perform`, because the lookup needs a handle. */
   calledMethod: string | undefined;
 }
 
 /** The most arrays, objects and fields that a storable value can have, because each takes at least two bytes. */
 const MAX_VALUE_PARTS = MAX_VALUE_BYTES / 2;
 
-/** By code. */
+/** By operation code. `executionOf` fills it on first use. */
 const EXECUTIONS: Execution[] = [];
 
 /** Errors: MALFORMED_MESSAGE for an unknown code. */
@@ -220,13 +227,13 @@ export function readOperands(reader: Reader, operation: Operation): void {
 }
 
 /**
- * Executes an operation on a handle. If the handle has the method in a version that works in steps (`valuesInSteps` for
- * `values`), that version is called.
+ * Executes an operation on a handle. Prefers the method's variant with the suffix `InSteps`, such as `valuesInSteps`
+ * for `values`. That variant returns a generator, which the caller runs in steps so as not to block the node.
  */
 export function perform(handle: unknown, operation: Operation): unknown {
   const execution = executionOf(operation.code);
   execution.calledMethod ??= methodFor(handle as object, execution.handleMethod);
-  // The types that applications register cannot take encoded values.
+  // Decode the value for a custom type, because only the built-in types accept an `EncodedValue`.
   const isRegisteredType = operation.code >= FIRST_REGISTERED_CODE;
   if (isRegisteredType && EncodedValue.is(operation.value))
     operation.value = decodeLimited(operation.value, MAX_VALUE_PARTS);

@@ -38,7 +38,7 @@ import { type Storable, toOperand, writeValue } from '../base/value.js';
  */
 export interface Operation {
   code: number;
-  /** The number of the key in the connection (client/target.ts). */
+  /** The number that stands for the key on this connection, so that the key itself is sent only once. */
   targetNumber: number;
   /** The first number, such as an amount, a limit, or the start of a range. */
   n: number;
@@ -55,7 +55,8 @@ export interface Operation {
 }
 
 export function blankOperation(): Operation {
-  // All operations have the same fields only for speed. A client reads no other field before it has set it.
+  // Initialising all fields gives all operations the same object layout, which is faster. The browser build (IN_PAGE)
+  // prefers less code. That is safe, because `n` is the only field that a client may read before setting it.
   if (IN_PAGE) return { n: 0 } as Operation;
   return { code: 0, targetNumber: 0, n: 0, at: undefined, step: 0, value: undefined, name: '', expiry: undefined };
 }
@@ -69,7 +70,8 @@ export interface Operand {
   /**
    * Validates an argument, and returns a copy for the operation. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE,
    * KEY_TOO_LONG, MESSAGE_TOO_LARGE, and those of getters in the argument.
-   * @param previous the preceding operand. If a field or member is set to a wrong value, the error mentions it
+   * @param previous the preceding operand, for error messages: in `map.set('city', value)`, an error about the value
+   *   names the field `city`
    */
   check(this: void, given: unknown, label: string, previous: unknown): unknown;
   write(this: void, writer: Writer, operand: unknown): void;
@@ -96,7 +98,7 @@ const LIMIT: Operand = { ...COUNT, label: 'limit' };
 const NUMBER: Operand = { field: 'n', label: 'n', check: (n, label) => checkFinite(label, n), write: writeAny };
 const AT: Operand = { field: 'at', label: 'at', check: checkMoment, write: writeAny };
 
-/** Start, end and step, which may be infinite. */
+/** Validates the start, end or step of a range. Unlike other numbers, these may be infinite. */
 const checkBound = (n: unknown, label: string): number => checkNumber(label, n);
 const FROM: Operand = { field: 'n', label: 'from', check: checkBound, write: writeAny };
 const TO: Operand = { field: 'at', label: 'to', check: checkBound, write: writeAny };
@@ -116,7 +118,8 @@ const FIELDS: Operand = {
   check(fields, label) {
     if (!isPlainObject(fields) && !(EncodedValue.is(fields) && fields.isObject))
       throw wrongArgument(`${label} must be a plain object`, fields);
-    // The encoding would replace lone surrogates, so different fields, or elements of a set field, would become one.
+    // Refuse lone surrogates in field names and in strings of arrays, which may be set elements. UTF-8 encoding
+    // replaces lone surrogates, so different names would collide.
     for (const [name, value] of Object.entries(fields)) {
       checkElement(name);
       if (Array.isArray(value)) for (const item of value) if (typeof item === 'string') checkName(name, item);
@@ -129,7 +132,7 @@ const NUMBERS: Operand = {
   ...VALUE,
   check(numbers, label) {
     const list = checkArray(`${label} must be an array of numbers`, numbers as readonly unknown[]);
-    // Copied first, because the array may have holes.
+    // Use `Array.from`, because `map` would skip the holes of a sparse array instead of refusing them.
     return toOperand(Array.from(list, (n) => checkFinite(`each of ${label}`, n)));
   },
 };
@@ -153,7 +156,7 @@ const TEXT: Operand = {
 
 const ELEMENT: Operand = { field: 'value', label: 'text', check: (text) => checkElement(text), write: writeString };
 
-/** A field or member, followed by another operand. */
+/** The name of a field or member, which is followed by another operand. */
 const NAME: Operand = { field: 'name', label: AN_ELEMENT, check: checkElement, write: writeString };
 
 /** The last key of the previous page of keys; '' for the first page. */
@@ -240,7 +243,7 @@ export const SHAPES: Readonly<Record<ShapeName, readonly Operand[]>> = {
 /** Returns a copy. Errors: BAD_ARGUMENT, MESSAGE_TOO_LARGE. */
 function checkBytes(bytes: unknown, label: string): Uint8Array {
   if (!isBytes(bytes)) throw wrongArgument(`${label} must be a Uint8Array`, bytes);
-  // Not `slice`, which does not copy a Buffer.
+  // Copy with the constructor, because `slice` of a Buffer returns a view.
   if (bytes.length <= MAX_OPERAND_BYTES) return new Uint8Array(bytes);
   const remedy = 'send smaller updates, or connect a Yjs provider to /doc';
   throw new MerganserError(

@@ -2,8 +2,8 @@
  * The encoding of operations in messages from clients.
  *
  * An operation is `code, target, operands`. The target is the number of a (type, key) pair that the connection defined
- * earlier, so a key is sent once and then takes one or two bytes. A write with an expiry begins with a code of its own,
- * followed by the expiry.
+ * earlier, so a key is sent once and then takes one or two bytes. A write with an expiry is preceded by
+ * `ItemCode.expiringWrite` and the expiry.
  *
  * Example: with `calls` as target 3, `increment(5)` is encoded as the code 1, the target 3 and the number 5.
  */
@@ -21,6 +21,7 @@ export function operationOf(code: number, given: readonly unknown[]): Operation 
   const operands = SHAPES[takes];
   const operation = blankOperation();
   operation.code = code;
+  // The last validated operand. `check` uses it to name the field in an error about the field's value.
   let previous: unknown;
   for (let i = 0; i < operands.length; i += 1) {
     const { field, label, check } = operands[i] as Operand;
@@ -56,13 +57,13 @@ export function decodeWrite(reader: Reader, code: number, operation: Operation):
   operation.expiry = expiry;
 }
 
-/** A longer time does not fit into an integer together with a flag, and counts as never. */
+/** The longest time that fits into a safe integer together with a flag bit. Longer times are sent as NEVER_EXPIRES. */
 const LONGEST_EXPIRY_MS: number = 2 ** 52 - 1;
 
 /** The encoding of an infinite time. */
 const NEVER_EXPIRES = 0;
 
-/** Encodes `expireAt` with a flag, and `ttl` without one. */
+/** Writes the expiry prefix. The lowest bit of its number is 1 for an absolute `expireAt`, and 0 for a `ttl`. */
 function writeExpiry(writer: Writer, { ttl, expireAt }: ExpiryOptions): void {
   const ms = Math.ceil(ttl ?? expireAt ?? 0);
   writer.byte(ItemCode.expiringWrite);
@@ -90,6 +91,7 @@ export function decodeOperands(reader: Reader, operation: Operation): void {
   readOperands(reader, operation);
 }
 
+/** Resets the operands, because a node decodes many operations into the same object. */
 function clear(operation: Operation): void {
   operation.n = 0;
   operation.at = undefined;

@@ -6,6 +6,7 @@ import { Writer } from '../base/bytes.js';
 
 export type Pieces = readonly Uint8Array[];
 
+/** The total length of the pieces. */
 export function bytesOf(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
@@ -20,6 +21,7 @@ export class PieceWriter {
   #pieces: Uint8Array[] = [];
   #finishedBytes = 0;
 
+  /** The writer of the unfinished piece. Do not hold on to it: it is replaced when the piece ends or is truncated. */
   get writer(): Writer {
     return this.#writer;
   }
@@ -61,7 +63,7 @@ export class PieceWriter {
     }
   }
 
-  /** Inserts a piece before the one with this number. */
+  /** Inserts a piece at index `at`, for a header that is known only after its content, such as the length of a list. */
   insert(at: number, piece: Uint8Array): void {
     this.#pieces.splice(at, 0, piece);
     this.#finishedBytes += piece.length;

@@ -1,17 +1,20 @@
 /**
- * Converts a query of a collection into a value that a message can contain, and back. Messages have no infinite numbers,
- * so these travel as their eight bytes: no condition accepts bytes otherwise.
+ * Converts a query of a collection into a value that a message can contain, and back. Values in messages cannot contain
+ * infinite numbers, so these travel as the eight bytes of their float64. That is unambiguous, because no condition of a
+ * query accepts bytes.
  */
 import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
 import { checkName } from '../base/element.js';
 import { checkDefined } from '../base/query-options.js';
 
-/** Errors: BAD_ARGUMENT. */
+/** Prepares a query for sending. Errors: BAD_ARGUMENT. */
 export function toSentQuery(query: object | undefined): unknown {
   const given = checkDefined(query);
   const { after, order } = given;
   if (!isPlainObject(after)) return toSentSelection(given);
-  // The other fields of the previous document may be too large for a query, or have no encoding.
+  // `after` is the pagination cursor: the last document of the previous page. Send only its id and its sort field,
+  // because the other fields may be too large for a query, or have no encoding. `order` is the path of the sort field,
+  // such as `caller.name`, with a leading `-` for descending order.
   const doc = onlyPath(after['doc'], String(order).replace(/^-/, '').split('.'));
   return toSentSelection({ ...given, after: { id: after['id'] ?? null, doc: doc ?? null } });
 }
@@ -22,14 +25,17 @@ export function restoreQuery(query: unknown): void {
   const parts = query as Record<string, unknown>;
   for (const name of Object.keys(parts)) {
     const part = parts[name];
-    const n =
+    const decoded =
       part instanceof Uint8Array && part.length === 8 ? new Float64Array(Uint8Array.from(part).buffer)[0] : undefined;
-    if (isInfinite(n)) parts[name] = n;
+    if (isInfinite(decoded)) parts[name] = decoded;
     else restoreQuery(part);
   }
 }
 
-/** Omits the fields and items that are not on a path. An array or bytes have the same place in an order as `{}`. */
+/**
+ * Copies only the given path of a value: `{ a: { b: 1 }, c: 2 }` with the path `a.b` becomes `{ a: { b: 1 } }`. An
+ * object, an array or bytes at the end of the path become `{}`, because all of these sort alike.
+ */
 function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (first === undefined || !Object.hasOwn(value, first)) return {};
@@ -37,8 +43,8 @@ function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown 
 }
 
 /**
- * Prepares a query, or other arguments that select documents. Errors: BAD_ARGUMENT for a lone surrogate, which the
- * encoding would replace: the query would find other documents.
+ * Replaces infinite numbers with bytes, in a query or in other arguments that select documents. Errors: BAD_ARGUMENT
+ * for a string with a lone surrogate. UTF-8 encoding would change that string, so it would match the wrong documents.
  */
 export function toSentSelection(query: object): unknown {
   return mapLeaves(query, (leaf) => {

@@ -1,6 +1,7 @@
 /**
  * Registration of custom data types. A type must be registered before the first node or client is created, with the
- * same tag and codes in every process of a cluster: nodes refuse cells with an unknown tag (UNKNOWN_TYPE).
+ * same tag (the number of the type) and method codes in every process of a cluster: nodes refuse cells with an unknown
+ * tag (UNKNOWN_TYPE).
  */
 import { addDataType, type DataType } from '../store/data-type.js';
 import { registerClientType } from './key-target.js';

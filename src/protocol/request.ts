@@ -2,8 +2,9 @@
  * Messages from clients to a node. Each is one binary WebSocket message.
  *
  * A connection starts with HELLO, continues with BATCH messages and ends with BYE. A batch is a header with any mix of
- * items: definitions of targets, writes, reads and subscriptions. Writes are numbered consecutively within the session,
- * starting at the batch's `first`; reads and subscriptions share another series of ids. answer.ts has the replies.
+ * items: definitions of targets (short numbers for keys), writes, reads and subscriptions. Writes are numbered
+ * consecutively within the session, starting at the batch's `first`; reads and subscriptions share another series of
+ * ids. answer.ts has the replies.
  *
  *   HELLO = 1, version, session, page, acked, flags, last process, probe, [access token]
  *   BATCH = 2, first, acked, durable, items…
@@ -13,7 +14,7 @@
  * contains two writes to target 1. With 5 as `first`, they have the numbers 5 and 6.
  *
  * The reader calls one handler method per item and creates no objects for frequent ones. If the handler has no room for
- * more answers, it pauses and receives the rest of the batch later.
+ * more answers, it applies backpressure: it pauses, and receives the rest of the batch later.
  *
  * Invariants: an unreadable message throws MALFORMED_MESSAGE at the first wrong byte, after everything before it was
  * handled; every length is checked against its limit before memory is allocated.
@@ -43,7 +44,7 @@ export function isSessionId(id: string): boolean {
   return SESSION_ID.test(id);
 }
 
-/** Flags for the properties of a session in HELLO. */
+/** The bits of `flags` in HELLO. */
 const RESUMED = 1;
 const EXACTLY_ONCE = 2;
 const WANTS_TOKENS = 4;
@@ -53,7 +54,7 @@ const HELLO = 1;
 const BATCH = 2;
 const BYE = 3;
 
-/** In place of a number of regions: the write must be on this node's disk. */
+/** A special value for `durable`, which otherwise counts regions: the writes must be on this node's disk. */
 export const ON_DISK: number = 2 ** 32 - 1;
 
 export interface ClientHello {
@@ -65,7 +66,7 @@ export interface ClientHello {
    * presences of its earlier session at once.
    */
   readonly page?: string | undefined;
-  /** No write up to this number waits for an answer; the node may delete their results. */
+  /** The client has the results of all writes up to this number, so the node may delete these results. */
   readonly acked: number;
   /** Whether some node has accepted this session before and so holds its results. */
   readonly isResumed: boolean;
@@ -73,11 +74,15 @@ export interface ClientHello {
   readonly exactlyOnce?: boolean;
   /** Whether the node adds session tokens to its answers (answer.ts), for the option `read: 'session'`. */
   readonly wantsTokens?: boolean;
-  /** The process that accepted the session last, as `node@incarnation`. Any other one has outdated shares. */
+  /**
+   * The process that accepted the session last, as `node@incarnation`. If another process still holds shares of the
+   * session (its contributions to gauges and presences), they are outdated.
+   */
   readonly lastProcess?: string | undefined;
   /**
-   * A session token, with which the client only asks whether it could move here. The node opens no session. It greets
-   * the client again once it has accepted the access token, and shows everything that this token covers.
+   * Makes this HELLO a probe, which opens no session and only tests whether the client could move to this node. The
+   * value is a session token, which names the writes that the client has seen. The node sends READY again once it has
+   * accepted the access token and has all of these writes.
    */
   readonly probe?: string | undefined;
   /** The access token, if the client has one. It is never a part of a URL, which proxies log. */
@@ -108,7 +113,10 @@ export interface ClientMessageHandler {
   unsubscribe(id: number): void;
   /** Requests an answer once the writes `from` to `to`, which were executed earlier, are durable. */
   confirm(from: number, to: number): void;
-  /** Repeats a share, a sum or a policy of the session after a reconnect (client/shares.ts). */
+  /**
+   * Restores session state that the node may lack after a reconnect: a share of a gauge or presence, the sum of the
+   * session's `exactlyOnce` increments, or the policy of a collection (client/shares.ts).
+   */
   repeatShare(operation: Operation): void;
   ping(): void;
   bye(): void;
@@ -145,7 +153,7 @@ export function encodeBye(): Uint8Array {
   return Uint8Array.of(BYE);
 }
 
-/** Builds a batch item by item. */
+/** Builds a batch item by item. `ClientMessageHandler` explains the header fields and the items. */
 export class BatchWriter {
   readonly #writer: Writer = new Writer();
 
@@ -246,6 +254,7 @@ class BatchItems implements UnreadItems {
     const reader = this.#reader;
     while (!reader.done) {
       readItem(reader, this.#operation, handler);
+      // If the handler pauses, this object keeps the position and serves as the unread rest.
       if (!handler.finishItem() && !reader.done) return this;
     }
     return undefined;
@@ -270,21 +279,22 @@ function readHello(reader: Reader): ClientHello {
     );
   }
   const acked = reader.uint();
-  const properties = reader.byte();
+  const flags = reader.byte();
   return {
     version,
     session,
     page,
     acked,
-    isResumed: (properties & RESUMED) !== 0,
-    exactlyOnce: (properties & EXACTLY_ONCE) !== 0,
-    wantsTokens: (properties & WANTS_TOKENS) !== 0,
+    isResumed: (flags & RESUMED) !== 0,
+    exactlyOnce: (flags & EXACTLY_ONCE) !== 0,
+    wantsTokens: (flags & WANTS_TOKENS) !== 0,
     lastProcess: reader.string(MAX_PROCESS_BYTES) || undefined,
     probe: reader.string(MAX_TOKEN_CHARACTERS) || undefined,
     token: reader.done ? undefined : reader.string(MAX_ACCESS_TOKEN_BYTES),
   };
 }
 
+/** Decodes one item of a batch into the reused `operation`, and calls the handler. */
 function readItem(reader: Reader, operation: Operation, handler: ClientMessageHandler): void {
   const start = reader.position;
   const code = reader.byte();

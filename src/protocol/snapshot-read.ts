@@ -1,4 +1,8 @@
-/** The encoding of a read from a client's snapshot: the snapshot's id, and the read with its key. */
+/**
+ * Encodes a read from a snapshot, a point-in-time view that the client has opened earlier. The bytes become the operand
+ * of `Op.store.snapshotRead`. They hold the snapshot's id, the target (type, key and options), and the code and
+ * operands of the read.
+ */
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_TOKEN_CHARACTERS } from '../base/limits.js';

@@ -19,7 +19,7 @@ import { blankOperation, type Operation } from './operands.js';
 
 /** Reading pauses after this many bytes, even if they contain only a few large writes. */
 const STEP_BYTES = 16 << 10;
-/** Limits the memory for reading the conditions. The store accepts fewer, and names its limit. */
+/** Only limits the memory for decoding. The store enforces a lower limit later, with an error that names it. */
 const MAX_CONDITIONS = 100_000;
 
 export interface TransactionWrite {
@@ -64,7 +64,7 @@ export class TransactionWriter {
 
   /** Errors: BAD_ARGUMENT if the operation cannot be part of a transaction, or if there are too many. */
   add(target: KeyTarget, operation: Operation): void {
-    // Pages leave the check to the node.
+    // The browser build omits the check to stay small. The node repeats it in `readTransaction`.
     if (!IN_PAGE) checkWrite(operation.code, ++this.#count);
     writeTarget(this.#writer, target);
     encodeWrite(this.#writer, operation);
@@ -75,7 +75,10 @@ export class TransactionWriter {
   }
 }
 
-/** Errors: BAD_ARGUMENT, MALFORMED_MESSAGE, UNKNOWN_TYPE. */
+/**
+ * Decodes a transaction. Yields regularly, so that a large transaction does not block the node. Errors: BAD_ARGUMENT,
+ * MALFORMED_MESSAGE, UNKNOWN_TYPE.
+ */
 export function* readTransaction(bytes: Uint8Array): Steps<Transaction> {
   const reader = new Reader(bytes);
   const conditions = readConditions(reader);

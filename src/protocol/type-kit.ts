@@ -1,6 +1,8 @@
 /**
  * The package entry `merganser/types`, for writing custom data types; docs/tutorial-new-type.md explains how. A type
- * consists of functions over a chain of slots (`Crdt`), a handle class, and one call that registers both.
+ * consists of a `Crdt` and a handle class, which `registerType` registers together. The `Crdt` merges and encodes the
+ * state of a key, a linked list (*chain*) of *slots* that each belong to one writer. The handle has the methods that
+ * applications call.
  */
 export { MerganserError } from '../base/error.js';
 export type { Reader, Writer } from '../base/bytes.js';

@@ -20,7 +20,7 @@ const BYTES_PER_ITEM = 1 << 10;
 /** Encodes one value. */
 export class ValueEncoder {
   readonly #out = new PieceWriter();
-  /** Number of small items, at any depth, until the next pause. */
+  /** The work that remains until the next pause, counted in small items. All levels of nesting share this budget. */
   #untilPause = ITEMS_PER_STEP;
 
   /** Bytes that were encoded so far. */
@@ -28,13 +28,14 @@ export class ValueEncoder {
     return this.#out.size;
   }
 
-  /** The encoder is empty afterwards, however the steps end. Errors: VALUE_TOO_LARGE, and those of the value's steps. */
+  /** Encodes a value, or the result of a generator that computes it. Errors: VALUE_TOO_LARGE, and generator errors. */
   *encode(value: unknown): Steps<Pieces> {
     try {
       yield* this.#any(value);
       this.#checkSizeAndSplit();
       return this.#out.take();
     } finally {
+      // Discard the partial output after an error or a cancellation.
       this.#out.take();
     }
   }
@@ -73,7 +74,7 @@ export class ValueEncoder {
   /**
    * Encodes a value or a list that is computed in steps (base/steps.ts). A yielded array is the next part of a list;
    * any other yield is a pause. If no array was yielded, the result is the generator's return value. The length of a
-   * list is known at its end only, so it is inserted before the items then.
+   * list is known only at its end, so its header is inserted afterwards, as a piece before the items.
    */
   *#computed(steps: Steps<unknown> | Batches<unknown>): Steps<void> {
     this.#out.endPiece();
@@ -89,6 +90,7 @@ export class ValueEncoder {
       }
       if (listLength === undefined) return yield* this.#any(step.value);
     } finally {
+      // Let the generator run its own cleanup if the encoding has failed or was cancelled.
       steps.return(undefined);
     }
     const header = new Writer();
@@ -104,7 +106,7 @@ export class ValueEncoder {
   }
 }
 
-/** Whether encoding the value takes a few microseconds, if its texts and bytes are not long. */
+/** Whether a value can be encoded without a pause: a scalar, or a short array or object of scalars. */
 function isSmall(value: unknown): boolean {
   if (isScalar(value)) return true;
   if (EncodedValue.is(value)) return false;
@@ -121,7 +123,7 @@ function countItems(item: unknown): number {
   return 1 + (Array.isArray(item) ? item.length : namesOf(item as object).length);
 }
 
-/** The size of a long text or of encoded bytes. */
+/** The length of a string or an `EncodedValue`, as an estimate of the cost of copying it; 0 for other items. */
 function bytesOf(item: unknown): number {
   if (typeof item === 'string') return item.length;
   return EncodedValue.is(item) ? item.encoded.length : 0;
