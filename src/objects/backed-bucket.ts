@@ -51,7 +51,7 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly isUnsafe: boolean;
   /** The largest blob that the node reads completely to verify a range of it (blob-checks.ts). */
   readonly maxVerifiedBytes: number;
-  /** Where this node reaches the store, if that is known (store-places.ts). */
+  /** The address at which this node reaches the store, if it is known. */
   readonly place?: () => string | undefined;
 }
 
@@ -59,11 +59,12 @@ export interface BackedBucketOptions extends BackedCacheOptions {
 interface Storage extends CacheStorage, TombstoneStorage {
   /** Reads a blob from this node or another one. */
   read(this: void, record: ObjectRecord, blob: Blob, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** The bytes that the document of an object has now; undefined if there is no such document. */
+  /** If an object holds a document of a collection, returns the document's current JSON; otherwise undefined. */
   readDocument(this: void, bucket: string, key: string): Promise<Buffer | undefined>;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
+  /** Warns that a request goes to the store without the condition that keeps it from overwriting a later change. */
   orderUnprotected(this: void, bucket: string, key: string, cause: string): void;
 }
 
@@ -71,16 +72,18 @@ export class BackedBucket {
   readonly isWriteThrough: boolean;
   readonly maxVerifiedBytes: number;
   readonly cache: BackedCache;
+  /** Remembers deletions, to protect them against the late upload of an older write by a disconnected node. */
   readonly tombstones: Tombstones;
   readonly #options: BackedBucketOptions;
   readonly #storage: Storage;
+  /** Sends writes and deletions to the store, unless the store has a version with a later timestamp. */
   readonly #order: WriteOrder;
   readonly #queue: UploadQueue;
   /** By key: aborts the running upload. */
   readonly #runningUploads = new Map<string, AbortController>();
   /** By key: the change whose last upload has failed. Only this change may be discarded. */
   readonly #failedChanges = new Map<string, ChangeRecord>();
-  /** The running calls of `writeDirectly`. One is overtaken if another change of its key has ended meanwhile. */
+  /** The calls of `writeDirectly` in flight. `isOvertaken` is set if another change of the same key finishes first. */
   readonly #directWrites = new Set<{ readonly key: string; isOvertaken: boolean }>();
   /** The callers that wait for another uploader. All are resumed when any change record is written or deleted. */
   #waitingForOthers: (() => void)[] = [];
@@ -107,14 +110,14 @@ export class BackedBucket {
 
   // Starting and stopping.
 
-  /** Continues with the records that the node has read from its disk. */
+  /** Resumes the uploads and registers the cached objects that the node has recovered from its disk. */
   async start(): Promise<void> {
     await this.takeOver();
     const cachedKeys = await this.#storage.records.backedKeys(this.#options.bucket);
     await this.#visitInTurns(cachedKeys, (key) => this.cache.noteRecord(key));
   }
 
-  /** Looks at all change records and tombstones again, because those of a lost node may have passed to this one. */
+  /** Rescans all change records and tombstones, because this node may have inherited the work of a lost node. */
   async takeOver(): Promise<void> {
     await this.#visitInTurns(await this.changedKeys(), (key) => this.noteChange(key));
     const deletedKeys = await this.#storage.records.tombstoneKeys(this.#options.bucket);
@@ -130,7 +133,7 @@ export class BackedBucket {
     }
   }
 
-  /** Uploads all changes without long pauses after failures, because the node is about to stop. */
+  /** Queues all of this node's changes and shortens the retry backoff, because the node is about to stop. */
   async hasten(): Promise<void> {
     await this.takeOver();
     this.#queue.hasten();
@@ -142,7 +145,7 @@ export class BackedBucket {
     this.tombstones.stop();
   }
 
-  /** A hash of the place where this node reaches the store. */
+  /** A hash of the store's address. Nodes compare it to detect that they are configured with different stores. */
   get place(): number | undefined {
     const place = this.#options.place?.();
     return place === undefined ? undefined : hashText(place) >>> 0;
@@ -170,7 +173,10 @@ export class BackedBucket {
     return (this.#changeOf(key) ?? this.cache.recordOf(key)) !== undefined;
   }
 
-  /** Like `BackedCache.readUncached`, but also returns 'changed' if the store lacks a change of the object. */
+  /**
+   * Reads a small object from the store, bypassing the cache; undefined if there is none. Returns 'changed' if the
+   * result could be stale, because a change awaits its upload or was made during the read.
+   */
   async readStored(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
     if (this.#changeOf(key) !== undefined) return 'changed';
     const found = await this.cache.readUncached(key, maxBytes);
@@ -189,15 +195,16 @@ export class BackedBucket {
   }
 
   /**
-   * Whether the answer waits for the store if a change is only in the memory of this node.
-   * @param isDocument a single node queues the object of a document instead. No client waits for it, and the document
-   * could expire while the store is down
+   * Whether a change that exists only in this node's memory must reach the store before it is acknowledged. Only a
+   * cluster of one node makes exceptions: with `isUnsafe`, and for documents.
+   * @param isDocument whether the object holds a document of a collection. Such an object is queued instead, because no
+   * client waits for it, and the document could expire while the store is down
    */
   needsSecondCopy(isDocument: boolean): boolean {
     return !(this.#options.isUnsafe || isDocument) || this.#storage.hasMembers();
   }
 
-  /** Whether only the store can tell if it accepts this object at all. */
+  /** Whether the store might reject this object for good. If so, the client must wait for the store's answer. */
   mayRefuse(key: string, { blobs, headers }: ObjectRecord): boolean {
     const partSizes = blobs.map(({ size }) => size);
     // The timestamp counts towards the store's limit for metadata.
@@ -208,7 +215,7 @@ export class BackedBucket {
   /**
    * The uploader and the timestamp for the next change record of an object. If an earlier change still waits and its
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
-   * @param madeAt the timestamp of a change that was made earlier. It need not follow the version in the cache
+   * @param madeAt backdates the change, as for a document from a backup. A later version in the store then wins
    */
   planUpload(key: string, madeAt?: number): Required<UploadPlan> {
     const { cluster } = this.#storage;
@@ -239,10 +246,10 @@ export class BackedBucket {
     const change = this.#changeOf(key);
     this.cache.outdateRequests(key);
     if (change === undefined || !this.#isUploader(key, change)) this.#runningUploads.get(key)?.abort();
-    // Until the node is ready, a record from its disk may be one that the cluster has uploaded long ago.
+    // Do not queue old records before the node is ready: the cluster may have uploaded a record from disk long ago.
     else if (isNew || isReady) this.#queue.add(key, change.modified);
-    // An upload leaves a backed record with its uploader. One without comes from a read or a direct write, and may
-    // describe the version before the upload.
+    // Once a change is uploaded, drop a cached record that may describe the previous version. A record written by an
+    // upload names its `uploader`, and stays. A record without that field comes from a read or a direct write.
     const isUploaded = change === undefined && isReady;
     if (isUploaded && this.cache.recordOf(key)?.uploader === undefined) this.cache.drop(key);
     const waiting = this.#waitingForOthers;
@@ -268,7 +275,7 @@ export class BackedBucket {
   async #upload(key: string, stopped: AbortSignal): Promise<void> {
     const change = this.#changeOf(key);
     if (change === undefined || !this.#isUploader(key, change)) return void this.#failedChanges.delete(key);
-    // A node that accepts no writes could not delete the record, and would send the same change again and again.
+    // A fenced node accepts no writes. It could not delete the change record, and would repeat the upload forever.
     if (this.#storage.records.isFenced)
       throw new MerganserError('SHUTTING_DOWN', 'this node accepts no writes, and uploads nothing');
     const upload = new AbortController();
@@ -287,12 +294,16 @@ export class BackedBucket {
       removeAbortListener();
       this.#runningUploads.delete(key);
     }
-    // The store may have performed the aborted request, and the key may have passed back to this node since then.
+    // Reached only if `noteChange` or `discard` has aborted the upload. Drop the cached record, because the store may
+    // have executed the request anyway. Then retry, because this node may have become the uploader again.
     this.cache.drop(key);
     return this.#upload(key, stopped);
   }
 
-  /** Sends a change to the store. Returns the new backed record; undefined for a deletion or an overtaken write. */
+  /**
+   * Sends a change to the store. Returns the record to cache; undefined for a deletion, or if the store has a later
+   * version.
+   */
   async #send(key: string, change: ChangeRecord, signal: AbortSignal): Promise<BackedRecord | undefined> {
     const { timestamp = this.#nextTimestamp(key) } = change;
     if (isDeletion(change)) {
@@ -303,16 +314,18 @@ export class BackedBucket {
     return backedEtag === undefined ? undefined : { ...change, backedEtag, checked: Date.now() };
   }
 
-  /** Like `WriteOrder.write`. A record can outlive its bytes, as in a backup; the store or a document may have them. */
+  /** Uploads an object, and returns its ETag in the store; undefined if the store has a later version. */
   async #write(key: string, change: ObjectRecord, timestamp: number, signal: AbortSignal): Promise<string | undefined> {
     const { size, etag, headers } = change;
     try {
       return await this.#order.write(key, this.#partsOf(change, signal), headers, timestamp, signal);
     } catch (error) {
       if (!(error instanceof MerganserError) || error.code !== 'OBJECT_UNAVAILABLE') throw error;
+      // No node has the bytes, for example because the record comes from a backup. The upload can still succeed if the
+      // store already has this write, or if the bytes can be rebuilt from the document that the object holds.
       if (await this.#order.has(key, etag, timestamp, signal)) return etag;
       const bytes = await this.#storage.readDocument(this.#options.bucket, key);
-      // If the document has changed, its next save replaces this record.
+      // Fail if the document is gone or has changed. The next save of a changed document replaces this change record.
       if (bytes === undefined || hash('md5', bytes) !== etag) throw error;
       return this.#order.write(
         key,
@@ -334,8 +347,9 @@ export class BackedBucket {
   }
 
   /**
-   * Ends a change that the store no longer needs. Also works while memory is full, because uploads free memory.
-   * @param stored the new backed record; undefined if the next reader must ask the store
+   * Cleans up after a change was uploaded, superseded or discarded: updates the cache, deletes the change record, and
+   * allows the eviction of the bytes. This must work even while memory is full, because it frees memory.
+   * @param stored the record to cache; undefined if the next reader must query the store
    */
   #finishChange(key: string, change: ChangeRecord, stored: BackedRecord | undefined): void {
     const register = this.#storage.records.object(this.#options.bucket, key);
@@ -354,12 +368,13 @@ export class BackedBucket {
   discard(key: string): boolean {
     const change = this.#changeOf(key);
     if (change === undefined || !isDeepStrictEqual(change, this.#failedChanges.get(key))) return false;
-    // The operator chooses the version in the store, which a running attempt or a tombstone could still delete.
+    // The operator wants to keep the version in the store. Abort the upload in flight and remove the tombstone, because
+    // either could still destroy that version.
     this.#runningUploads.get(key)?.abort();
     this.#storage.records.tombstone(this.#options.bucket, key).delete();
-    // No backed record stays, because a failed attempt may have reached the store.
+    // Cache nothing, because a failed attempt may have changed the store.
     this.#finishChange(key, change, undefined);
-    // The next attempt finds no change, and so removes the key from the queue.
+    // Trigger one more attempt. It finds no change, and so removes the key from the queue.
     this.#queue.uploadAndWait(key).catch(() => undefined);
     return true;
   }
@@ -400,11 +415,11 @@ export class BackedBucket {
     try {
       const backedEtag = await this.#options.backing.write(key, this.#partsOf(record, signal), write);
       const stored = { ...record, timestamp, backedEtag, checked: Date.now() };
-      // The answers of the store can arrive in any order, so only the store knows which of two changes was the last.
+      // Cache nothing after a race with another change: answers arrive in any order, so the winner is unknown here.
       this.#finishChange(key, record, running.isOvertaken ? undefined : stored);
     } catch (error) {
       const failure = describeFailure(error);
-      // The client reads the object next, and must not receive a version that another program has replaced.
+      // The condition has failed, so the cached version may be stale. Refresh it before the client rereads the object.
       if (failure.code === 'VERSION_CHANGED' && cached !== undefined) await this.cache.refresh(key, cached);
       throw failure;
     } finally {

@@ -49,13 +49,13 @@ export interface BackedCacheOptions {
 /** The parts of the object storage that the cache uses. */
 export interface CacheStorage {
   readonly records: Records;
-  /** Begins to read a blob from the store. Returns false if another reader has begun that. */
+  /** Starts to download a blob (the bytes of an object). Returns false if its download is already in flight. */
   fetch(this: void, blob: Blob, source: BlobSource): boolean;
   /** Allows the eviction of the bytes of blobs. */
   release(this: void, blobs: readonly Blob[]): void;
-  /** The most backed records of a bucket. */
+  /** The maximum number of backed records per bucket. */
   readonly maxKnown: number;
-  /** The most reads and listings of a bucket that wait for its store. They continue when their clients have gone. */
+  /** The maximum number of reads and listings in flight per bucket. A request continues even if its client leaves. */
   readonly maxRequests: number;
 }
 
@@ -72,6 +72,7 @@ export class BackedCache {
   readonly #storage: CacheStorage;
   /** Ends all requests to the store. */
   readonly #closed: AbortSignal;
+  /** Evicts records beyond `maxKnown`, and remembers when this node last validated each record (`checkedAt`). */
   readonly #known: KnownObjects;
   /** By key: the running validation. Concurrent readers share it. */
   readonly #validations = new Map<string, Validation>();
@@ -110,7 +111,7 @@ export class BackedCache {
 
   /** Deletes the backed record if it still refers to this blob, whose bytes are damaged or gone from the store. */
   forget(key: string, blob: Blob): void {
-    // A running validation may be about to write that record.
+    // Outdate a validation in flight, because it may be about to write a record with this blob.
     this.#outdateValidation(key);
     if (this.#recordWith(key, blob) !== undefined) this.drop(key);
   }
@@ -128,13 +129,14 @@ export class BackedCache {
     this.#known.add(key);
     // The store has these bytes, so no node needs to keep them.
     this.#storage.release(concurrent.flatMap(({ blobs }) => blobs));
-    // Nodes have seen different versions, and the later record can describe the earlier version. Only the store knows.
+    // Drop concurrent records that describe different versions. The record that was written last may describe the older
+    // version, so the next reader must query the store.
     if (concurrent.some(({ backedEtag }) => backedEtag !== winner.backedEtag)) this.drop(key);
   }
 
   /**
-   * Must be called when the cluster has changed an object. Later readers then do not join the running requests for it,
-   * and the answers to these requests become no record.
+   * Must be called when the cluster has changed an object. Marks the requests in flight for it as stale: later readers
+   * do not join them, and their answers are not cached.
    */
   outdateRequests(key: string): void {
     this.#outdateValidation(key);
@@ -172,11 +174,11 @@ export class BackedCache {
     const local = this.#known.use(key);
     const age = ageOf(cached, local.checkedAt);
     if (age < freshMs / 2) return cached;
-    const validation = this.#validate(key, cached, false).catch(() => 'failed' as const);
+    const validation = this.#validate(key, cached, /* wantsBytes */ false).catch(() => 'failed' as const);
     if (age < freshMs) return cached;
     const found = await within(VALIDATION_MS, validation);
     if (found !== 'failed' && found !== 'timeout') return found;
-    // With this age, the next readers do not wait for a store that is down.
+    // The store is down or slow. Set the age to half of `freshMs`, so that the next readers do not wait for it.
     local.checkedAt = Date.now() - freshMs / 2;
     return cached;
   }
@@ -189,7 +191,7 @@ export class BackedCache {
 
   /** Validates a record now, whatever its age. Never rejects. */
   async refresh(key: string, cached: BackedRecord): Promise<void> {
-    await this.#validate(key, cached, false).catch(() => undefined);
+    await this.#validate(key, cached, /* wantsBytes */ false).catch(() => undefined);
   }
 
   /** Asks the store for an object and updates the cache, or joins the request that is under way. */
@@ -203,7 +205,8 @@ export class BackedCache {
     };
     const result = this.#limited(() => this.#request(key, cached, wantsBytes)).then((found) => {
       const isReaderWaitingForBytes = wantsBytes && found !== undefined;
-      // The first bytes go out before the record is written. If that write fails, the next reader asks the store.
+      // Write the record in the next turn, so that the reader gets its first bytes sooner. A failure of that write is
+      // harmless: the next reader queries the store.
       if (isReaderWaitingForBytes)
         nextTurn(found)
           .then(finish)
@@ -217,7 +220,10 @@ export class BackedCache {
     return result;
   }
 
-  /** Sends a request unless too many wait. A silent store would otherwise fill the heap. Errors: OVER_BUDGET. */
+  /**
+   * Runs `request` unless `maxRequests` are in flight. Without this limit, requests to a hanging store would fill the
+   * heap. Errors: OVER_BUDGET.
+   */
   async #limited<T>(request: () => Promise<T>): Promise<T> {
     if (this.#requests >= this.#storage.maxRequests) {
       const cause = `${this.#requests} requests already wait for the backing store of ${this.#options.bucket}`;
@@ -239,7 +245,7 @@ export class BackedCache {
   ): Promise<BackedRecord | undefined> {
     const { backing, bucket } = this.#options;
     const request = new AbortController();
-    // `AbortSignal.any` would leak some memory in the bucket's long-lived signal for each request.
+    // Avoid `AbortSignal.any`, which would leak some memory in the bucket's long-lived signal for each request.
     const removeAbortListener = onAbort(this.#closed, () => request.abort());
     let info: BackedInfo | undefined;
     let content: BackedContent | undefined;
@@ -249,7 +255,7 @@ export class BackedCache {
       info ??= content?.info;
       info &&= withChecksumOfKey(bucket, key, info);
       if (info !== undefined) checkBlobSize(info.size);
-      // An empty object has no slice that blob-checks.ts could verify.
+      // Verify an empty object here. Other objects are verified while their bytes are read (blob-checks.ts).
       if (info?.size === 0 && !(await isChecksumOfNothing(info)))
         throw new Error(`it sent no bytes for ${key}, whose checksum needs some`);
     } catch (error) {
@@ -271,9 +277,9 @@ export class BackedCache {
    * @param found the answer; `cached` itself if the object is unchanged
    */
   #cacheAnswer(key: string, cached: BackedRecord | undefined, found: BackedRecord | undefined): void {
-    // A record that has arrived from another node meanwhile may be newer than the answer.
+    // Discard the answer if the record has changed meanwhile, because another node's record may be newer.
     if (!isDeepStrictEqual(this.recordOf(key), cached)) return;
-    // An unchanged record is not written again, which would cost a message to all nodes.
+    // If the object is unchanged, note the time only locally. Rewriting the record would cost a message to all nodes.
     if (found !== undefined && found === cached) this.#known.use(key).checkedAt = Date.now();
     else this.replace(key, found);
   }
@@ -310,6 +316,7 @@ export class BackedCache {
     const blobOffset = record.blobs.slice(0, index).reduce((sum, { size }) => sum + size, 0);
     return async (start, signal) => {
       const content = await backing.read(key, blobOffset + start, record.backedEtag, signal).catch((error: unknown) => {
+        // Treat a replaced object like a missing one: `content` is undefined in both cases.
         if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED') throw error;
       });
       if (content !== undefined && content.info.etag === record.backedEtag && content.info.size === record.size)
@@ -325,12 +332,15 @@ export class BackedCache {
     return record && this.sourceOf(key, record, blob);
   }
 
-  /** The sizes of the parts in which the store has received an object. See `readPartSizes`. */
+  /**
+   * Requests the sizes of `count` parts of a multipart object, starting at part `first` (1-based). Undefined if the
+   * store does not report them.
+   */
   partSizes(key: string, { backedEtag }: BackedRecord, first: number, count: number): Promise<number[] | undefined> {
     return readPartSizes(this.#options.backing, key, backedEtag, first, count, this.#closed);
   }
 
-  /** The size that the store names for an object now. See `readSize`. */
+  /** Requests the size of an object from the store; undefined if the object no longer has the record's ETag. */
   storedSize(key: string, { backedEtag }: BackedRecord): Promise<number | undefined> {
     return readSize(this.#options.backing, key, backedEtag, this.#closed);
   }
@@ -345,7 +355,8 @@ export class BackedCache {
     this.#uncachedReads.add(read);
     try {
       const found = await this.#limited(() => readWhole(this.#options.backing, key, maxBytes, this.#closed));
-      // A direct write at another node has no change record, and shows only in a new backed record.
+      // Also compare the backed records: a `writeDirectly` at another node creates no change record, so it does not set
+      // `isOutdated`.
       const etagAfter = this.recordOf(key)?.backedEtag;
       const hasNewRecord = etagAfter !== undefined && etagAfter !== etagBefore;
       return read.isOutdated || hasNewRecord ? 'changed' : found;
@@ -372,22 +383,24 @@ function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord |
   const timestamp = timestampIn(info.headers);
   const validated = { checked: Date.now(), ...(timestamp !== undefined && { timestamp }) };
   if (etag === cached?.backedEtag && size === cached.size) {
-    // The bytes are unchanged, but the ETag does not cover the headers. Only the cluster has the checksum headers.
+    // The bytes are unchanged, but the headers may differ, because the ETag does not cover them. Keep the cached
+    // checksum headers, which the store never receives.
     const allHeaders = { ...checksumsIn(cached.headers), ...headers };
     const hasNewTimestamp = timestamp !== undefined && timestamp !== cached.timestamp;
     const isUnchanged = !hasNewTimestamp && isDeepStrictEqual(allHeaders, { ...cached.headers });
     return isUnchanged ? cached : { ...cached, headers: allHeaders, ...validated };
   }
-  // All nodes give the blob the same name, so they can read it from each other.
+  // Derive the id from the version, so that all nodes choose the same id and can read the blob from each other.
   const id = hash('sha256', JSON.stringify([bucket, key, etag, size])).slice(0, 32);
   const blobs = [{ id, size, ...(md5 !== undefined && { md5 }), ...(checksum !== undefined && { checksum }) }];
   return { size, etag, modified, headers, backedEtag: etag, blobs, ...validated };
 }
 
-/** Whether an object can be empty. All parts of an empty object are empty. */
+/** Whether the checksum in `info` matches an empty body. Also true if there is no checksum that can be verified. */
 async function isChecksumOfNothing(info: BackedInfo): Promise<boolean> {
   const expected = await expectChecksum(
     info,
+    // The sizes of the parts need no request, because all parts of an empty object are empty.
     async (_, count) => Array.from({ length: count }, () => 0),
     () => Promise.resolve(undefined),
   );
@@ -402,6 +415,6 @@ function checksumsIn(headers: StoredHeaders): StoredHeaders {
 /** Milliseconds since a record was written or, if that is later, since this node validated it at `checkedAt`. */
 function ageOf({ checked }: BackedRecord, checkedAt: number): number {
   const now = Date.now();
-  // A time in the future comes from a wrong clock, and must not keep the record fresh until then.
+  // Use absolute differences, so that a time far in the future, from a wrong clock, does not keep the record fresh.
   return Math.min(Math.abs(now - checked), Math.abs(now - checkedAt));
 }

@@ -57,7 +57,9 @@ import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 
-/** The policies of collections are reserved keys. Their names begin with this, after the character that marks them. */
+/**
+ * The name prefix of the internal keys that hold collection policies, without the character that marks them internal.
+ */
 const POLICIES = POLICY_PREFIX.slice(1);
 /** `watchReservedNames` selects names by this many characters. */
 const WATCHED_CHARACTERS = 3;
@@ -65,14 +67,14 @@ const WATCHED_CHARACTERS = 3;
 const PAGE = 1000;
 /** The number of documents that `save` and `load` transfer at the same time. */
 const AT_ONCE = 16;
-/** While a bucket has more waiting uploads, documents wait before they become objects, which would take memory. */
+/** Backpressure: while a bucket has more pending uploads, `#write` waits for its upload, to bound the memory. */
 const MAX_UPLOADS = 1000;
 /** A checksum that no document has. */
 const NO_MD5 = '';
 
-/** Accompanies the change of a document's object. Both functions are called when its record is written. */
+/** Callbacks for `Storage.change`. It calls both when it writes the record of a document's object. */
 export interface DocumentSave {
-  /** The timestamp of the change; undefined for a new one. */
+  /** The timestamp to which the change is backdated; undefined to use the current time. */
   readonly madeAt: () => number | undefined;
   /** Runs in the same transaction as the write of the record. */
   readonly otherChanges: () => void;
@@ -102,28 +104,34 @@ export class BackedCollections {
   #buckets = new Map<string, string>();
   /** The unsaved documents, by bucket. */
   readonly #queues = new Map<string, UploadQueue>();
-  /** By bucket with a backing store. */
+  /** By bucket: detects that this node reaches a different backing store than the nodes that saved the documents. */
   readonly #places = new Map<string, StorePlaces>();
-  /** Documents that are saved even if the bucket has received them before. */
+  /** The keys passed to an explicit `save`. These documents are written even if they are unchanged. */
   readonly #requested = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
   #changes: ChangedKeys | undefined;
   /** Further documents for the next `follow`: their saved record has changed, or their expiry is in doubt. */
   readonly #toExamine = new Set<string>();
-  /** The saved records of this node's documents that consist of deletion markers only. */
+  /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  /** Set until the documents of a backup are saved. `areSaved` follows once they are queued. */
-  #old: { readonly documents: OldDocuments; areSaved?: (() => boolean)[] } | undefined;
+  /**
+   * Set from the restore of a backup until its documents are saved. `documents` tells which are unchanged since the
+   * restore. `areSaved` is added once all are queued, with one function per queue that reports their completion.
+   */
+  #restored: { readonly documents: OldDocuments; areSaved?: (() => boolean)[] } | undefined;
+  /** Whether a policy may have changed since the last `#readPolicies`. */
   #hasNewPolicy = true;
-  /** The other nodes that were up at the last `follow`. */
-  #processes = '';
-  /** The nodes among which the owners of documents are chosen: all of them, and by bucket those that can upload. */
+  /** A fingerprint of the other nodes at the last `#readNodes`. When it changes, documents may have new owners. */
+  #nodesFingerprint = '';
+  /** All nodes that are up. Owners are chosen among them if a bucket has no entry in `#uploaders`. */
   #nodes: readonly string[] = [];
+  /** By bucket: the nodes that can upload to it, among which the owners of its documents are chosen. */
   readonly #uploaders = new Map<string, readonly string[]>();
   /** The last call of `follow`. The calls run one after the other. */
   #following: Promise<void> = Promise.resolve();
-  /** The last work on a large document (`#run`), and the working time that all such work shares. */
+  /** The tail of the promise chain with which `#run` serialises the work on large documents. */
   #lastLargeWork: Promise<unknown> = Promise.resolve();
+  /** The time slice that all work on large documents shares. */
   readonly #largeTurn = new Turn();
   #isStopped = false;
 
@@ -142,7 +150,7 @@ export class BackedCollections {
     return this.#queues;
   }
 
-  /** Why the nodes seem to have different backing stores for one bucket, if they do. */
+  /** An error message if the nodes seem to have different backing stores for the same bucket. */
   get storeProblem(): string | undefined {
     return [...this.#places.values()].map(({ problem }) => problem).find((problem) => problem !== undefined);
   }
@@ -155,8 +163,9 @@ export class BackedCollections {
   // Requests.
 
   /**
-   * Executes the request of a client. Errors: those of its method and of `encode`, and the reason of the signal.
-   * @param encode makes the answer from the result, in which large values are still encoded
+   * Executes a client's call of `save`, `load` or `fresh`. Errors: those of that method and of `encode`, and the abort
+   * reason of the signal.
+   * @param encode serialises the result for the client. Large values in the result are still in their stored encoding
    */
   async perform<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T> {
     const { store } = this.#storage;
@@ -183,8 +192,9 @@ export class BackedCollections {
       const queue = this.#queueOf(bucket);
       this.#requested.add(key);
       queue.add(key, Date.now());
-      // After a change of members, the queue has all large documents of the bucket.
+      // Jump the queue, which can be long: after a membership change, it has all large documents of the bucket.
       queue.prioritise(key);
+      // Wait for both stages: the document becomes an object, and the bucket then uploads that object.
       await queue.uploadAndWait(key);
       await backed.uploadAndWait(objectKeyOf(key));
     };
@@ -194,10 +204,11 @@ export class BackedCollections {
       return saveOne(key);
     }
     for await (const keys of this.#keysOf(collection)) await inParallel(keys, saveOne, signal);
-    // A deleted document is found only by its saved record.
+    // Save the deletions too. A deleted document has no key, so it is found only by its saved record.
     for await (const [savedIn, key] of this.#savedKeys(`${bucket}/${documentPrefix(collection)}`))
       if (!isLarge(store, key) && this.#isUnsaved(savedIn, key, objectAt(store, key)))
         await inParallel([key], saveOne, signal);
+    // Wait for the objects that the bucket has received earlier but not yet uploaded.
     await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), signal);
   }
 
@@ -216,33 +227,40 @@ export class BackedCollections {
     const key = keyOf(collection, id);
     const places = this.#places.get(bucket);
     let arePlacesChecked = false;
+    // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     while (!this.#isUnsaved(bucket, key, await this.#run(key, objectAtInSteps(store, key), signal))) {
       const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
+      // The cluster has a newer change than the backing store, so keep the document.
       if (found === 'changed') break;
       const doubt = places?.judge(key, found);
-      // If neither side has the document, nothing can be lost.
+      // `doubt` is an error if this node may be reading the wrong backing store, so that loading could destroy data.
+      // Let `check` try once to confirm the backing store, then fail. If neither side has the document, nothing can be
+      // lost.
       if (doubt !== undefined && (found !== undefined || store.type(key) !== undefined)) {
         if (arePlacesChecked) throw doubt;
         await places?.check();
         arePlacesChecked = true;
         continue;
       }
-      if (await this.#run(key, this.#tryLoad(bucket, key, found, this.#savedChecksum(bucket, key)), signal)) break;
+      const load = this.#tryLoad(bucket, key, found, this.#savedChecksum(bucket, key));
+      const isDone = await this.#run(key, load, signal);
+      if (isDone) break;
     }
     return key;
   }
 
   /**
-   * Replaces a document with an object, unless a client has changed the document. Returns false if the object may be
-   * outdated, because another version was saved or loaded after its arrival.
-   * @param savedAtArrival the saved checksum when the object arrived
+   * Replaces a document with `found`, the object from the backing store, unless a client has changed the document.
+   * Returns false if the caller must read the object again, because another version was saved or loaded meanwhile.
+   * @param savedAtArrival the result of `#savedChecksum` when `found` arrived
    */
   *#tryLoad(bucket: string, key: string, found: StoredObject | undefined, savedAtArrival: string): Steps<boolean> {
     const { store } = this.#storage;
+    // Reading a large document takes several steps, so watch for writes in between.
     const watch = isLarge(store, key) ? store.keyWatches.add(key) : undefined;
     try {
       const present = yield* objectAtInSteps(store, key);
-      // A watch notices the changes of a large frame only when they are merged.
+      // Wait until a large frame from a peer (`overlay`) is fully merged, because the watch sees only merged changes.
       if (watch !== undefined) while (store.replica.overlay !== undefined) yield LATER;
       if (savedAtArrival !== this.#savedChecksum(bucket, key)) return false;
       if (watch?.hasChanged() === true || this.#isUnsaved(bucket, key, present)) return true;
@@ -262,7 +280,8 @@ export class BackedCollections {
       store.replica.clock.backdated(() => (found === undefined ? store.delete(key) : writeFrom(store, key, found)));
       const expires = store.expiryTime(key);
       const loaded = objectAt(store, key);
-      // After a recent deletion, the object may be an old write that a tombstone deletes. So it counts as unsaved.
+      // After a recent deletion, the object may be a late upload of an older write, which the bucket will delete again.
+      // Record NO_MD5 in that case, so that the loaded document counts as unsaved.
       const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
       const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
       this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
@@ -298,22 +317,25 @@ export class BackedCollections {
 
   // Saving in the background.
 
-  /** Must be called when the record of a saved document has changed. */
+  /** Must be called when the saved record of a document has changed. */
   noteRecord(key: string): void {
     if (this.#changes !== undefined) this.#toExamine.add(key);
   }
 
   /**
-   * Call it when a node without members has restored a backup. With members, a later object may come
-   * from one that lacks these writes. The parameters are those of `OldDocuments`.
+   * Backdates the saves of restored documents, so that they do not overwrite newer objects in the backing store. Call
+   * it after a restore, but only if the cluster has no other members: a newer object could otherwise come from a member
+   * that lacks the restored writes.
+   * @param writes covers the writes in the backup
+   * @param timestamp later than all of these writes; the documents are saved with it
    */
   noteRestore(writes: VersionVector, timestamp: number): void {
     if (this.#storage.backed.size === 0 || !writes.dots.some((dot) => dot > 0)) return;
-    this.#old?.documents.close();
-    this.#old = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
+    this.#restored?.documents.close();
+    this.#restored = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
   }
 
-  /** The bytes that the document of an object has now; undefined if there is no such document. */
+  /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
   async bytesOf(bucket: string, objectKey: string): Promise<Buffer | undefined> {
     const key = documentKeyOf(unescape(objectKey.split('/')[0] ?? ''), objectKey);
     if (key === undefined || this.#storage.records.saved(bucket, key).get() === undefined) return undefined;
@@ -322,14 +344,14 @@ export class BackedCollections {
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
   follow(): Promise<void> {
-    const followed = this.#following.then(() => this.#followAndForgetOld());
+    const followed = this.#following.then(() => this.#followAndFinishRestore());
     this.#following = followed.catch(() => undefined);
     return followed.catch((error: unknown) => {
       if (!this.#isStopped) throw error;
     });
   }
 
-  /** Like `follow`, for a node that is about to stop: failed writes are repeated without long pauses. */
+  /** Like `follow`, but also shortens the retry backoff, because the node is about to stop. */
   async hasten(): Promise<void> {
     await this.follow();
     for (const queue of this.#queues.values()) queue.hasten();
@@ -348,22 +370,24 @@ export class BackedCollections {
     }
   }
 
-  async #followAndForgetOld(): Promise<void> {
-    // Only a search that began after the arrival of old documents has queued all of them.
-    const old = this.#old;
+  /** Runs `#follow`, and clears `#restored` once all restored documents are saved. */
+  async #followAndFinishRestore(): Promise<void> {
+    // Read `#restored` first, because only a `#follow` that begins after the restore queues all restored documents.
+    const old = this.#restored;
     await this.#follow();
-    if (old === undefined || old !== this.#old) return;
+    if (old === undefined || old !== this.#restored) return;
     old.areSaved ??= [...this.#queues.values()].map((queue) => queue.track());
     if (!old.areSaved.every((isSaved) => isSaved())) return;
     old.documents.close();
-    this.#old = undefined;
+    this.#restored = undefined;
   }
 
+  /** Examines the documents that have changed, or all documents if the buckets or the nodes have changed. */
   async #follow(): Promise<void> {
     const { store, cluster } = this.#storage;
     const hasNewBuckets = this.#hasNewPolicy && (await this.#readPolicies());
     if (this.#changes === undefined && !hasNewBuckets) return;
-    if (hasNewBuckets || describeUploaders(cluster, this.#buckets.values()) !== this.#processes) {
+    if (hasNewBuckets || describeUploaders(cluster, this.#buckets.values()) !== this.#nodesFingerprint) {
       this.#readNodes();
       await this.#examineAll();
     }
@@ -372,13 +396,13 @@ export class BackedCollections {
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
-    // A silent store must not delay the next call.
+    // Do not await the checks, because a hanging backing store must not delay the next `follow`.
     if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
   }
 
   #readNodes(): void {
     const { backed, cluster } = this.#storage;
-    this.#processes = describeUploaders(cluster, this.#buckets.values());
+    this.#nodesFingerprint = describeUploaders(cluster, this.#buckets.values());
     this.#nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
     this.#uploaders.clear();
     for (const bucket of this.#buckets.values()) {
@@ -414,7 +438,9 @@ export class BackedCollections {
     return id === '' ? undefined : this.#buckets.get(collection);
   }
 
-  /** Examines all documents and all saved records. Deletes records in a bucket that the policy no longer names. */
+  /**
+   * Examines all documents, including deleted ones. Removes saved records for buckets that a policy no longer names.
+   */
   async #examineAll(): Promise<void> {
     const { records, store } = this.#storage;
     for (const collection of this.#buckets.keys())
@@ -431,7 +457,9 @@ export class BackedCollections {
     return this.#storage.store.collection(collection).policy().backing;
   }
 
-  /** Queues those of the documents that this node owns and that are unsaved, and notes their deletion markers. */
+  /**
+   * For each of `keys` that this node owns: queues the document if it may be unsaved, and tracks its deletion markers.
+   */
   async #examine(keys: Iterable<string>): Promise<void> {
     const { store } = this.#storage;
     const turn = new Turn();
@@ -441,8 +469,9 @@ export class BackedCollections {
       if (bucket === undefined || this.#isStopped) continue;
       this.#places.get(bucket)?.note(key);
       if (!this.#isOwner(bucket, key)) continue;
-      const isExpiryRecorded = this.#noteExpiry(bucket, key);
-      // `#write` compares a large document. A wait for that would delay `#noteExpiry` for other keys.
+      const isExpiryRecorded = this.#recordExpiry(bucket, key);
+      // Queue a large document unchecked; `#write` compares it later. Hashing it here would delay `#recordExpiry` for
+      // the other keys.
       if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
         this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
@@ -451,13 +480,13 @@ export class BackedCollections {
   }
 
   /**
-   * Writes the expiry of a document into its saved record at once. If this waited in a queue, the document could expire
-   * first, and would then count as deleted. The same holds for a value that has become part of a cache, and could be
-   * evicted. Returns whether the record has the right expiry now.
+   * Copies a document's expiry time and `isCached` flag (it may be evicted) into its saved record. This bypasses the
+   * queue: a document that expired or was evicted before its record showed that possibility would count as deleted, and
+   * lose its object. Returns whether the record is now up to date.
    */
-  #noteExpiry(bucket: string, key: string): boolean {
+  #recordExpiry(bucket: string, key: string): boolean {
     const { store, records } = this.#storage;
-    // Read first, because the document can expire at any moment.
+    // Read the expiry before the type, because the document can expire between the two reads.
     const expires = store.expiryTime(key);
     const versions = records.saved(bucket, key).values();
     const isCached = store.isCached(key);
@@ -466,12 +495,14 @@ export class BackedCollections {
       record.expires === expires && (type !== 'register' || isCached === (record.isCached === true));
     if (versions.every((record) => isMarker(record) || isCurrent(record))) return true;
     if (type !== 'map' && type !== 'register') return false;
-    // The new record replaces all versions. If these differ, the document is unsaved, and must stay so.
+    // The new record replaces all concurrent versions. If they disagree, it gets NO_MD5, so the document stays unsaved.
     const saved = { md5: this.#savedChecksum(bucket, key), isRegister: type === 'register', isCached };
     return records.tryWrite(() => this.#noteSaved(bucket, key, saved, expires));
   }
 
-  /** If no node has the backing store, documents still have an owner, which reports the error. */
+  /**
+   * Whether this node must save a document. Even if no node can upload, one is chosen, so that it reports the error.
+   */
   #isOwner(bucket: string, key: string): boolean {
     return chooseNode(key, this.#uploaders.get(bucket) ?? this.#nodes) === this.#storage.cluster.self;
   }
@@ -495,14 +526,15 @@ export class BackedCollections {
 
   /**
    * Whether a document was changed or deleted since the bucket has received it.
-   * @param object of the present document
+   * @param object the current document as an object; undefined if the document is gone
    */
   #isUnsaved(bucket: string, key: string, object: DocumentObject | undefined): boolean {
     if (object !== undefined) return object.md5 !== this.#savedChecksum(bucket, key);
     const { store, records } = this.#storage;
     const versions = records.saved(bucket, key).values();
-    // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. If either clock
-    // has passed the expiry time, a deletion looks like an expiry; see `#isExpiryInDoubt`.
+    // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. The wall clock
+    // and the expiry clock can differ after a clock jump. To be safe, assume an expiry if either has passed the expiry
+    // time.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
     const isInOwnCache = store.replica.caches?.holds(key) === true;
     const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
@@ -520,7 +552,7 @@ export class BackedCollections {
     return versions.some(({ expires }) => expires !== undefined && store.replica.expiryIndex.isInDoubt(expires));
   }
 
-  /** Passes the present version of a document to its bucket. */
+  /** The worker of `#queues`: writes or deletes the object of a document, and updates its saved record. */
   async #write(bucket: string, key: string): Promise<void> {
     const isRequested = this.#requested.delete(key);
     if (this.#policyBucketOf(key) !== bucket) return;
@@ -545,31 +577,40 @@ export class BackedCollections {
   /** The timestamp for saving a version that comes from a backup; undefined for all other versions. */
   #restoredTimestamp(bucket: string, key: string, { object }: Version): number | undefined {
     const { records, hasMembers } = this.#storage;
-    const old = this.#old?.documents;
+    const old = this.#restored?.documents;
     if (old === undefined || hasMembers() || !old.has(key)) return undefined;
     const saved = records.saved(bucket, key);
-    // A deleted document may have no cells. Only its saved record tells whether the node had it before the restore.
+    // A deleted document may have left no trace for `old.has`, so check that its saved record is from the backup too.
     if (object === undefined && !old.has(saved.key)) return undefined;
     return Math.max(old.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
 
-  /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
+  /**
+   * Reads the version of a document to send to its bucket. Returns undefined if nothing must be sent, after updating
+   * the saved record if necessary.
+   * @param isRequested whether to send the document even if it is already saved
+   */
   *#versionToSend(bucket: string, key: string, isRequested: boolean): Steps<Version | undefined> {
     const { store, records } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
-      // Each expiry is read before the document, which can expire at any moment.
+      // Read the expiry before and after the document. If the document expires meanwhile, only the first read has it.
       const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
       const expiresAfter = store.expiryTime(key);
       const isGone = object !== undefined && store.type(key) === undefined;
       const expires = isGone ? expiresBefore : expiresAfter;
-      // The version is sent even if the document has changed or expired since. A busy one would otherwise never be saved.
+      // Retry if the document was deleted during the read, or its saved checksum has changed. Do not retry after a mere
+      // update or expiry, or a busy document would never be saved.
       const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
-      if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
+      if (object === undefined && this.#isExpiryInDoubt(bucket, key)) {
+        // Decide at a later `follow` whether the document has expired or was deleted.
+        this.#toExamine.add(key);
+        return undefined;
+      }
       if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
-      // Each write of the record queues a large document again.
+      // Write the saved record only if it is out of date. Each write queues a large document again, so this would loop.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))
         this.#noteSaved(bucket, key, object, expires);
@@ -577,7 +618,7 @@ export class BackedCollections {
     }
   }
 
-  /** Runs work that reads a document. Large documents wait for each other, because each of them takes memory. */
+  /** Runs work that reads the document `key`. Work on large documents runs one at a time, to bound the memory. */
   #run<T>(key: string, work: Steps<T>, signal?: AbortSignal): Promise<T> {
     if (!isLarge(this.#storage.store, key)) return new Turn().run(work);
     const result = this.#lastLargeWork.then(async () => {
@@ -585,15 +626,15 @@ export class BackedCollections {
       signal?.throwIfAborted();
       return this.#largeTurn.run(work);
     });
-    // Keeps neither the result nor the error.
+    // Drop the outcome from the chain, so that a large result is not retained and an error does not fail the next work.
     this.#lastLargeWork = Promise.allSettled([result]).then(() => undefined);
     return result;
   }
 
   /**
    * Writes the saved record of a document.
-   * @param object undefined if the document is gone; the record goes too, unless it has a deletion marker
-   * @param origin by default that of the present record
+   * @param object undefined if the document is gone. The record is then deleted, unless it has a deletion marker
+   * @param origin identifies the backing store and the object's version there; by default it stays unchanged
    */
   #noteSaved(
     bucket: string,

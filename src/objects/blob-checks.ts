@@ -10,8 +10,8 @@
  *                                         it. They share one hash, which the fastest reader continues, and note the CRC
  *                                         of each hashed slice. If the checksum matches, these CRCs serve all readers
  *
- * The reader of a range without such CRCs first reads the slices that the hash lacks, unless the blob is too large.
- * One such reader does so at a time, and the others wait for it.
+ * If a reader wants only a range and the CRCs are unknown, it first reads all slices that are not hashed yet. Other
+ * range readers wait for it. If the blob is too large for that, the range is served unverified.
  *
  * Cost: each byte is hashed once. A slice needs its CRC for the disk and for other nodes anyway (slices/slice.ts).
  */
@@ -26,8 +26,9 @@ const MAX_SLICES = 100_000;
 /** Verifies a complete slice. A reader must call it for its slices in their order. Errors: BAD_CHECKSUM. */
 export type SliceCheck = (index: number, bytes: Buffer) => Promise<void>;
 
-/** What a check needs from the backing store and the cache. */
+/** The access of one reader to the backing store and the cache. */
 export interface BlobOrigin {
+  /** Requests the sizes of the object's parts, which are needed to verify a multipart checksum. */
   readonly partSizes: PartSizes;
   readonly storedSize: StoredSize;
   /** The largest blob that is read completely to verify a range of it. */
@@ -36,18 +37,24 @@ export interface BlobOrigin {
   readonly signal: AbortSignal;
   /** Reads the blob from a slice on, and passes each slice to `check`. */
   readFrom(index: number, check: SliceCheck): AsyncIterable<unknown>;
-  /** Removes a damaged blob from this node. @param mayRecordBeWrong whether the store may have named a wrong checksum */
+  /**
+   * Removes a damaged blob from this node.
+   * @param mayRecordBeWrong whether the fault could lie in the checksum that the store reported, rather than the bytes
+   */
   discard(mayRecordBeWrong: boolean): Promise<void>;
 }
 
 /** The comparison of one blob with the checksum from the store, which its readers share. */
 interface Comparison {
-  /** Those of the slices that readers have passed to the hash. */
+  /** The CRCs of the slices passed to the hash so far. The length is the index of the next slice to hash. */
   readonly crcs: number[];
-  /** Resolves when these slices are hashed. Undefined before the first slice and after the last one. */
+  /**
+   * Resolves to the running hash once it includes these slices. Undefined before the first slice and after the last.
+   */
   hashed: Promise<ExpectedChecksum | undefined> | undefined;
-  /** Set while the reader of a range reads the remaining slices. Rejects with its error, unless it has left. */
+  /** The `readRest` in flight, for which all range readers wait. */
   reading?: Promise<void> | undefined;
+  /** 'impossible' means that the checksum cannot be computed, so the blob is served unverified. */
   state: 'running' | 'correct' | 'damaged' | 'impossible';
 }
 
@@ -56,14 +63,14 @@ export class BlobChecks {
   readonly #comparisons = new Map<string, Comparison>();
   /** The ids of the blobs that have failed a check. */
   readonly #damaged = new Set<string>();
-  /** The number of slices in both collections. */
+  /** Counts towards MAX_SLICES: the slices of each comparison and 1 for each failed check, since the last reset. */
   #sliceCount = 0;
-  /** The copies of first slices that have passed a check. */
+  /** The buffers that have passed a check as slice 0 of their blob, for `isCorrect`. */
   readonly #correct = new WeakSet<Buffer>();
 
   /** Whether this copy of the first slice of a blob needs no check. */
   isCorrect(blob: Blob, bytes: Buffer): boolean {
-    return this.#correct.has(bytes) || this.#isImpossible(blob);
+    return this.#correct.has(bytes) || this.#isUnverifiable(blob);
   }
 
   /** Whether a blob has failed a check. Other nodes may then have cached the same wrong bytes. */
@@ -80,10 +87,11 @@ export class BlobChecks {
     const crcs = blob.crcs ?? (known?.state === 'correct' ? known.crcs : undefined);
     if (crcs !== undefined)
       return async (index, bytes) => {
-        if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index]) await this.#reject(blob, origin, false);
+        if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index])
+          await this.#reject(blob, origin, /* mayRecordBeWrong */ false);
         if (index === 0) this.#correct.add(bytes);
       };
-    if (this.#isImpossible(blob) || !(readsAllSlices || blob.size <= origin.maxVerifiedBytes)) return undefined;
+    if (this.#isUnverifiable(blob) || !(readsAllSlices || blob.size <= origin.maxVerifiedBytes)) return undefined;
     const comparison = known ?? { crcs: [], hashed: undefined, state: 'running' };
     if (known === undefined) {
       this.#makeRoom(sliceCount(blob));
@@ -91,6 +99,7 @@ export class BlobChecks {
     }
     const compare: SliceCheck = (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
     if (readsAllSlices) return compare;
+    // A range reader first has the rest of the blob hashed. It loops to take over if the reader doing so disconnects.
     return async (index, bytes) => {
       while (comparison.state === 'running' && comparison.crcs.length < sliceCount(blob)) {
         comparison.reading ??= readRest(comparison, origin, compare).finally(() => (comparison.reading = undefined));
@@ -100,10 +109,15 @@ export class BlobChecks {
     };
   }
 
-  #isImpossible({ id, md5, checksum }: Blob): boolean {
+  /** Whether a blob has no checksum that can be verified. */
+  #isUnverifiable({ id, md5, checksum }: Blob): boolean {
     return (md5 ?? checksum) === undefined || this.#comparisons.get(id)?.state === 'impossible';
   }
 
+  /**
+   * Checks one slice for a reader. The first reader to reach a slice adds it to the shared hash; later readers compare
+   * their bytes with the CRC that the first one has noted. Errors: BAD_CHECKSUM.
+   */
   async #compare(blob: Blob, comparison: Comparison, origin: BlobOrigin, index: number, bytes: Buffer): Promise<void> {
     const { crcs } = comparison;
     const crc = crcOf(sliceName(blob.id, index), bytes);
@@ -113,7 +127,8 @@ export class BlobChecks {
     }
     await comparison.hashed;
     if (comparison.state === 'impossible') return;
-    // With two different copies of a slice, either can be the wrong one.
+    // Two readers received different bytes for this slice. The hashed copy may be the wrong one, so fail the
+    // comparison.
     if (crc !== crcs[index] && comparison.state === 'running') comparison.state = 'damaged';
     if (comparison.state === 'damaged') this.#forget(blob, comparison);
     if (comparison.state === 'damaged' || crc !== crcs[index])
@@ -121,7 +136,10 @@ export class BlobChecks {
     if (index === 0 && comparison.state === 'correct') this.#correct.add(bytes);
   }
 
-  /** Hashes the slice with the last CRC after the earlier ones. Ends the comparison if it is the last of the blob. */
+  /**
+   * Adds a slice to the hash, once the earlier slices are hashed. Its CRC must already be in `comparison.crcs`. Returns
+   * the running hash, or undefined after setting the final `comparison.state`.
+   */
   async #hash(
     blob: Blob,
     comparison: Comparison,
@@ -143,7 +161,7 @@ export class BlobChecks {
     return undefined;
   }
 
-  /** Later readers begin another comparison. */
+  /** Removes a failed comparison, so that later readers start a new one. */
   #forget({ id }: Blob, comparison: Comparison): void {
     if (this.#comparisons.get(id) === comparison) this.#comparisons.delete(id);
   }
@@ -158,6 +176,7 @@ export class BlobChecks {
     );
   }
 
+  /** Accounts for `slices` more slices, and clears all results if the total exceeds MAX_SLICES. */
   #makeRoom(slices: number): void {
     this.#sliceCount += slices;
     if (this.#sliceCount <= MAX_SLICES) return;
@@ -167,7 +186,7 @@ export class BlobChecks {
   }
 }
 
-/** Passes the slices that a comparison lacks to `compare`. Ends early if the reader leaves; another one continues. */
+/** Reads the slices that are not hashed yet, and passes them to `compare`. Returns early if the reader disconnects. */
 async function readRest(comparison: Comparison, origin: BlobOrigin, compare: SliceCheck): Promise<void> {
   try {
     for await (const _ of origin.readFrom(comparison.crcs.length, compare)) if (comparison.state !== 'running') return;

@@ -1,6 +1,7 @@
 /**
- * Divides the body of a request into slices, and joins slices to a body. Both need memory for two or three slices,
- * whatever the length of the body.
+ * Streams the bytes of objects. They are stored as *blobs*, which consist of *slices* of 4 MB. `storeBody` cuts a
+ * request body into slices, and `joinSlices` turns slices into a response body. Both need memory for two or three
+ * slices, regardless of the length of the body.
  */
 import { createHash } from 'node:crypto';
 import { onAbort } from '../base/abort.js';
@@ -23,7 +24,7 @@ class SliceBuffer {
   #bytes: Buffer;
   length = 0;
 
-  /** @param expected the likely length, for which the buffer then need not grow */
+  /** @param expected the initial capacity: the likely length of the slice */
   constructor(expected: number) {
     this.#bytes = Buffer.allocUnsafeSlow(expected);
   }
@@ -32,7 +33,7 @@ class SliceBuffer {
     return this.#bytes.length;
   }
 
-  /** Takes as much of a chunk as fits into the slice. Returns the number of bytes. */
+  /** Appends as much of `chunk` as fits into the slice. Returns the number of bytes taken. */
   append(chunk: Uint8Array): number {
     const taken = Math.min(chunk.length, SLICE_BYTES - this.length);
     if (this.length + taken > this.#bytes.length)
@@ -60,7 +61,9 @@ export interface BodySink {
   store(name: string, bytes: Buffer): Promise<void>;
   /** Removes the slices of a blob whose body did not arrive completely. */
   discard(blob: Blob): Promise<void>;
-  /** Has each upload while its body arrives. */
+  /**
+   * The uploads in flight. `storeBody` registers here, so that slow-uploads.ts can abort an upload that is too slow.
+   */
   readonly uploads: Set<Upload>;
 }
 
@@ -74,6 +77,7 @@ class StoredSlices implements Upload {
   storing: Promise<void> = Promise.resolve();
   readonly #id: string;
   readonly #sink: BodySink;
+  /** When the sink finished storing the latest slice. */
   #storedAt = 0;
   #endReason: MerganserError | undefined;
 
@@ -82,12 +86,13 @@ class StoredSlices implements Upload {
     this.#sink = sink;
   }
 
+  /** How long the upload has waited for the client to complete the next slice; 0 before the first slice. */
   get waitedMs(): number {
-    // The time for storing is not the client's fault.
+    // Report no wait while a slice is being stored, because that delay is not the client's fault.
     return this.storedBytes === 0 || this.storingBytes > 0 ? 0 : performance.now() - this.#storedAt;
   }
 
-  /** Begins to store the next slice. The previous one must be stored. Errors: the reason of `end`. */
+  /** Starts to store the next slice. Await `storing` first. Throws if `end` was called. */
   store(bytes: Buffer): void {
     this.throwIfEnded();
     const name = sliceName(this.#id, this.storedBytes / SLICE_BYTES);
@@ -105,6 +110,7 @@ class StoredSlices implements Upload {
     if (this.#endReason !== undefined) throw this.#endReason;
   }
 
+  /** Aborts the upload and deletes its slices. `storeBody` then fails with `reason`. */
   end(reason: MerganserError): Promise<void> {
     this.#endReason = reason;
     return this.discard();
@@ -157,10 +163,12 @@ export async function storeBody(
       }
     }
   };
-  let unfollow: (() => void) | undefined;
+  let removeAbortListener: (() => void) | undefined;
   try {
-    // The signal also ends the wait for a body that has stalled.
-    await Promise.race([receive(), new Promise<void>((resolve) => (unfollow = onAbort(signal, resolve)))]);
+    // Race with the signal, because `receive` cannot notice an abort while the body has stalled.
+    const received = receive();
+    const aborted = new Promise<void>((resolve) => (removeAbortListener = onAbort(signal, resolve)));
+    await Promise.race([received, aborted]);
     signal.throwIfAborted();
     if (slice.length > 0) await storeSlice();
     await stored.storing;
@@ -172,16 +180,17 @@ export async function storeBody(
     await stored.discard();
     throw error;
   } finally {
-    unfollow?.();
+    removeAbortListener?.();
     sink.uploads.delete(stored);
     stopCounting();
   }
 }
 
 /**
- * Joins the bytes from `start` to `end` of several blobs. The next slice is read while the reader uses the present one.
- * Errors: those of `read` and of the checks, and the reason of the signal.
- * @param readers all readers of the node
+ * Streams the bytes from `start` to `end` (exclusive) of the concatenated blobs, and prefetches one slice. Errors:
+ * those of `read` and of the checks, and the abort reason of the signal.
+ * @param read returns a slice; an `ArrivingSlice` if its download is still in flight
+ * @param readers tracks the slices that the node's readers hold, for memory accounting
  * @param checkFor returns the check for the slices of a blob, if it has one
  */
 export async function* joinSlices(
@@ -225,8 +234,9 @@ export async function* joinSlices(
 }
 
 /**
- * The bytes of a part, once their slice has passed its check. Only the reader of a whole slice that still arrives does
- * not wait for that: it receives the bytes as they come, and the last ones after the check.
+ * Yields a range of a slice, normally after the slice has passed `check`. A slice that is still arriving is streamed at
+ * once if it has no check or is read in full. The last bytes are then held back until the check has passed, so that a
+ * client never receives a complete answer with wrong bytes.
  */
 async function* chunksOf(
   slice: Buffer | ArrivingSlice,
@@ -248,7 +258,7 @@ async function* chunksOf(
   yield* inChunks(bytes.subarray(at, to));
 }
 
-/** Many connections can send the same slice at a time. Each must hold only a small part of it. */
+/** Splits bytes into small chunks, so that each of many connections that send a slice buffers only a little of it. */
 function* inChunks(bytes: Buffer): Generator<Uint8Array, void, undefined> {
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
 }
@@ -259,7 +269,7 @@ interface SlicePart {
   readonly index: number;
   readonly from: number;
   readonly to: number;
-  /** Whether the range has a part in each slice of the blob. */
+  /** Whether the reader's whole range touches every slice of this blob. */
   readonly readsAllSlices: boolean;
 }
 

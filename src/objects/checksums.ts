@@ -2,7 +2,7 @@
  * Computes the checksums that S3 knows. The checksum of an object that was uploaded in parts can be *composite*: the
  * checksum of the checksums of its parts, followed by `-` and their number.
  *
- * A node loads this module only when it needs one of them, because the CRCs take time to load.
+ * A node imports this module lazily, because the CRC library takes time to load.
  */
 import { createHash } from 'node:crypto';
 import { Crc32, Crc32c, Crc64Nvme } from '@aws-sdk/checksums/crc';
@@ -25,12 +25,14 @@ export const ALGORITHMS: Readonly<Record<string, () => Checksum>> = {
 export class CompositeChecksum implements Checksum {
   readonly #create: () => Checksum;
   readonly #partSizes: readonly number[];
+  /** The digests of the completed parts. */
   readonly #finished: ReturnType<Checksum['digest']>[] = [];
+  /** The running checksum of the current part. */
   #part: Checksum;
   /** The number of bytes that `#part` has received. */
   #length = 0;
 
-  /** @param partSizes can grow, but must contain each part before its first byte arrives */
+  /** @param partSizes the caller may append to this array, but must add each size before the part's first byte */
   constructor(create: () => Checksum, partSizes: readonly number[]) {
     this.#create = create;
     this.#partSizes = partSizes;
@@ -39,7 +41,7 @@ export class CompositeChecksum implements Checksum {
 
   update(bytes: Uint8Array): void {
     for (let at = 0; ;) {
-      // Bytes after the last part form a further one, so that the checksum differs.
+      // Treat surplus bytes after the last part as one more part, so that they cause a checksum mismatch.
       const missing = (this.#partSizes[this.#finished.length] ?? Infinity) - this.#length;
       const piece = bytes.subarray(at, at + missing);
       this.#part.update(piece);

@@ -6,7 +6,7 @@
  * its first owner. The others are chosen by a hash of the blob and their names (rendezvous hashing), so every node
  * knows the owners without asking, and few blobs move when a node is added or lost. Example: `a` receives a blob in a
  * region with the nodes `a`, `b` and `c`, and its second owner is `c`. When `c` is lost, `b` becomes an owner and
- * copies the blob from `a`. An owner without room has the next node in that order keep its copy.
+ * copies the blob from `a`. If an owner has no room, the next node in the hash order keeps the copy instead.
  *
  * A node that lacks a slice asks the owners in its region first, then the other nodes of its region, then the rest.
  *
@@ -44,13 +44,13 @@ export interface Cluster {
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
   send(node: string, name: string, sealed: Sealed): Promise<boolean>;
-  /** Requests that a node keep those of the slices that it has. Returns the names that it has confirmed. */
+  /** Requests that a node keep the slices in `names`, if it has them. Returns the names that the node has confirmed. */
   keep(node: string, names: readonly string[]): Promise<readonly string[]>;
-  /** Tells a node that no record will refer to a slice. Returns whether the node has confirmed that. */
+  /** Allows a node to evict a slice that no object will use. Returns whether the node has confirmed the request. */
   release(node: string, name: string): Promise<boolean>;
 }
 
-/** A node that is alone. */
+/** The `Cluster` of a standalone node. */
 export const ALONE: Cluster = {
   self: '',
   others: () => [],
@@ -71,7 +71,7 @@ export class Copies {
   /** The number of owners in each region. */
   readonly #ownerCount: number;
   readonly #received: (name: string, bytes: Buffer) => Promise<void>;
-  /** Slices that other nodes send now. Concurrent readers share them. */
+  /** The reads from other nodes that are in flight, by slice name. Concurrent readers of a slice share one read. */
   readonly #reads = new Map<string, Promise<Buffer | undefined>>();
   readonly #closed = new AbortController();
 
@@ -92,17 +92,26 @@ export class Copies {
     return this.#cluster.others().filter(({ name }) => this.#cluster.hasAddress(name));
   }
 
-  /** The nodes that can take a blob when this one ends, the best one first. */
+  /**
+   * The nodes to which this node can hand a blob before it stops, best first. Responsive nodes are preferred, then
+   * nodes that are not about to stop themselves, then nodes in this region.
+   * @param mustStay whether to exclude the nodes that are about to stop (`mayEnd`)
+   */
   receiversOf(blob: Blob, mustStay: boolean): string[] {
     const others = this.#reachable();
-    const nodes = (mustStay ? [false] : [false, true]).flatMap((ends) => {
-      const group = others.filter(({ mayEnd = false }) => mayEnd === ends);
-      return [...ranked(blob, namesInRegion(group)), ...ranked(blob, namesElsewhere(group))];
-    });
+    const staying = others.filter(({ mayEnd = false }) => !mayEnd);
+    const groups = mustStay ? [staying] : [staying, others.filter(({ mayEnd = false }) => mayEnd)];
+    const nodes = groups.flatMap((group) => [
+      ...ranked(blob, namesInRegion(group)),
+      ...ranked(blob, namesElsewhere(group)),
+    ]);
     return silentLast(nodes, (node) => this.#cluster.isSilent(node));
   }
 
-  /** Whether this node must keep a blob. The copy of a node without an address does not count: no node can read it. */
+  /**
+   * Whether this node must keep a blob. Other nodes do not count as owners while they are joining, or if they have no
+   * address from which their copy could be read.
+   */
   isOwner(blob: Blob): boolean {
     const names = [
       this.#cluster.self,
@@ -123,12 +132,13 @@ export class Copies {
   }
 
   /**
-   * Sends a slice that `send` could not deliver to one node of another region. Does nothing if a single copy is wanted,
-   * or no other node is up that could take one. Errors: NO_SECOND_COPY.
+   * The fallback if `send` has stored no copy: sends the slice to one node in another region. Does nothing if only one
+   * copy is configured, or no other node is reachable. Errors: NO_SECOND_COPY.
    */
   async sendFurther(blob: Blob, name: string, bytes: Buffer): Promise<void> {
     const others = this.#reachable();
     if (this.#ownerCount === 1 || others.length === 0) return;
+    // If this node is alone in its region, `send` has already tried the other regions.
     const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
     if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
@@ -136,8 +146,9 @@ export class Copies {
   }
 
   /**
-   * For an owner that cannot store a slice: has other nodes of the region keep all its copies. Returns whether they do.
-   * @param read is called only if copies are missing
+   * Called when this node owns a slice but cannot store it. Tries to place all `#ownerCount` copies on other nodes of
+   * the region, and returns whether that succeeded.
+   * @param read supplies the bytes; called only if too few nodes have the slice already
    */
   async keepElsewhere(blob: Blob, name: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
     const nodes = ranked(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
@@ -145,8 +156,11 @@ export class Copies {
     let wanted = this.#ownerCount;
     if (nodes.length < wanted) return false;
     for (const node of nodes) {
-      if (!(await this.#cluster.keep(node, [name])).includes(name)) lacking.push(node);
-      else if (--wanted === 0) return true;
+      const kept = await this.#cluster.keep(node, [name]);
+      if (kept.includes(name)) {
+        wanted--;
+        if (wanted === 0) return true;
+      } else lacking.push(node);
     }
     const bytes = await read();
     return bytes !== undefined && (await this.#sendTo(lacking, name, bytes, wanted)) === wanted;
@@ -163,6 +177,7 @@ export class Copies {
     await Promise.all(this.#cluster.others().map(releaseAt));
   }
 
+  /** Sends a slice to `nodes`, in order of preference, until `wanted` have stored it. Returns how many have. */
   async #sendTo(nodes: readonly string[], name: string, bytes: Buffer, wanted: number): Promise<number> {
     const candidates = silentLast(nodes, (node) => this.#cluster.isSilent(node));
     if (candidates.length === 0 || wanted === 0) return 0;
@@ -234,7 +249,10 @@ export function otherUploaders(cluster: Cluster, bucket: string): string[] {
   return cluster.others().flatMap(({ name }) => (cluster.canUpload(name, bucket) ? [name] : []));
 }
 
-/** A text that changes when another node comes, goes or restarts, or begins or ends to upload for one of the buckets. */
+/**
+ * A fingerprint of the other nodes. It changes when a node comes, goes or restarts, and when a node gains or loses the
+ * ability to upload to one of `buckets`.
+ */
 export function describeUploaders(cluster: Cluster, buckets: Iterable<string>): string {
   const processes = cluster.others().map(({ name, incarnation }) => [name, incarnation]);
   return JSON.stringify([processes, ...[...new Set(buckets)].map((bucket) => otherUploaders(cluster, bucket))]);

@@ -1,6 +1,7 @@
 /**
- * The blobs that this node must keep and lacks, for example because it is new. It copies many small blobs at the same
- * time, because each takes a round trip to another node, but few large ones, because each holds a slice in memory.
+ * A queue of the blobs (bytes of objects) that this node must fetch from other nodes, for example after it has joined.
+ * Many small blobs are copied concurrently, to hide the round trips. Few large ones are, because each copy holds a
+ * slice of up to 4 MB in memory.
  *
  * Cost: some 150 bytes for each waiting blob.
  */
@@ -13,17 +14,19 @@ const MAX_RUNNING_BYTES = SLICE_BYTES;
 
 export class CopyQueue {
   readonly #copy: (blob: Blob) => Promise<void>;
-  /** The ids of the waiting and the running blobs. */
+  /** The ids of all waiting and running blobs, so that `add` can ignore duplicates. */
   readonly #ids = new SplitMap<true>();
   /** The waiting blobs, in two stacks: `#next` has the oldest on top, and is refilled from `#added`. */
   #next: Blob[] = [];
   #added: Blob[] = [];
   readonly #running = new Set<Promise<void>>();
   #runningBytes = 0;
-  /** The last failed copy. The caller clears it once all blobs have had an attempt without one. */
+  /**
+   * The error of the last failed copy. objects.ts clears it after a pass over all blobs in which no copy has failed.
+   */
   failure: { readonly message: string } | undefined;
 
-  /** @param copy fetches the missing slices of a blob. After an error, the blob must be added again */
+  /** @param copy fetches the missing slices of a blob. The queue does not retry: add a failed blob again */
   constructor(copy: (blob: Blob) => Promise<void>) {
     this.#copy = copy;
   }
@@ -35,14 +38,14 @@ export class CopyQueue {
     this.#startCopies();
   }
 
-  /** Resolves once the blobs that were added so far have had their attempt. */
+  /** Resolves once the copy of every blob added so far has succeeded or failed. */
   async attempted(): Promise<void> {
-    for (
-      let left = this.#next.length + this.#added.length + this.#running.size;
-      left > 0 && this.#running.size > 0;
-      left--
-    )
-      await this.#running.values().next().value;
+    // Copies start in FIFO order, so it is enough to await the oldest running copy once for each pending blob.
+    const pending = this.#next.length + this.#added.length + this.#running.size;
+    for (let i = 0; i < pending && this.#running.size > 0; i++) {
+      const oldest = this.#running.values().next().value;
+      await oldest;
+    }
   }
 
   /** Drops the waiting blobs. */

@@ -7,11 +7,11 @@
  * while a member is down.
  */
 
-/** What a node knows about the replication of its records. */
+/** Reports the progress of replication between this node and the other members. */
 export interface Replication {
-  /** Waits for the records of all members. Returns false if a member is down or does not answer. */
+  /** Waits until this node has the writes of all members. Returns false if a member is down or does not answer. */
   readonly caughtUp: () => Promise<boolean>;
-  /** Returns a function that tells whether all members have received the records that this node has now. */
+  /** Returns a function that tells whether all members have received the writes that this node had at this call. */
   readonly trackDelivery: () => () => boolean;
 }
 
@@ -19,6 +19,7 @@ export class Deliveries<T> {
   readonly #replication: Replication;
   /** The records of the next batch, by key. */
   #next = new Map<string, T>();
+  /** The batch in flight. `isDelivered` tells whether all members have received it. */
   #batch: { readonly records: Map<string, T>; readonly isDelivered: () => boolean } | undefined;
 
   constructor(replication: Replication) {
@@ -29,15 +30,19 @@ export class Deliveries<T> {
     this.#next.set(key, record);
   }
 
-  /** Takes a record out of the next batch. One in the present batch is still returned. */
+  /** Removes a record from the next batch. If it is already in the batch in flight, `take` still returns it. */
   delete(key: string): void {
     this.#next.delete(key);
   }
 
-  /** Returns the records that all members have received since the last call, as they were added. */
+  /**
+   * Call this periodically. Returns the batch in flight once its records can be dropped, and otherwise an empty map.
+   * Then starts the next batch if none is in flight. The records are as passed to `add`, so they may be stale.
+   */
   async take(): Promise<ReadonlyMap<string, T>> {
     const { caughtUp, trackDelivery } = this.#replication;
     const batch = this.#batch;
+    // The last comparison detects a concurrent `take` that has returned this batch during the `await`.
     const isDelivered = batch?.isDelivered() === true && (await caughtUp()) && batch === this.#batch;
     if (isDelivered) this.#batch = undefined;
     if (this.#batch === undefined && this.#next.size > 0) {

@@ -17,7 +17,7 @@ import { makeRoomForJson } from '../store/export/parsed-size.js';
 import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 
-/** The longest object. It is parsed in one step. */
+/** The size limit for the JSON of a document. Loading parses that JSON without a pause. */
 export const MAX_DOCUMENT_BYTES: number = 16 << 20;
 /** A larger document is converted in steps, and in pieces of about this size. */
 const STEP_BYTES = 32 << 10;
@@ -27,19 +27,19 @@ const JSON_HEADERS: StoredHeaders = { 'content-type': 'application/json' };
 const TYPE_HEADER = 'x-amz-meta-type';
 
 export interface DocumentObject extends StoredObject {
-  /** A checksum of the bytes and of `isRegister`, so not the ETag of the object. */
+  /** A checksum of the bytes and of `isRegister`. It therefore differs from the ETag of the object. */
   readonly md5: string;
   readonly isRegister: boolean;
   /** Whether nodes may evict the value. */
   readonly isCached: boolean;
 }
 
-/** The beginning of the keys of the objects of a collection. */
+/** The common prefix of a collection's object keys, such as `jobs/`. */
 export function folderOf(collection: string): string {
   return `${encodeURIComponent(collection)}/`;
 }
 
-/** The key of the object for the key of a document. */
+/** Converts a document key to its object key: `jobs:web/1` becomes `jobs/web%2F1.json`. */
 export function objectKeyOf(key: string): string {
   const [collection = '', id = ''] = readDocumentKey(key) ?? [];
   return folderOf(collection) + encodeURIComponent(id) + SUFFIX;
@@ -64,7 +64,7 @@ export function valueAt(store: Engine, key: string): unknown {
   return type === 'map' ? store.collection(collection).get(id) : undefined;
 }
 
-/** Like `valueAt`, but large values stay encoded. Returns the value of the first step. */
+/** Like `valueAt`, but can pause, and leaves large values encoded. Writes after the first step are not visible. */
 export function* valueInSteps(store: Engine, key: string): Steps<unknown> {
   const type = store.type(key);
   if (type === 'register') return store.register(key).getInSteps();
@@ -73,12 +73,12 @@ export function* valueInSteps(store: Engine, key: string): Steps<unknown> {
   return isSteps(read) ? yield* read as Steps<unknown> : read;
 }
 
-/** Whether `objectAt` would delay other clients. */
+/** Whether a document is too large to convert in one step (`objectAt`) without delaying other clients. */
 export function isLarge(store: Engine, key: string): boolean {
   return store.isLargerThan(key, STEP_BYTES);
 }
 
-/** The object for the present value of a key. */
+/** Serialises the current value of a key; undefined if the key is neither a document nor a register. */
 export function objectAt(store: Engine, key: string): DocumentObject | undefined {
   const value = valueAt(store, key);
   if (value === undefined) return undefined;
@@ -90,16 +90,17 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
 }
 
 /**
- * Like `objectAt`, for the value of the first step. Pauses only for a large document. The bytes end early if they exceed
- * MAX_DOCUMENT_BYTES, because such an object is never saved. Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED.
+ * Like `objectAt`, but pauses within a large document. Writes after the first step are not visible. The bytes are
+ * truncated soon after MAX_DOCUMENT_BYTES, because such an object is never saved. Errors: OUT_OF_MEMORY,
+ * SNAPSHOT_CLOSED.
  */
 export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObject | undefined> {
   if (store.type(key) !== 'map' || !isLarge(store, key)) return objectAt(store, key);
   const fields = (yield* valueInSteps(store, key)) as Readonly<Record<string, unknown>> | undefined;
   if (fields === undefined) return undefined;
-  // The checksum must equal that of `objectAt`, so the fields need the same order.
+  // Sort the fields as in a JavaScript object, so that the bytes and the checksum equal those from `objectAt`.
   const names = yield* sortInSteps([...namesOf(fields)], (a, b) => rankOf(a) - rankOf(b));
-  const checksum = newChecksum(false);
+  const checksum = newChecksum(/* isRegister */ false);
   const pieces: Buffer[] = [];
   let length = 0;
   for (const piece of inPieces(jsonTexts(fields, names))) {
@@ -113,7 +114,7 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
   return { bytes, headers: JSON_HEADERS, isRegister: false, isCached: false, md5: checksum.digest('hex') };
 }
 
-/** JavaScript lists the fields whose names are array indexes first, by their numbers. */
+/** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */
 function rankOf(name: string): number {
   const index = Number(name) >>> 0;
   return `${index}` === name ? index : 2 ** 32 - 1;
@@ -125,6 +126,7 @@ function newChecksum(isRegister: boolean): Hash {
 
 /** The JSON of a document, field by field. Arrays come item by item, because a set can have any number of elements. */
 function* jsonTexts(fields: Readonly<Record<string, unknown>>, names: readonly string[]): Generator<string, void> {
+  // Like `toJson`, wrap a document if its field names could be mistaken for the JSON encoding of a special value.
   yield isAmbiguous(names) ? `{"${OBJECT}":{` : '{';
   for (const [n, name] of names.entries()) {
     const value = fields[name];
@@ -149,7 +151,10 @@ function* inPieces(texts: Iterable<string>): Generator<Buffer, void> {
   yield Buffer.from(joined);
 }
 
-/** Gives a key the value in an object, and the expiry of its collection. Errors: BAD_VALUE, and those of the write. */
+/**
+ * Parses an object from the backing store and writes its value to `key`, with the TTL of the collection. Errors:
+ * BAD_VALUE, and those of the write.
+ */
 export function writeFrom(store: Engine, key: string, { bytes, headers }: StoredObject): void {
   const [name = '', id = ''] = readDocumentKey(key) ?? [];
   const collection = store.collection(name);
@@ -159,6 +164,7 @@ export function writeFrom(store: Engine, key: string, { bytes, headers }: Stored
   if (store.type(key) === otherType) store.delete(key);
   if (type === 'map') {
     deleteChangedCounters(store, key, value as Readonly<Record<string, unknown>>);
+    // AS_COPY accepts a duplicate in a unique index, as a merge from another node does.
     return collection.set(id, value as never, AS_COPY);
   }
   const { ttl } = collection.policy();

@@ -1,4 +1,10 @@
-/** Compares bytes with the checksum that a backing store has named for them. */
+/**
+ * Verifies the bytes of an object against the checksum that its backing store, such as S3, has reported.
+ *
+ * An object that was uploaded in parts can have a *composite* checksum, written `VALUE-N`: the checksum of the
+ * checksums of its N parts. Computing it requires the part boundaries, so the part sizes are requested from the store.
+ * If the store does not report usable sizes, the object cannot be verified.
+ */
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Checksum } from './checksums.js';
@@ -6,14 +12,14 @@ import type { Blob } from './slices/slice.js';
 
 /** The most bytes that are hashed in one turn of the event loop. With MD5, they take half a millisecond. */
 const HASHED_AT_ONCE = 256 << 10;
-/** The most parts of which the sizes are requested together. A reader waits for them. */
+/** The most part sizes that are requested in one batch. The reader of the object waits for each batch. */
 const PARTS_AT_ONCE = 256;
-/** The limit of S3 for each part but the last. */
+/** The minimum size that S3 requires of each part but the last. */
 export const MIN_PART_BYTES: number = 5 << 20;
 
 /**
- * Returns the sizes of some of the parts in which an object was uploaded; undefined if the store does not tell them.
- * @param first the number of a part, from 1
+ * Returns the sizes of `count` consecutive parts of an object; undefined if the store does not report them.
+ * @param first the number of the first wanted part, counted from 1
  */
 export type PartSizes = (first: number, count: number) => Promise<readonly number[] | undefined>;
 
@@ -21,43 +27,45 @@ export type PartSizes = (first: number, count: number) => Promise<readonly numbe
 export type StoredSize = () => Promise<number | undefined>;
 
 export interface ExpectedChecksum {
-  /** Adds the next bytes. The previous call must have ended. */
+  /** Adds the next bytes. Await each call before making the next one. */
   update(bytes: Buffer): Promise<void>;
-  /** Whether the bytes have the checksum; undefined if it could not be computed after all. Can be called once. */
+  /** Whether the bytes match; undefined if the part sizes proved unusable. Call it once, after the last `update`. */
   matches(): Promise<boolean | undefined>;
 }
 
+/** The verifier for an object that is known to be damaged before any byte is hashed. */
 const NO_MATCH: ExpectedChecksum = { update: () => Promise.resolve(), matches: () => Promise.resolve(false) };
 
-/** Undefined if there is no checksum, or it cannot be computed. */
+/** Creates a verifier for an object. Returns undefined if it has no checksum, or the checksum cannot be computed. */
 export async function expectChecksum(
   { size, md5, checksum }: Pick<Blob, 'size' | 'md5' | 'checksum'>,
   partSizes: PartSizes,
   storedSize: StoredSize,
 ): Promise<ExpectedChecksum | undefined> {
-  if (md5 !== undefined) return expecting(newMd5(), md5, 'hex');
+  if (md5 !== undefined) return createVerifier(newMd5(), md5, 'hex');
   if (checksum === undefined) return undefined;
   const { ALGORITHMS, CompositeChecksum } = await import('./checksums.js');
   const create = checksum.algorithm === 'md5' ? newMd5 : ALGORITHMS[checksum.algorithm];
   if (create === undefined) return undefined;
   const [value = '', count] = checksum.value.split('-');
-  if (count === undefined) return expecting(create(), value, 'base64');
+  if (count === undefined) return createVerifier(create(), value, 'base64');
   const parts = new Parts(Number(count), size, partSizes);
-  // Parts that do not fit the size can mean that the object has lost or gained bytes on the way.
+  // Called if the part sizes are unusable. The fault may lie with `size` instead, if the object lost or gained bytes in
+  // transit. So request the size again. If that fails, part sizes that contradict `size` count as damage.
   const isSizeWrong = async (): Promise<boolean> => {
     const stored = await storedSize().catch(() => undefined);
     return stored === undefined ? parts.contradictSize : stored !== size;
   };
-  if (!(await parts.cover(0))) return (await isSizeWrong()) ? NO_MATCH : undefined;
-  const composite = expecting(new CompositeChecksum(create, parts.sizes), value, 'base64');
+  if (!(await parts.loadUpTo(0))) return (await isSizeWrong()) ? NO_MATCH : undefined;
+  const composite = createVerifier(new CompositeChecksum(create, parts.sizes), value, 'base64');
   let length = 0;
   return {
     update: async (bytes) => {
       length += bytes.length;
-      if (await parts.cover(length)) await composite.update(bytes);
+      if (await parts.loadUpTo(length)) await composite.update(bytes);
     },
     matches: async () => {
-      if (await parts.cover(length)) return composite.matches();
+      if (await parts.loadUpTo(length)) return composite.matches();
       return (await isSizeWrong()) ? false : undefined;
     },
   };
@@ -73,26 +81,28 @@ class Parts {
   readonly #request: PartSizes;
   /** The sum of `sizes`. */
   #knownBytes = 0;
+  /** Becomes false for good once part sizes are missing, or contradict the size of the object. */
   #isUsable: boolean;
 
   constructor(count: number, objectSize: number, request: PartSizes) {
     this.#count = count;
     this.#objectSize = objectSize;
     this.#request = request;
-    // A small object must not cause thousands of requests.
+    // Reject a large part count that is impossible for this size, so that a small object cannot cause thousands of
+    // requests.
     this.#isUsable = count <= PARTS_AT_ONCE || (count - 1) * MIN_PART_BYTES <= objectSize;
     this.contradictSize = !this.#isUsable;
   }
 
   /** Requests the sizes of all parts that begin up to this offset. Returns false if they are unknown, or wrong. */
-  async cover(offset: number): Promise<boolean> {
+  async loadUpTo(offset: number): Promise<boolean> {
     while (this.#isUsable && this.sizes.length < this.#count && this.#knownBytes <= offset) {
       const wanted = Math.min(PARTS_AT_ONCE, this.#count - this.sizes.length);
-      // A store that fails must not keep clients from bytes that have arrived.
+      // Treat an error as "sizes unknown", because it must not fail a read of bytes that have arrived already.
       const sizes = (await this.#request(this.sizes.length + 1, wanted).catch(() => undefined)) ?? [];
       this.sizes.push(...sizes);
       for (const size of sizes) this.#knownBytes += size;
-      // A server may ignore the number of a part, or name the sizes in which it stores the parts.
+      // Check the sum, because a server may ignore the part number, or report the sizes of its internal storage format.
       const isComplete = this.sizes.length === this.#count;
       const fits = isComplete ? this.#knownBytes === this.#objectSize : this.#knownBytes <= this.#objectSize;
       this.#isUsable = sizes.length === wanted && fits;
@@ -106,14 +116,14 @@ function newMd5(): Checksum {
   return createHash('md5');
 }
 
-function expecting(checksum: Checksum, value: string, encoding: 'hex' | 'base64'): ExpectedChecksum {
+function createVerifier(checksum: Checksum, value: string, encoding: 'hex' | 'base64'): ExpectedChecksum {
   return {
     update: (bytes) => hashInTurns(checksum, bytes),
     matches: async () => Buffer.from(await checksum.digest()).toString(encoding) === value,
   };
 }
 
-/** Hashes a slice in several turns of the event loop, so that the node can send and write bytes meanwhile. */
+/** Hashes a large buffer in several turns of the event loop, so that the node can send and write bytes meanwhile. */
 export async function hashInTurns(hash: Pick<Checksum, 'update'>, bytes: Buffer): Promise<void> {
   for (let at = 0; at < bytes.length; at += HASHED_AT_ONCE) {
     if (bytes.length > HASHED_AT_ONCE) await nextTurn();

@@ -1,13 +1,14 @@
 /**
- * Reads blobs from a backing store, slice by slice. Concurrent readers of a blob share one request to the store, and
- * receive bytes while the slice still arrives. Complete slices stay on this node until they are evicted.
+ * Reads blobs (the bytes of objects) from a backing store such as S3, in slices of 4 MB. Concurrent readers of a blob
+ * share one request to the store, and receive bytes while the slice still arrives. Complete slices stay on this node
+ * until they are evicted.
  *
  * A request pauses after each slice until a reader wants the next one. So a slow reader does not make the node fill its
  * memory, and nothing is read that no reader wants. The pause lasts as long as a reader is busy with one of the last
- * slices: a thousand readers can need many seconds for each. The request ends after MAX_PAUSE_MS, or within IDLE_MS
- * without such a reader.
+ * slices: a thousand readers can need many seconds for each. A paused request checks every IDLE_MS, and ends if no
+ * reader is busy with these slices, or if the pause has reached MAX_PAUSE_MS.
  *
- * An interrupted request is repeated from the byte at which it ended.
+ * An interrupted request is retried from the byte at which it ended.
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
@@ -16,7 +17,7 @@ import type { SliceReaders } from './held-memory.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, sliceCount, sliceLength, sliceName, SLICE_BYTES } from './slices/slice.js';
 
-/** How long a request waits for a new reader of the next slice, such as that of the next range. */
+/** How long a paused request waits for a new reader, for example for the next range request of the same client. */
 const IDLE_MS = 5_000;
 /** The longest pause for a slow reader. A connection to S3 fails after 30 s of silence anyway. */
 const MAX_PAUSE_MS = 25_000;
@@ -33,14 +34,17 @@ export type BlobSource = (start: number, signal: AbortSignal) => Promise<AsyncIt
 export type SliceReceiver = (name: string, bytes: Buffer) => Promise<void>;
 
 export class Fetches {
-  readonly #received: SliceReceiver;
+  readonly #storeSlice: SliceReceiver;
   readonly #readers: SliceReaders;
   /** By the id of the blob. A blob has several fetches if its readers are far apart. */
   readonly #running = new Map<string, Fetch[]>();
 
-  /** @param received called with each complete slice, before readers receive its last bytes */
+  /**
+   * @param received stores each complete slice on this node, before readers receive its last bytes
+   * @param readers tells which slices are still being sent to clients
+   */
   constructor(received: SliceReceiver, readers: SliceReaders) {
-    this.#received = received;
+    this.#storeSlice = received;
     this.#readers = readers;
   }
 
@@ -48,14 +52,14 @@ export class Fetches {
   slice(blob: Blob, index: number, source: BlobSource): ArrivingSlice {
     const arriving = this.join(blob, index);
     if (arriving !== undefined) return arriving;
-    const fetch = new Fetch(blob, index, source, this.#received, this.#readers);
+    const fetch = new Fetch(blob, index, source, this.#storeSlice, this.#readers);
     this.#running.set(blob.id, [...(this.#running.get(blob.id) ?? []), fetch]);
     const slice = fetch.want(index);
     void this.#run(blob, fetch);
     return slice;
   }
 
-  /** Begins to read a blob. Returns false if a request does so already. */
+  /** Prefetches the first slice of a blob. Returns false if a request for that slice is in flight already. */
   begin(blob: Blob, source: BlobSource): boolean {
     const isNew = this.join(blob, 0) === undefined;
     if (isNew) this.slice(blob, 0, source);
@@ -70,6 +74,7 @@ export class Fetches {
       ?.want(index);
   }
 
+  /** Runs a fetch to its end, and then removes it from `#running`. */
   async #run(blob: Blob, fetch: Fetch): Promise<void> {
     await fetch.run();
     const others = (this.#running.get(blob.id) ?? []).filter((other) => other !== fetch);
@@ -84,18 +89,18 @@ export class Fetches {
   }
 }
 
-/** One request to the store, and its repetitions. */
+/** One request to the store, and its retries. */
 class Fetch {
   readonly #blob: Blob;
   readonly #source: BlobSource;
-  readonly #received: SliceReceiver;
+  readonly #storeSlice: SliceReceiver;
   readonly #readers: SliceReaders;
   readonly #ended = new AbortController();
   /** The slices that readers want or that have begun to arrive, by index. */
   readonly #slices = new Map<number, ArrivingSlice>();
   /** The slice that arrives now, or is next. */
   #index: number;
-  /** The last slice that a reader wants. */
+  /** The highest slice index that a reader wants. */
   #wanted: number;
   /** The offset in the blob of the next byte that arrives. */
   #position: number;
@@ -107,7 +112,7 @@ class Fetch {
   constructor(blob: Blob, index: number, source: BlobSource, received: SliceReceiver, readers: SliceReaders) {
     this.#blob = blob;
     this.#source = source;
-    this.#received = received;
+    this.#storeSlice = received;
     this.#readers = readers;
     this.#index = index;
     this.#wanted = index;
@@ -137,6 +142,7 @@ class Fetch {
     return slice;
   }
 
+  /** Aborts the request, and fails the readers of all unfinished slices. */
   end(reason: MerganserError): void {
     for (const slice of this.#slices.values()) slice.fail(reason);
     this.#ended.abort(reason);
@@ -156,24 +162,24 @@ class Fetch {
         );
       } catch (error) {
         attempts = this.#position > positionBefore ? 1 : attempts + 1;
-        const mayRetry = attempts < MAX_ATTEMPTS && !this.#ended.signal.aborted && !isFinal(error);
+        const mayRetry = attempts < MAX_ATTEMPTS && !this.#ended.signal.aborted && !isPermanent(error);
         if (!mayRetry) return this.end(describeFailure(error));
       }
     }
     this.#isOver = true;
   }
 
-  /** Receives bytes of one request. Returns false if it ended early. */
+  /** Makes one attempt, starting at `#position`. Returns false if the answer ended before all wanted bytes arrived. */
   async #receive(): Promise<boolean> {
     const stop = new AbortController();
     const { signal } = this.#ended;
-    // Node.js 20 never frees a signal of `AbortSignal.any` that has a listener.
+    // Forward the abort by hand, because Node.js 20 leaks a signal of `AbortSignal.any` that has a listener.
     const removeAbortListener = onAbort(signal, () => stop.abort());
     try {
       const body = await this.#source(this.#position, stop.signal);
       for await (const chunk of body) {
         signal.throwIfAborted();
-        const mustStop = await this.#take(chunk);
+        const mustStop = await this.#appendChunk(chunk);
         if (mustStop) {
           stop.abort();
           return true;
@@ -193,7 +199,7 @@ class Fetch {
    * Distributes a chunk to the slices. Returns true if the request must be aborted: no reader wants the next slice, or
    * the answer continues beyond the blob. An answer that ends exactly with the blob is not aborted.
    */
-  async #take(chunk: Uint8Array): Promise<boolean> {
+  async #appendChunk(chunk: Uint8Array): Promise<boolean> {
     if (this.#position === this.#blob.size) return true;
     for (let at = 0; at < chunk.length;) {
       if (this.#position === this.#blob.size) return true;
@@ -202,12 +208,14 @@ class Fetch {
       at += taken;
       this.#position += taken;
       const isLast = this.#position === this.#blob.size;
+      // The chunk is used up. Readers see appended bytes only after `show`.
       if (!slice.isFull) {
         slice.show();
         break;
       }
-      // Before readers can request the slice again, it must be where they look for it first.
-      await this.#received(sliceName(this.#blob.id, this.#index), slice.bytes).catch(() => undefined);
+      // Store the slice before showing its end, so that a reader that requests it again finds it on this node. If
+      // storing fails, the present readers still receive the bytes.
+      await this.#storeSlice(sliceName(this.#blob.id, this.#index), slice.bytes).catch(() => undefined);
       slice.show();
       this.#slices.delete(this.#index);
       this.#index++;
@@ -224,7 +232,8 @@ class Fetch {
       let pausedMs = 0;
       const timer = setTimeout(() => {
         pausedMs += IDLE_MS;
-        if (pausedMs < MAX_PAUSE_MS && this.#hasReaderBehind()) return void timer.refresh();
+        const keepsWaiting = pausedMs < MAX_PAUSE_MS && this.#hasReaderBehind();
+        if (keepsWaiting) return void timer.refresh();
         this.#isOver = true;
         resolve();
       }, IDLE_MS);
@@ -238,6 +247,7 @@ class Fetch {
     return !this.#isOver && !this.#ended.signal.aborted;
   }
 
+  /** Whether a reader is still busy with one of the preceding slices, and so may want the next slice later. */
   #hasReaderBehind(): boolean {
     for (let index = Math.max(0, this.#index - MAX_SLICES_BEHIND); index < this.#index; index++)
       if (this.#readers.hold(sliceName(this.#blob.id, index))) return true;
@@ -246,6 +256,6 @@ class Fetch {
 }
 
 /** Whether another attempt would fail as well. */
-function isFinal(error: unknown): boolean {
+function isPermanent(error: unknown): boolean {
   return error instanceof MerganserError && error.code === 'OBJECT_UNAVAILABLE';
 }

@@ -1,13 +1,14 @@
 /**
- * Finds the blobs (the bytes of objects) on this node to which no record refers, and deletes them after an hour. Until
- * then, requests that began earlier can still read them.
+ * A mark-and-sweep garbage collector for the blobs (the bytes of objects) on this node. A blob is garbage if no record
+ * (the replicated metadata of an object) refers to it. Garbage is deleted after an hour, so that reads that began
+ * earlier can finish.
  *
- * When room is short, such a blob may be evicted sooner. If this process has seen its record, that may happen as soon
- * as the record has gone. Otherwise only after ten minutes, because the bytes of an object arrive before its record;
- * `releaseInherited` shortens this after a restart. A blob that a client is still sending here is never evicted.
+ * Before that, garbage is *released*: its slices (pieces of 4 MB) may be evicted when room is short. If this process
+ * has seen a record of the blob, the blob is released as soon as a search finds the record gone. Otherwise it is
+ * released only after ten minutes, because the bytes of a new object arrive before its record. `releaseInherited` skips
+ * this wait after a restart. A blob that a client is still sending here is never released.
  *
- * Cost: for each search some 60 bytes for each blob of this node, and a microsecond for each slice, while others are
- * served.
+ * Cost: each search takes some 60 bytes per blob and a microsecond per slice. Clients are served in between.
  */
 import { type Blob, blobIdOf, sliceNamesOf } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
@@ -22,13 +23,13 @@ type Search = (note: (blob: Blob) => void) => Promise<void>;
 
 export class Garbage {
   readonly #slices: Slices;
-  /** Blobs that this node receives from clients. */
+  /** The ids of the blobs that clients are sending to this node now. The maps below also have blob ids as keys. */
   readonly #arriving = new Set<string>();
   /** Blobs for which the present search has found no record yet. */
   readonly #unreferenced = new SplitMap<true>();
   /** Blobs without a record, with the time when a search first found that. */
   readonly #unreferencedSince = new SplitMap<number>();
-  /** Blobs that an earlier process has left on the disk, and of which this one has seen no record or further slice. */
+  /** Blobs that were on the disk at startup, and for which no record or further slice has been seen since. */
   readonly #inherited = new SplitMap<true>();
 
   constructor(slices: Slices) {
@@ -46,8 +47,8 @@ export class Garbage {
   }
 
   /**
-   * Must be called when a blob gets a record, whose place a running search may have passed. Also when another node has
-   * sent a slice, because the record follows after the last one.
+   * Marks a blob as in use. Call it when the blob gets a record, because a running search may have passed that record's
+   * name already. Also call it when another node sends a slice, because the record follows only after the last slice.
    */
   noteUse(id: string): void {
     this.#unreferenced.delete(id);
@@ -55,7 +56,7 @@ export class Garbage {
     this.#inherited.delete(id);
   }
 
-  /** Allows the eviction of the blobs from before the start that have no record. The node must have all records. */
+  /** Releases the `#inherited` blobs that have no record. Call it only once the node has all records of the cluster. */
   async releaseInherited(search: Search): Promise<void> {
     if (this.#inherited.isEmpty) return;
     await search(({ id }) => this.#inherited.delete(id));
@@ -73,7 +74,7 @@ export class Garbage {
   }
 
   /**
-   * Must be called regularly.
+   * Runs one mark-and-sweep pass. `Objects.maintain` calls it every minute.
    * @param now milliseconds of a monotonic clock
    */
   async collect(search: Search, now: number): Promise<void> {
@@ -85,6 +86,7 @@ export class Garbage {
       if (turn.isOver) await turn.next();
     }
     await search(({ id }) => this.noteUse(id));
+    // Forget the times of blobs that were deleted or evicted since the last pass.
     for (const id of this.#unreferencedSince.names()) {
       if (!this.#unreferenced.has(id)) this.#unreferencedSince.delete(id);
       if (turn.isOver) await turn.next();

@@ -2,10 +2,10 @@
  * Counts the memory that reads and writes of objects hold, besides the slices that the node keeps in memory anyway.
  * Each request holds some megabytes for as long as its client likes, so the node limits this memory with a budget.
  *
- * All work for a request has the same signal, which therefore identifies the request.
+ * All work for a request has the same `AbortSignal`, which therefore identifies the request.
  */
 
-/** By request: the functions that return the bytes which the parts of its work hold at the moment. */
+/** By request: one callback for each of its running tasks, which returns the bytes that the task holds now. */
 const holders = new WeakMap<AbortSignal, Set<() => number>>();
 
 /** Adds `usedBytes()` to the memory of a request, until the returned function is called. */
@@ -22,25 +22,29 @@ export function heldBytes(signal: AbortSignal | undefined): number {
   return bytes;
 }
 
-/** The number of readers that hold the same bytes. */
+/** By buffer: the number of readers that share it. A slice that was loaded twice has two buffers. */
 const readerCounts = new WeakMap<Buffer, number>();
 
-/** The readers of a node, as far as they hold slices. */
+/**
+ * Counts the readers of each slice (up to 4 MB of an object) across the node. fetches.ts uses the counts to keep a
+ * request to the backing store open for slow readers.
+ */
 export class SliceReaders {
-  /** Whether the node keeps these very bytes in memory, also without a reader. */
+  /** Whether this very buffer is in the node's slice cache. If so, its readers are not charged for it. */
   readonly isInMemory: (name: string, bytes: Buffer) => boolean;
-  /** By the name of a slice. */
+  /** The number of readers, by slice name. */
   readonly #counts = new Map<string, number>();
 
   constructor(isInMemory: (name: string, bytes: Buffer) => boolean) {
     this.isInMemory = isInMemory;
   }
 
-  /** Whether a reader sends this slice now, or will send it next. */
+  /** Whether any reader holds the slice, to send it to its client now or next. Changes nothing. */
   hold(name: string): boolean {
     return this.#counts.has(name);
   }
 
+  /** Called by `HeldSlices` when a reader acquires (1) or drops (-1) a slice. */
   count(name: string, change: 1 | -1): void {
     const count = (this.#counts.get(name) ?? 0) + change;
     if (count === 0) this.#counts.delete(name);

@@ -1,4 +1,4 @@
-/** Runs the changes of each name one after the other, and those of different names at the same time. */
+/** A mutex per name: asynchronous changes with the same name run in sequence, and all others concurrently. */
 export class InOrder {
   /** By name: its last queued change. */
   readonly #last = new Map<string, Promise<unknown>>();
@@ -11,6 +11,7 @@ export class InOrder {
     try {
       return await changed;
     } finally {
+      // Remove the entry, unless a later change has been queued behind this one.
       if (this.#last.get(name) === changed) this.#last.delete(name);
     }
   }

@@ -43,6 +43,7 @@ export class KnownObjects {
   }
 
   #insert(key: string): Known {
+    // At the limit, evict the least used object first. Only the number of entries is limited, so each has `bytes: 0`.
     while (this.#table.isCrowded) this.#forget(this.#table.evict() as string);
     const known = { checkedAt: 0 };
     this.#table.add(key, { content: known, bytes: 0, isKept: false });

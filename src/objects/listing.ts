@@ -10,13 +10,16 @@ import { setImmediate } from 'node:timers/promises';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from './object-store.js';
 
-/** `a/` followed by this text sorts after all keys that begin with `a/`. The last character of Unicode has 4 bytes. */
+/**
+ * `a/` followed by this text sorts after all keys that begin with `a/`. The text is the greatest possible key: the
+ * highest Unicode character, which takes 4 bytes, repeated up to the maximum key length.
+ */
 const LAST_TEXT = '\u{10ffff}'.repeat(MAX_KEY_BYTES / 4);
 
 /** The number of keys that are read before other clients are served. */
 const KEYS_PER_TURN = 200;
-/** The number of keys that are read at once if many of them may be joined. */
-const MAX_JOINED = 50;
+/** The smaller batch size for a listing with a delimiter, where a whole batch may collapse into one common prefix. */
+const KEYS_PER_TURN_WITH_DELIMITER = 50;
 
 /** The key of an object, or a common prefix. */
 export interface ListedName {
@@ -39,17 +42,20 @@ export async function listNames(
   keysAfter: (after: string, limit: number) => Promise<readonly string[]>,
 ): Promise<NamePage> {
   const names: ListedName[] = [];
+  // The position after which the listing continues. For a common prefix, it lies beyond all keys with that prefix.
   const endOf = (name: string): string => (isCommonPrefix(name, prefix, delimiter) ? name + LAST_TEXT : name);
   let from = endOf(after);
   for (;;) {
     // One more than the page needs, to find out whether further names follow.
-    const wanted = Math.min(limit + 1 - names.length, delimiter === '' ? KEYS_PER_TURN : MAX_JOINED);
+    const wanted = Math.min(limit + 1 - names.length, delimiter === '' ? KEYS_PER_TURN : KEYS_PER_TURN_WITH_DELIMITER);
     const keys = await keysAfter(from, wanted);
     for (const key of keys) {
       const name = listedName(key, prefix, delimiter);
       from = endOf(name);
+      // Skip further keys of the common prefix that was just listed.
       if (name === names.at(-1)?.name) continue;
       if (names.length === limit) return { names, hasMore: true };
+      // A key such as `a/` is its own common prefix.
       names.push({ name, isPrefix: name !== key || isCommonPrefix(key, prefix, delimiter) });
     }
     if (keys.length < wanted) return { names, hasMore: false };
@@ -68,9 +74,9 @@ export function isCommonPrefix(name: string, prefix: string, delimiter: string):
   return delimiter !== '' && name.length > prefix.length && name.endsWith(delimiter);
 }
 
-/** Merges the pages that two sources returned for the same options. If both have an object, that of `first` wins. */
+/** Merges the pages that two sources returned for the same options. If both list the same key, `first` wins. */
 export function mergePages(first: ObjectPage, second: ObjectPage, limit: number): ObjectPage {
-  // Beyond the page that ends first, names may be missing, so the merged page ends there at the latest.
+  // A source may have further names after its `next`. So the merged page must not extend beyond the smaller `next`.
   const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareStrings);
   // The value of a common prefix is undefined.
   const merged = new Map<string, ObjectInfo | undefined>();

@@ -1,6 +1,7 @@
 /**
- * In the bucket `blobs`, a key that has the form of an MD5 or a SHA-256 is the checksum of its object. Readers of
- * `/v1/blobs` rely on that, although S3 clients and the users of a backing store can write there too.
+ * Enforces content addressing in the bucket `blobs`: a key that looks like an MD5 or a SHA-256 must be the checksum of
+ * its object. Readers of the HTTP endpoint `/v1/blobs` rely on that. S3 clients can write to this bucket too, so their
+ * writes are verified. Other programs can write to its backing store, so reads from there are verified as well.
  */
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
@@ -8,6 +9,7 @@ import type { BackedInfo } from './backing/backing-store.js';
 import type { NamedChecksum } from './object-store.js';
 
 export const BLOBS_BUCKET = 'blobs';
+/** 32 hexadecimal digits for an MD5, or 64 for a SHA-256. */
 const CHECKSUM = /^(?:[0-9a-f]{32}){1,2}$/i;
 
 function checksumIn(bucket: string, key: string): NamedChecksum | undefined {
@@ -15,7 +17,7 @@ function checksumIn(bucket: string, key: string): NamedChecksum | undefined {
   return { algorithm: key.length === 32 ? 'md5' : 'sha256', value: Buffer.from(key, 'hex').toString('base64') };
 }
 
-/** Passes a body on. Errors: BAD_ARGUMENT at its end, if the key is the checksum of other bytes. */
+/** Wraps a body so that it throws BAD_ARGUMENT at its end if the key is a checksum and the bytes do not match it. */
 export function matchingKey(bucket: string, key: string, body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const checksum = checksumIn(bucket, key);
   return checksum === undefined ? body : matching(checksum, body);
@@ -37,7 +39,10 @@ async function* matching(
     );
 }
 
-/** Errors: BAD_ARGUMENT if the key is a checksum, which does not follow from those of parts. */
+/**
+ * Refuses a multipart upload to a key that is a checksum, because the checksum of the whole object cannot be derived
+ * from the checksums of its parts. Errors: BAD_ARGUMENT.
+ */
 export function checkKeyForParts(bucket: string, key: string): void {
   if (checksumIn(bucket, key) !== undefined)
     throw new MerganserError(
@@ -46,7 +51,10 @@ export function checkKeyForParts(bucket: string, key: string): void {
     );
 }
 
-/** Prefers the checksum in the key, because that of the store also fits bytes that another program has put there. */
+/**
+ * If the key is a checksum, puts it in place of the checksum that the backing store reports. The store's checksum would
+ * also match wrong bytes that another program has written under this key.
+ */
 export function withChecksumOfKey(bucket: string, key: string, info: BackedInfo): BackedInfo {
   const checksum = checksumIn(bucket, key);
   return checksum === undefined ? info : { ...info, md5: undefined, checksum };

@@ -18,7 +18,10 @@ export interface ObjectInfo {
   readonly key: string;
   /** In bytes. */
   readonly size: number;
-  /** As S3 gives it, without quotes: the MD5 in hexadecimal; for N uploaded parts the MD5 of their MD5s, and `-N`. */
+  /**
+   * The ETag as in S3, without quotes: the MD5 in hexadecimal. For an object that was uploaded in N parts, it is the
+   * MD5 of the parts' MD5s, followed by `-N`.
+   */
   readonly etag: string;
   /** Milliseconds since 1970. */
   readonly modified: number;
@@ -30,13 +33,13 @@ export interface ObjectReader {
   readonly info: ObjectInfo;
   /** Returns the bytes from `start` to `end`, which is excluded. `0 <= start <= end <= size`. */
   read(start: number, end: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Returns the same bytes if they are in memory, and few enough to be sent at once. */
+  /** A synchronous `read`. Returns undefined unless the bytes are in memory, and few enough to be sent at once. */
   readNow?(start: number, end: number): Uint8Array | undefined;
   /** Whether `open` would certainly return this version now, so that a caller can use the reader again. */
   isCurrent?(): boolean;
   /**
-   * The parts in which the object was uploaded. Undefined if it arrived as a whole, or its bucket has a backing store:
-   * the cluster can forget the parts of such an object between two requests of a client.
+   * The parts in which the object was uploaded; undefined if it was uploaded as a whole. Also undefined in a bucket
+   * with a backing store, because the cached list of parts could be evicted between two requests of a client.
    */
   parts?(): readonly JoinedPart[] | undefined;
 }
@@ -48,7 +51,7 @@ export interface JoinedPart {
   readonly checksum: string | undefined;
 }
 
-/** Which present version of an object a write may replace. Otherwise the write throws VERSION_CHANGED. */
+/** The precondition of a write. If the present version of the object fails it, the write throws VERSION_CHANGED. */
 export interface Condition {
   /** Etags of the versions that may be replaced; `*`: some object must exist. */
   readonly ifMatch?: readonly string[];
@@ -59,7 +62,7 @@ export interface Condition {
 export interface BodyOptions {
   /** The number of bytes, if it is known before the body has arrived. */
   readonly size?: number;
-  /** Read after the end of the body, so that a checksum at its end can be added until then. */
+  /** The store reads the headers only after the body has ended, so the caller can still add a trailing checksum. */
   readonly headers: StoredHeaders;
   /** Receives the MD5 of the body in hexadecimal, which the store computes anyway. If it throws, nothing is stored. */
   readonly checkMd5?: ((md5: string) => void) | undefined;
@@ -71,18 +74,21 @@ export interface PutOptions extends BodyOptions, Condition {}
 export interface ListOptions {
   /** Only keys that begin with this text. */
   readonly prefix: string;
-  /** Joins keys that are equal up to the first delimiter after `prefix`. Empty: none are joined. */
+  /**
+   * Keys that are equal up to the first delimiter after `prefix` are listed as one *common prefix*: with `/`, the keys
+   * `a/1` and `a/2` are listed as `a/`. If empty, each key is listed.
+   */
   readonly delimiter: string;
   /** Only keys after this one. If it ends with the delimiter, the keys that begin with it are left out as well. */
   readonly after: string;
-  /** The most objects and joined prefixes together; at least 1. */
+  /** The most objects and common prefixes together; at least 1. */
   readonly limit: number;
 }
 
 export interface ObjectPage {
   /** Sorted by key. */
   readonly objects: readonly ObjectInfo[];
-  /** The beginnings of joined keys, sorted. Each ends with the delimiter. */
+  /** The common prefixes, sorted. Each ends with the delimiter. */
   readonly prefixes: readonly string[];
   /** The value of `after` for the next page; undefined if this is the last one. */
   readonly next?: string;
@@ -123,7 +129,7 @@ export interface Part {
 }
 
 export interface CompleteOptions extends Condition {
-  /** Replace those with which the upload was created. */
+  /** If given, these replace the headers with which the upload was created. */
   readonly headers?: StoredHeaders;
   /** One for each part, if the object has a checksum. */
   readonly partChecksums?: readonly string[] | undefined;
@@ -132,7 +138,10 @@ export interface CompleteOptions extends Condition {
 /** Methods with an `id` throw NOT_FOUND if no such upload exists. */
 export interface Uploads {
   create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload>;
-  /** All uploads of a bucket that are not complete, sorted by key. @param signal ends the wait for other listings */
+  /**
+   * All unfinished uploads of a bucket, sorted by key.
+   * @param signal cancels the listing while it is queued behind other listings
+   */
   list(bucket: string, signal?: AbortSignal): Promise<readonly Upload[]>;
   /** Replaces an earlier part with this number. */
   putPart(
@@ -150,7 +159,8 @@ export interface Uploads {
    */
   parts(bucket: string, id: string, expected?: readonly Pick<Part, 'number' | 'etag'>[]): Promise<readonly Part[]>;
   /**
-   * Joins parts to the object, and deletes the others. Errors: BAD_ARGUMENT if a part has not arrived, or was replaced.
+   * Creates the object from the given parts, and deletes the unused parts. Errors: BAD_ARGUMENT if a part has not
+   * arrived, or was replaced.
    *
    * @param parts by ascending numbers
    */
@@ -161,16 +171,19 @@ export interface Uploads {
     options: CompleteOptions,
   ): Promise<ObjectInfo>;
   /**
-   * Waits as `complete` does until an object is saved. A failed `complete` may have ended the upload and written the
-   * object; call this before such an object counts as a success.
+   * Waits until an object is as durable as a successful `complete` leaves it. A `complete` can fail after it has ended
+   * the upload and written the object. Call this method before reporting that object to a client as a success.
    */
   confirm(bucket: string, key: string): Promise<void>;
   abort(bucket: string, id: string): Promise<void>;
 }
 
 /**
- * Whether an object's bytes are needed, or only its description. If they are, a remote store may begin to send them.
- * 'send' is like 'read', but returns the stored bytes instead of copies, so the caller must not change them.
+ * Why an object is opened:
+ *
+ * - 'describe': only the metadata is needed.
+ * - 'read': the bytes are needed too, so a backing store may begin to send them.
+ * - 'send': like 'read', but the reader returns the stored buffers instead of copies. The caller must not change them.
  */
 export type Purpose = 'read' | 'send' | 'describe';
 
@@ -190,16 +203,17 @@ export interface ObjectStore {
   delete(bucket: string, key: string): Promise<void>;
   /**
    * Deletes an object if `holds` accepts its present version. Does nothing if the object does not exist. Returns
-   * 'unsupported' for a bucket with a backing store, which would have to decide. Errors: VERSION_CHANGED.
+   * 'unsupported' for a bucket with a backing store, because only the backing store could check the condition. Errors:
+   * VERSION_CHANGED.
    */
   deleteIf(bucket: string, key: string, holds: (present: ObjectInfo) => boolean): Promise<'unsupported' | undefined>;
-  /** @param signal ends the wait for other listings */
+  /** @param signal cancels the listing while it is queued behind other listings */
   list(bucket: string, options: ListOptions, signal?: AbortSignal): Promise<ObjectPage>;
 }
 
 /** A checksum as S3 names it in a header `x-amz-checksum-ALGORITHM` (checksums.ts). */
 export interface NamedChecksum {
   readonly algorithm: 'crc32' | 'crc32c' | 'crc64nvme' | 'md5' | 'sha1' | 'sha256';
-  /** In Base64. That of a composite checksum ends with `-` and the number of parts. */
+  /** In Base64. A composite checksum (computed from the checksums of parts) ends with `-` and the number of parts. */
   readonly value: string;
 }

@@ -4,6 +4,9 @@
  * (slices/slices.ts), and which only a few nodes keep: the owners (copies.ts). A bucket can have a backing store such
  * as S3 (backed-bucket.ts).
  *
+ * A slice on a node is either *kept*, and never evicted, or *released*, and evicted when room is short. A collection
+ * with a backing store saves each of its *documents* as an object (backed-collections.ts).
+ *
  * A reader looks for each slice on this node, then on other nodes, and then in the backing store.
  *
  * A write first stores the bytes and then the record, so a record never refers to bytes that do not exist. Bytes
@@ -99,8 +102,8 @@ export interface ObjectsOptions {
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /**
-   * Resolves once the disk or another node has the records written so far; with false if there is neither. With
-   * 'background', no client waits, and the node does not hurry.
+   * Resolves with true once the disk or another node has the records written so far, or with false if there is neither.
+   * Pass 'background' if no client waits, so that the node need not save earlier than usual.
    */
   readonly saved: (urgency?: 'background') => Promise<boolean>;
   /** Whether the cluster has other nodes, including those that are down. */
@@ -116,16 +119,19 @@ export interface ObjectsOptions {
   readonly caughtUpWithLinked: () => Promise<boolean>;
   /** Returns a function that tells whether all members have received the records that this node has now. */
   readonly trackDelivery: () => () => boolean;
-  /** Receives the errors that a changed record causes in the background. A restored backup can contain any value. */
+  /** Receives errors from handling a changed record in the background, such as a malformed record from a backup. */
   readonly recordFailed: (error: unknown) => void;
-  /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
+  /** Receives the changes that could not be written to a backing store. Called at most once a second per queue. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
-  /** Receives the reasons for which changes go to a backing store without a condition. write-order.ts says how often. */
+  /**
+   * Warns that a change goes to a backing store unconditionally, and so could overwrite a later change. The same
+   * warning is repeated at most every ten minutes (write-order.ts).
+   */
   readonly orderUnprotected?: (bucket: string, key: string, cause: string) => void;
 }
 
-/** Limits the memory of `#followed` to about 25 MB. */
-const MAX_FOLLOWED = 100_000;
+/** Limits the memory of `#lastKnownBlobs` to about 25 MB. */
+const MAX_TRACKED_OBJECTS = 100_000;
 
 export class Objects implements ObjectStore {
   readonly buckets: Buckets;
@@ -135,25 +141,32 @@ export class Objects implements ObjectStore {
   readonly #records: Records;
   readonly #slices: Slices;
   readonly #garbage: Garbage;
+  /** Reads slices from backing stores. */
   readonly #fetches: Fetches;
+  /** Verifies bytes from backing stores against their checksums. */
   readonly #checks = new BlobChecks();
+  /** Chooses the owners of blobs, and exchanges slices with other nodes. */
   readonly #copies: Copies;
   readonly #backed: ReadonlyMap<string, BackedBucket>;
+  /** The blobs that this node owns and must still copy from other nodes. */
   readonly #copyQueue = new CopyQueue((blob) => this.#copy(blob));
   readonly #problems = new RecordProblems((bucket) => this.#isBackedAnywhere(bucket));
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
-  /** The other nodes that were up at the last call of `follow`. */
-  #processes = '';
+  /** Describes the other nodes that were up at the last call of `follow`, so that the next call can detect a change. */
+  #clusterFingerprint = '';
   readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
-  /** Whether this node passes its slices on, and so takes no further ones. */
+  /** Set by `handOver`. From then on, this node refuses slices from other nodes. */
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
   readonly #keeping = new Set<Promise<void>>();
   /** The bodies that clients send now. */
   readonly #arriving = new Set<Upload>();
-  /** By `BUCKET/KEY`: the blobs of the objects that have changed since the start, which a later record cannot tell. */
-  readonly #followed = new Map<string, readonly Blob[]>();
+  /**
+   * By `BUCKET/KEY`: the blobs of each object that has changed since startup. When a record is replaced or deleted, its
+   * old value is gone, so only this map tells which blobs to release.
+   */
+  readonly #lastKnownBlobs = new Map<string, readonly Blob[]>();
   #hits = 0;
   #misses = 0;
 
@@ -162,7 +175,7 @@ export class Objects implements ObjectStore {
     this.#slices = options.slices;
     this.#records = new Records(options.store);
     this.#garbage = new Garbage(this.#slices);
-    const receive = (name: string, bytes: Buffer): Promise<void> => this.#receive(name, bytes);
+    const receive = (name: string, bytes: Buffer): Promise<void> => this.#cacheSlice(name, bytes);
     const { uploadFailed = () => undefined, orderUnprotected = () => undefined } = options;
     this.#copies = new Copies(this.#cluster, options.copies, receive);
     this.#fetches = new Fetches(receive, this.#readers);
@@ -220,7 +233,7 @@ export class Objects implements ObjectStore {
     return this.#options.cluster ?? ALONE;
   }
 
-  /** Begins to follow the records. Call it once the node has read its disk. */
+  /** Begins to watch the records for changes. Call it once the node has read its disk. */
   async start(): Promise<void> {
     this.#records.watchObjects((kind, bucket, key) => {
       try {
@@ -238,11 +251,12 @@ export class Objects implements ObjectStore {
    * @param areAllMembersUp if not, records may still be missing
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
-    await this.#takeOver();
+    await this.#takeOverUploads();
     if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobAndReport(note));
   }
 
-  async #takeOver(): Promise<void> {
+  /** Queues all changes that this node must upload to backing stores, including the changes of lost nodes. */
+  async #takeOverUploads(): Promise<void> {
     for (const backed of this.#backed.values()) await backed.takeOver();
   }
 
@@ -253,26 +267,28 @@ export class Objects implements ObjectStore {
     if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
     if (kind === 'backed') return backed?.cache.noteRecord(key);
     if (kind === 'tombstone') return backed?.tombstones.noteRecord(key);
+    // The remaining kind is 'object'.
     backed?.noteChange(key);
     const blobs = this.#objectRecord(bucket, key)?.blobs ?? [];
     for (const blob of blobs) {
       this.#garbage.noteUse(blob.id);
       if (backed === undefined) this.#keepIfOwner(blob);
-      // `keep` notes that the slices had a record, so that `releaseSlice` leaves them alone.
+      // With a backing store, keep the slices that are here, but copy none. `keep` also marks them as having had a
+      // record, so that `releaseSlice` ignores them.
       else for (const name of sliceNamesOf(blob)) this.#slices.keep(name);
     }
-    this.#followBlobs(bucket, key, blobs);
+    this.#trackBlobs(bucket, key, blobs);
   }
 
-  /** Notes the blobs of an object that take room here, and allows the eviction of those of its previous version. */
-  #followBlobs(bucket: string, key: string, blobs: readonly Blob[]): void {
+  /** Remembers the blobs of an object if this node has or owns any, and releases the blobs of its previous version. */
+  #trackBlobs(bucket: string, key: string, blobs: readonly Blob[]): void {
     const name = `${bucket}/${key}`;
-    const previous = this.#followed.get(name);
+    const previous = this.#lastKnownBlobs.get(name);
     const isHere = (blob: Blob): boolean => this.#slices.has(sliceName(blob.id, 0)) || this.#copies.isOwner(blob);
-    if (blobs.some((blob) => blob.size > 0 && isHere(blob))) this.#followed.set(name, blobs.map(withoutDetails));
-    else this.#followed.delete(name);
-    // garbage.ts finds the replaced blobs of the objects that are forgotten here, some minutes later.
-    if (this.#followed.size > MAX_FOLLOWED) this.#followed.clear();
+    if (blobs.some((blob) => blob.size > 0 && isHere(blob))) this.#lastKnownBlobs.set(name, blobs.map(withoutDetails));
+    else this.#lastKnownBlobs.delete(name);
+    // Clearing the map is safe: garbage.ts also finds replaced blobs, only some minutes later.
+    if (this.#lastKnownBlobs.size > MAX_TRACKED_OBJECTS) this.#lastKnownBlobs.clear();
     if (previous !== undefined) this.#releaseUnused(bucket, key, previous);
   }
 
@@ -283,7 +299,8 @@ export class Objects implements ObjectStore {
       const used = new Set(versions.flatMap((one) => (isDeletion(one) ? [] : one.blobs.map(({ id }) => id))));
       this.#release(blobs.filter(({ id }) => !used.has(id)));
     };
-    // A crash could bring the records back until their change is saved. After an error, garbage.ts finds the blobs.
+    // Wait for the save, because until then a crash could bring back the old record, which needs its blobs. If the save
+    // fails, garbage.ts finds the blobs later.
     this.#options
       .saved('background')
       .then(release)
@@ -303,11 +320,11 @@ export class Objects implements ObjectStore {
    */
   async follow(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
-    const processes = describeUploaders(this.#cluster, this.#backed.keys());
-    // A new node also changes who succeeds a lost one.
-    const haveNodesChanged = processes !== this.#processes;
-    this.#processes = processes;
-    if (haveNodesChanged) await this.#takeOver();
+    const fingerprint = describeUploaders(this.#cluster, this.#backed.keys());
+    // A hash over the running nodes assigns the uploads of a lost node, so a new node changes the assignment too.
+    const haveNodesChanged = fingerprint !== this.#clusterFingerprint;
+    this.#clusterFingerprint = fingerprint;
+    if (haveNodesChanged) await this.#takeOverUploads();
     await this.collections.follow();
     await this.collections.forgetDeletions();
     for (const backed of this.#backed.values()) await backed.tombstones.follow();
@@ -320,8 +337,9 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Returns a function that lists the buckets whose backing store lacks one of the changes that wait now. Call it
-   * repeatedly: documents first become objects, whose uploads are tracked from the next call on.
+   * Tracks the changes that wait for backing stores now. Poll the returned function: it lists the buckets in which any
+   * of these changes still waits. A document is first saved as an object and then uploaded, so the tracking of a
+   * bucket's upload queue begins only once its documents are saved.
    */
   trackUploads(): () => string[] {
     const buckets = [...new Set(this.#queues.map(([bucket]) => bucket))].map((bucket) => {
@@ -338,8 +356,9 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Makes sure that another node has each slice of this one that no backing store has. The other owners may not have
-   * copied the slice yet, or there are none. Returns the number of slices that were not delivered in time.
+   * Makes sure that each slice of this node is also on another node, unless a backing store has it. This node can have
+   * the only copy: it may be the only owner, or the other owners may lag. Returns the number of slices that were not
+   * delivered in time.
    */
   async copyToOthers(options: HandoverOptions): Promise<number> {
     if (this.#cluster.others().length === 0 && options.isForGood !== true) return 0;
@@ -368,7 +387,7 @@ export class Objects implements ObjectStore {
     this.#copies.close();
   }
 
-  /** Syncs the slices that still wait for it. Call it when the node closes. */
+  /** Flushes the unsynced slice files to disk. Call it when the node closes. */
   closeDisk(): Promise<void> {
     return this.#slices.close();
   }
@@ -384,7 +403,7 @@ export class Objects implements ObjectStore {
       uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
       ...this.#problems.status,
       ...(storeProblem !== undefined && { storeProblem }),
-      // The copies of a node without an address do not count.
+      // No peer can read from a node without an address, so its failure to make copies is not worth reporting.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
   }
@@ -405,7 +424,7 @@ export class Objects implements ObjectStore {
     return [...this.#backed.keys()].some((bucket) => otherUploaders(this.#cluster, bucket).length > 0);
   }
 
-  /** The buckets with waiting changes that no node which stays could upload in place of this one. */
+  /** The buckets whose waiting changes no other node could upload. Nodes that may end soon do not count. */
   get bucketsWithoutSuccessor(): string[] {
     const staying = this.#cluster.others().filter(({ mayEnd }) => mayEnd !== true);
     const hasSuccessor = (bucket: string): boolean => staying.some(({ name }) => this.#cluster.canUpload(name, bucket));
@@ -421,8 +440,10 @@ export class Objects implements ObjectStore {
   failedUploads(): FailedUpload[] {
     const failed: FailedUpload[] = [];
     for (const [bucket, { problems }] of this.#queues)
-      for (const [key, cause] of problems)
-        if (failed.push({ bucket, key, cause }) === MAX_LISTED_FAILURES) return failed;
+      for (const [key, cause] of problems) {
+        failed.push({ bucket, key, cause });
+        if (failed.length === MAX_LISTED_FAILURES) return failed;
+      }
     return failed;
   }
 
@@ -444,24 +465,27 @@ export class Objects implements ObjectStore {
       this.#records.eachBlobAndReport(
         (blob, isBacked) => {
           note(blob);
-          // A slice can arrive from another node, and be kept, after the backed record has released its blob.
+          // The backing store has the blob, so release it again: a late slice from another node may have been kept
+          // since the first release.
           if (isBacked) this.#release([blob]);
           else this.#keepIfOwner(blob);
         },
         (name, record) => this.#problems.noteRecord(name, record),
       );
+    // An operator may have removed slice files, or put them back.
     await this.#slices.forgetMissing();
     await this.#slices.findReturned();
     await this.#garbage.collect(search, now);
-    await this.#takeOver();
+    await this.#takeOverUploads();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
     await this.#copyQueue.attempted();
+    // Clear the reported failure if no copy has failed in this round.
     if (this.#copyQueue.failure === earlierFailure) this.#copyQueue.failure = undefined;
     await this.#problems.endRound(this.#options.caughtUp);
   }
 
-  // Other nodes.
+  // Requests from other nodes (node/http/slice-requests.ts), and copies between nodes.
 
   /** A slice with its checksum, for another node; undefined if this node lacks it. */
   async readOwnSlice(name: string): Promise<Sealed | undefined> {
@@ -485,18 +509,21 @@ export class Objects implements ObjectStore {
     await written.finally(() => this.#keeping.delete(written));
   }
 
-  /** Keeps those of the slices that this node has, for another node that ends. Returns their names. */
+  /** Keeps the named slices at the request of another node. Returns the names of the slices that this node has kept. */
   async keepOwnSlices(names: readonly string[]): Promise<string[]> {
     const found = await this.#slices.verify(names.filter(isSliceName));
     return this.#isHandingOver ? [] : found.filter((name) => this.#slices.keep(name));
   }
 
-  /** Allows the eviction of a slice whose upload has failed at another node. Ignores one that has had a record. */
+  /**
+   * Allows the eviction of a slice whose upload has failed at another node. Does nothing if a record has ever referred
+   * to the slice.
+   */
   releaseSlice(name: string): void {
     if (!this.#slices.hadRecord(name)) this.#slices.release(name);
   }
 
-  /** Resolves once this node may confirm the result of `keepOwnSlices`. Errors: DISK_FAILED. */
+  /** Syncs slices if the fsync policy requires it. Call it before confirming `keepOwnSlices`. Errors: DISK_FAILED. */
   async syncKept(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#slices.syncIfDue(name);
   }
@@ -504,11 +531,15 @@ export class Objects implements ObjectStore {
   /** If this node is an owner of a blob, keeps its slices and copies the missing ones. */
   #keepIfOwner(blob: Blob): void {
     if (!this.#copies.isOwner(blob)) return;
+    // `keep` protects a slice from eviction, and returns false if this node lacks it.
     const lacking = sliceNamesOf(blob).filter((name) => !this.#slices.keep(name));
     if (lacking.length > 0) this.#copyQueue.add(blob);
   }
 
-  /** Copies the missing slices of a blob. From the first that this node cannot store, other nodes keep them instead. */
+  /**
+   * Copies the missing slices of a blob from other nodes. If a slice cannot be stored here, for example on a full disk,
+   * other nodes of the region are requested to keep it and the remaining slices instead. Throws if that fails too.
+   */
   async #copy(blob: Blob): Promise<void> {
     let failure: Error | undefined;
     for (const name of sliceNamesOf(blob)) {
@@ -517,13 +548,15 @@ export class Objects implements ObjectStore {
       if (isHere) continue;
       let reading: Promise<Buffer | undefined> | undefined;
       const read = (): Promise<Buffer | undefined> => (reading ??= this.#copies.read(blob, name, 'all nodes'));
-      try {
-        // Memory can still have a slice whose file is gone.
-        const bytes = failure === undefined ? (this.#slices.inMemory(name) ?? (await read())) : undefined;
-        if (bytes !== undefined) await this.#slices.write(name, bytes, 'kept');
-        else if (failure === undefined) this.#problems.noteMissing(blob);
-      } catch (error) {
-        failure = error as Error;
+      if (failure === undefined) {
+        try {
+          // Memory can still have a slice whose file is gone.
+          const bytes = this.#slices.inMemory(name) ?? (await read());
+          if (bytes !== undefined) await this.#slices.write(name, bytes, 'kept');
+          else this.#problems.noteMissing(blob);
+        } catch (error) {
+          failure = error as Error;
+        }
       }
       if (failure !== undefined && !(await this.#copies.keepElsewhere(blob, name, read))) throw failure;
     }
@@ -558,14 +591,15 @@ export class Objects implements ObjectStore {
     const register = this.#records.bucket(name);
     const record = register.get();
     register.delete();
-    // Each node accepts objects until it has the deletion. If one may have done so, the bucket comes back.
+    // Other nodes accept objects until the deletion reaches them. So check again, and restore the bucket if an object
+    // may have been written meanwhile.
     const lateRefusal = record && (await this.#whyBucketStays(name));
     if (record !== undefined && lateRefusal !== undefined) register.set(record);
     await this.#options.saved();
     if (lateRefusal !== undefined) throw lateRefusal;
   }
 
-  /** The error for the deletion of a bucket; undefined if neither this node nor a linked one has objects in it. */
+  /** Returns the error that forbids deleting a bucket; undefined if it is empty here and at all linked nodes. */
   async #whyBucketStays(name: string): Promise<MerganserError | undefined> {
     const hasAllRecords = await this.#options.caughtUpWithLinked();
     if (await this.#records.hasObjects(name))
@@ -605,8 +639,9 @@ export class Objects implements ObjectStore {
   // Reading.
 
   /**
-   * An object that this node does not find may have been written at another one, whose record is still on its way. So
-   * the node waits for the records of the others, and looks again. It asks them and the backing store concurrently.
+   * Opens the present version of an object. If the object is not found, another node may have just written it, with the
+   * record still in flight. So this node catches up with the other nodes, and looks again. The catch-up runs
+   * concurrently with the request to the backing store.
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
     const reader = await this.#open(bucket, key, purpose);
@@ -615,25 +650,29 @@ export class Objects implements ObjectStore {
 
   async #open(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
     let caughtUp: Promise<unknown> | undefined;
-    // The `catch` prevents an unhandled rejection if the store has the object, so that nobody waits.
-    const beginCatchUp = (): void => void (caughtUp = this.#options.caughtUp()).catch(() => undefined);
-    const first = this.#openNow(bucket, key, purpose, beginCatchUp);
+    // If the backing store has the object, `caughtUp` is never awaited. The `catch` prevents an unhandled rejection.
+    const beginCatchUp = (): void => {
+      caughtUp = this.#options.caughtUp();
+      void caughtUp.catch(() => undefined);
+    };
+    const firstAttempt = this.#openNow(bucket, key, purpose, beginCatchUp);
     try {
-      const reader = await first;
+      const reader = await firstAttempt;
       if (reader !== undefined) return reader;
     } catch {
-      // The record of the bucket may be on its way too, and a record makes a failed store unnecessary.
+      // Retry after the catch-up. It may bring the record of a missing bucket, or a record of the object that makes the
+      // failed request to the backing store unnecessary.
     }
     await (caughtUp ?? this.#options.caughtUp());
     const backed = this.#backed.get(bucket);
-    // Without a new record, the answer or the error of the store holds.
-    if (backed !== undefined && !backed.hasRecord(key)) return first;
+    // The catch-up brought no record, so the first answer or error of the backing store stands.
+    if (backed !== undefined && !backed.hasRecord(key)) return firstAttempt;
     return this.#openNow(bucket, key, purpose);
   }
 
   /**
    * Opens an object by the records that this node has, or else from the backing store.
-   * @param onUnknown called if the store is asked for an object without a record
+   * @param onUnknown called if the object has no record, so that it must be requested from the backing store
    */
   async #openNow(
     bucket: string,
@@ -645,7 +684,8 @@ export class Objects implements ObjectStore {
     const register = this.#records.object(bucket, key);
     const change = register.get();
     const backed = this.#backed.get(bucket);
-    // `get` returns the identical JavaScript object until the value changes, or leaves the cache of recent values.
+    // The reader's `isCurrent` compares by identity: `get` returns the same JavaScript object until the value changes.
+    // An eviction from the cache of decoded values only makes a current reader seem outdated.
     if (change !== undefined)
       return isDeletion(change) ? undefined : this.#readerOf(key, change, backed, () => register.get() === change);
     const record = await backed?.cache.find(key, purpose, onUnknown);
@@ -653,6 +693,7 @@ export class Objects implements ObjectStore {
     return this.#readerOf(key, record, backed, () => register.get() === undefined && backed.cache.isFresh(key, record));
   }
 
+  /** Creates the reader of one version. A `BackedRecord` describes a version that the backing store has. */
   #readerOf(
     key: string,
     record: ObjectRecord | BackedRecord,
@@ -661,18 +702,20 @@ export class Objects implements ObjectStore {
   ): ObjectReader {
     const { blobs } = record;
     // `readNow` serves only objects with a single blob.
-    const only = blobs.length === 1 ? blobs[0] : undefined;
-    const firstSlice = only && sliceName(only.id, 0);
+    const onlyBlob = blobs.length === 1 ? blobs[0] : undefined;
+    const firstSlice = onlyBlob && sliceName(onlyBlob.id, 0);
     const isBackedRecord = 'backedEtag' in record;
-    const isCorrect = (bytes: Buffer): boolean => backed === undefined || this.#checks.isCorrect(only as Blob, bytes);
+    const isCorrect = (bytes: Buffer): boolean =>
+      backed === undefined || this.#checks.isCorrect(onlyBlob as Blob, bytes);
     const readSlice = (blob: Blob, index: number): Promise<Buffer | ArrivingSlice> =>
       // The source is looked up for each slice: the backing store can receive a change while a client reads it, and
       // the nodes may then evict its bytes.
       this.#readSlice(record, blob, index, () =>
         isBackedRecord ? backed?.cache.sourceOf(key, record, blob) : backed?.cache.sourceOfWritten(key, blob),
       );
-    // Only bytes that may come from a backing store are verified here. The others have had their seal all the way.
-    const checksUntil = (signal: AbortSignal) =>
+    // Returns a function that creates the checksum check of a blob; undefined without a backing store. Bytes that never
+    // leave the cluster need no check here, because each slice carries a CRC on disk and between nodes.
+    const checksFor = (signal: AbortSignal) =>
       backed &&
       ((blob: Blob, readsAllSlices: boolean) => {
         const readFrom: BlobOrigin['readFrom'] = (index, check) =>
@@ -690,13 +733,13 @@ export class Objects implements ObjectStore {
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
           : undefined,
-      read: (start, end, signal) =>
-        joinSlices(blobs, start, end, signal, readSlice, this.#readers, checksUntil(signal)),
+      read: (start, end, signal) => joinSlices(blobs, start, end, signal, readSlice, this.#readers, checksFor(signal)),
       readNow: (start, end) =>
         firstSlice === undefined ? undefined : this.#readMemory(firstSlice, start, end, isCorrect),
     };
   }
 
+  /** The callbacks that `BlobChecks` needs to verify a blob, and to discard it if it is damaged. */
   #originOf(
     { cache, maxVerifiedBytes }: BackedBucket,
     key: string,
@@ -747,7 +790,7 @@ export class Objects implements ObjectStore {
     const isClient = findSource !== undefined;
     let diskFailure: Error | undefined;
     try {
-      // Tries again if the slice has arrived while the disk was asked for it.
+      // Retry if the slice was stored while the disk read was in flight.
       do {
         const bytes = await this.#slices.read(name);
         if (bytes !== undefined) {
@@ -763,6 +806,7 @@ export class Objects implements ObjectStore {
     let source = findSource?.();
     const arriving = source && this.#fetches.join(blob, index);
     if (arriving !== undefined) return arriving;
+    // After a failed checksum, skip the other nodes, because they may have cached the same wrong bytes.
     if (source !== undefined && this.#checks.wasDamaged(blob)) return this.#fetches.slice(blob, index, source);
     const bytes = await this.#copies.read(blob, name, source === undefined ? 'all nodes' : 'owners in this region');
     if (bytes !== undefined) return bytes;
@@ -777,7 +821,7 @@ export class Objects implements ObjectStore {
   }
 
   /** Caches a slice that has arrived for readers. A copy that this node has already stays. */
-  async #receive(name: string, bytes: Buffer): Promise<void> {
+  async #cacheSlice(name: string, bytes: Buffer): Promise<void> {
     if (!this.#slices.has(name)) await this.#slices.write(name, bytes, 'cached');
   }
 
@@ -789,7 +833,8 @@ export class Objects implements ObjectStore {
     // Merges the backing store's listing with the changes that it lacks. Skips pages that deletions have left empty.
     for (let { after } = options; ;) {
       const rest = { ...options, after };
-      // The records come first: the store then has each change whose record was gone already.
+      // Read the records before the backing store. A record is deleted only after its upload, so a change that is
+      // uploaded meanwhile appears in at least one of the two listings.
       const deleted = new Set<string>();
       const changed = await this.#listings.run(1, signal, () => this.#listRecords(bucket, rest, deleted));
       const stored = await backed.cache.list(rest);
@@ -804,6 +849,7 @@ export class Objects implements ObjectStore {
   async #listRecords(bucket: string, options: ListOptions, deleted?: Set<string>): Promise<ObjectPage> {
     const infos = new Map<string, ObjectInfo>();
     const { names, hasMore } = await listNames(options, async (after, limit) => {
+      // Deletions do not count towards `limit`, so read on until there are enough existing objects.
       const found: string[] = [];
       for (let from = after; ;) {
         const wanted = limit - found.length;
@@ -829,7 +875,7 @@ export class Objects implements ObjectStore {
 
   // Writing.
 
-  /** @param save only for the object of a document */
+  /** @param save given if the object is the saved form of a document */
   async put(
     bucket: string,
     key: string | (() => string),
@@ -842,6 +888,7 @@ export class Objects implements ObjectStore {
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.
     if (typeof key === 'string' && !this.#backed.has(bucket)) this.#checkCondition(bucket, key, condition);
+    // In the bucket `blobs`, a key can be a checksum, which the body must match.
     const checked = typeof key === 'string' ? matchingKey(bucket, key, body) : body;
     return this.#storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
@@ -850,7 +897,7 @@ export class Objects implements ObjectStore {
       try {
         return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, ...save });
       } catch (error) {
-        // An error can also follow after the record was written. The bytes must stay then.
+        // The error may have occurred after the record was written. In that case the record still needs the blob.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
         if (!isRecorded) this.#abandon(blob);
         throw error;
@@ -860,7 +907,8 @@ export class Objects implements ObjectStore {
 
   /**
    * Stores a body as a new blob, and returns the result of `writeRecord`.
-   * @param writeRecord writes a record that refers to the blob. Until it ends, the bytes do not count as garbage
+   * @param writeRecord writes a record that refers to the blob. Until it ends, the bytes do not count as garbage. Its
+   *   argument `areBytesUnsaved` is true if the bucket has a backing store, and a slice is only in this node's memory
    */
   async #storeBody<T>(
     bucket: string,
@@ -876,7 +924,9 @@ export class Objects implements ObjectStore {
     const sink = {
       store: async (name: string, bytes: Buffer) => {
         if (backed !== undefined) crcs.push(crcOf(name, bytes));
-        if (await this.#storeSlice(blob, name, bytes)) return;
+        const isSaved = await this.#storeSlice(blob, name, bytes);
+        if (isSaved) return;
+        // The slice is only in this node's memory. Its second copy goes to the backing store, or to another region.
         if (backed !== undefined) areBytesUnsaved = true;
         else await this.#copies.sendFurther(blob, name, bytes);
       },
@@ -904,7 +954,8 @@ export class Objects implements ObjectStore {
     const isAlone = this.#cluster.others().length === 0;
     const sent = this.#copies.send(blob, name, bytes);
     const written = this.#slices.write(name, bytes, isAlone ? 'durable' : 'kept');
-    // Waits for both also after an error, because the release of the copies must not overtake them.
+    // Wait for both even if one fails. After an error the caller releases the copies, and that release must not
+    // overtake a write that is still in flight.
     await Promise.allSettled([sent, written]);
     const [copies] = await Promise.all([sent, written]);
     if (copies === 0 && !isAlone && this.#slices.isPersistent) await this.#slices.write(name, bytes, 'durable');
@@ -931,12 +982,12 @@ export class Objects implements ObjectStore {
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
     const areBytesAtRisk = areBytesUnsaved && backed?.needsSecondCopy(isDocument) === true;
-    if (
-      backed !== undefined &&
-      (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))
-    ) {
-      // These writes go straight to the backing store. It alone can decide a condition between several regions, a change
-      // record would outlive bytes that are at risk, and a refusal must reach the client.
+    const mustWriteDirectly =
+      backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
+    if (mustWriteDirectly) {
+      // Bypass the upload queue in three cases. If the bytes are only in this node's memory, a crash would leave a
+      // record without bytes. If the write has a condition, only the backing store can decide it for all regions. If
+      // the backing store may refuse the object, the client must receive that error.
       await backed.writeDirectly(key, record, condition);
       this.#records.write(otherChanges);
     } else {
@@ -965,7 +1016,7 @@ export class Objects implements ObjectStore {
     await this.put(bucket, key, Readable.from(bytes), options, save);
   }
 
-  /** @param save only for the object of a document */
+  /** @param save given if the object is the saved form of a document */
   async delete(bucket: string, key: string, save?: DocumentSave): Promise<void> {
     this.#checkTarget(bucket, key);
     const register = this.#records.object(bucket, key);
@@ -978,7 +1029,8 @@ export class Objects implements ObjectStore {
         register.set({ isDeleted: true, modified: this.#options.now(), ...backed.planUpload(key, save?.madeAt()) });
         save?.otherChanges();
       });
-      // The store may never see the replaced write, but a node that is cut off can still upload it.
+      // The replaced write was still waiting for its upload. A disconnected node can upload it after this deletion, so
+      // leave a tombstone, which has the object deleted again (tombstones.ts).
       if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
     }
     await this.#finishChange(bucket, key, record, save !== undefined);
@@ -990,7 +1042,7 @@ export class Objects implements ObjectStore {
     holds: (present: ObjectInfo) => boolean,
   ): Promise<'unsupported' | undefined> {
     if (this.#backed.has(bucket)) return 'unsupported';
-    // Waits for a record that is still on its way. Nothing is awaited between the check and the deletion.
+    // `open` is called only to wait for a record in flight. Nothing is awaited between the check and the deletion.
     await this.open(bucket, key, 'describe');
     const record = this.#objectRecord(bucket, key);
     if (record === undefined) return undefined;
@@ -1013,9 +1065,11 @@ export class Objects implements ObjectStore {
     const isSaved = await this.#options.saved();
     if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
-    backed?.noteChange(key, true);
-    if (backed !== undefined && (backed.isWriteThrough || (!isSaved && backed.needsSecondCopy(isDocument))))
-      await backed.uploadAndWait(key);
+    if (backed === undefined) return;
+    backed.noteChange(key, /* isNew */ true);
+    // Without a disk or another node, only the backing store can make the change survive a crash.
+    const mustAwaitUpload = backed.isWriteThrough || (!isSaved && backed.needsSecondCopy(isDocument));
+    if (mustAwaitUpload) await backed.uploadAndWait(key);
   }
 
   /** Errors: VERSION_CHANGED. */
@@ -1044,7 +1098,7 @@ function infoOf(key: string, { size, etag, modified, headers }: ObjectRecord): O
   return { key, size, etag, modified, headers };
 }
 
-/** The same reader, whose results the caller may change without damaging the object. */
+/** Wraps a reader so that it returns copies of the bytes, which the caller may change. */
 function copyingReader(reader: ObjectReader): ObjectReader {
   return {
     ...reader,

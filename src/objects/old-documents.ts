@@ -1,14 +1,16 @@
 /**
  * Keeps a restore from overwriting newer objects in a backing store. This module finds the documents that have not
- * changed since the restore. The node saves them with the timestamp of the backup, so newer objects win (write-order.ts).
+ * changed since the restore. The node saves them with the timestamp of the backup, so newer objects win
+ * (write-order.ts).
  *
- * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new cluster
- * restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
+ * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new
+ * cluster restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
  *
- * This is not done for a data folder. A node cannot tell an old copy from the present folder, whose writes must reach
- * the store whatever the clocks have shown.
+ * A node that starts from an old copy of its data folder has no such protection. It cannot tell the copy from its
+ * current folder, and the writes in the current folder must reach the backing store regardless of any clock.
  *
- * Invariant: dots decide whether a document has changed, not clocks, so no new write counts as old.
+ * Invariant: dots (the sequence numbers of writes) decide whether a document has changed, not clocks, so no new write
+ * counts as old.
  * Cost: `has` visits the cells of the document.
  */
 import { readDocumentKey } from '../base/collection-name.js';
@@ -16,28 +18,35 @@ import { hasDotsBeyond } from '../crdt/chain.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Replica } from '../store/replica.js';
 
-/** With more keys to remember, all documents count as changed. */
+/** Limits the size of `#changed`. At this size tracking ends, and all documents count as changed. */
 const MAX_CHANGED = 100_000;
 
 export class OldDocuments {
   readonly timestamp: number;
   readonly #replica: Replica;
-  readonly #writes: VersionVector;
-  /** The keys whose cells may no longer show a later write, because it was a removal. Undefined after `close`. */
+  readonly #backupVersion: VersionVector;
+  /**
+   * The keys of documents with a removal since the restore. A removal leaves a ghost (a tombstone cell). Once the ghost
+   * is dropped, only this set shows that the document has changed. Undefined after `close`.
+   */
   #changed: Set<string> | undefined = new Set();
 
-  /** @param writes those of the backup @param timestamp later than all of them */
+  /**
+   * @param writes the version vector of the backup
+   * @param timestamp a hybrid timestamp that is later than all writes in the backup
+   */
   constructor(replica: Replica, writes: VersionVector, timestamp: number) {
     this.#replica = replica;
-    this.#writes = writes;
+    this.#backupVersion = writes;
     this.timestamp = timestamp;
     replica.ghosts.beforeDrop.add(this.#noteGhost);
   }
 
-  /** Whether a key shows no writes other than those of the backup. */
+  /** Whether the document with this key is unchanged since the restore. Always false after `close`. */
   has(key: string): boolean {
-    if (this.#changed?.has(key) !== false) return false;
+    if (this.#changed === undefined || this.#changed.has(key)) return false;
     const cells = this.#replica.cells.cellsOfKey(key);
+    // First merge the changes from peers that are still pending for these cells.
     for (const cell of cells) this.#replica.resolveTree(cell);
     return !cells.some((cell) => this.#hasLaterWrite(cell));
   }
@@ -47,17 +56,22 @@ export class OldDocuments {
     this.#changed = undefined;
   }
 
+  /** Whether a cell, or any cell below it, has a write that the backup lacks. */
   #hasLaterWrite(cell: number): boolean {
     const { cells, slots, merger } = this.#replica;
-    if (!this.#replica.isContainer(cell)) return hasDotsBeyond(slots, cells.head(cell), this.#writes);
+    if (!this.#replica.isContainer(cell)) return hasDotsBeyond(slots, cells.head(cell), this.#backupVersion);
     for (const child of merger.children(cell)) if (this.#hasLaterWrite(child)) return true;
     return false;
   }
 
+  /** Called before a ghost is dropped. Remembers its document if the removal is not part of the backup. */
   readonly #noteGhost = (cell: number): void => {
     const { cells, slots } = this.#replica;
-    if (!hasDotsBeyond(slots, cells.head(cell), this.#writes)) return;
+    if (!hasDotsBeyond(slots, cells.head(cell), this.#backupVersion)) return;
     const key = cells.name(this.#replica.keyOf(cell));
-    if (readDocumentKey(key) !== undefined && this.#changed?.add(key).size === MAX_CHANGED) this.close();
+    const isDocument = readDocumentKey(key) !== undefined;
+    if (!isDocument || this.#changed === undefined) return;
+    this.#changed.add(key);
+    if (this.#changed.size === MAX_CHANGED) this.close();
   };
 }

@@ -3,7 +3,7 @@
  * replicated record describes the part. When the upload is complete, the record of the object refers to these blobs,
  * so no byte is copied.
  *
- * Each node follows the records of the parts, and allows the eviction of its copy of a part that no object will use. A
+ * Each node watches the records of the parts, and allows the eviction of its copy of a part that no object will use. A
  * node that has missed a record, for example during a restart, leaves that copy to garbage.ts.
  */
 import { randomUUID } from 'node:crypto';
@@ -30,8 +30,8 @@ import { WorkQueue } from './work-queue.js';
 const ABANDONED_MS = 7 * 86_400_000;
 /**
  * If an object has more parts than this, its record omits the checksums of each part, and which node received it.
- * Otherwise the record could exceed the size limit of a value. The hash of a blob then chooses all nodes that keep it
- * (copies.ts).
+ * Otherwise the record could exceed the size limit of a value. The receiving node is then no longer preferred as an
+ * owner of the blob: a hash alone chooses the nodes that keep it (copies.ts).
  */
 const MAX_DETAILED_PARTS = 3500;
 /** The id of an upload begins with its time in milliseconds, in this many hexadecimal digits. */
@@ -51,7 +51,7 @@ export interface WriteOptions {
   readonly otherChanges?: (() => void) | undefined;
 }
 
-/** The parts of the object storage that uploads use. */
+/** The functions of `Objects` (objects.ts) that uploads use. */
 interface Storage {
   readonly now: () => number;
   /** Resolves once the records written so far would survive a crash of this process. */
@@ -62,7 +62,7 @@ interface Storage {
   finishChange(bucket: string, key: string): Promise<void>;
   /** Errors: NOT_FOUND if there is no such bucket; BAD_KEY if its backing store refuses the key. */
   checkTarget(bucket: string, key?: string): void;
-  /** Allows the eviction of former parts, except those of the object: another node may have completed the upload. */
+  /** Like `release`, but skips the blobs that the object uses, because another node may have completed the upload. */
   releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void;
   /** Stores a body as a new blob. @param writeRecord writes a record that refers to the blob */
   storeBody<T>(
@@ -82,9 +82,12 @@ interface Storage {
 export class PartUploads implements Uploads {
   readonly #records: Records;
   readonly #storage: Storage;
-  /** By `BUCKET/ID`: the key of each unfinished upload and the blobs of its parts, which deleted records cannot tell. */
-  readonly #followed = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
-  /** One listing runs at a time, because each holds all uploads of its bucket. */
+  /**
+   * By `BUCKET/ID`: the key of each unfinished upload, and its blobs by part number. Once the records are deleted, only
+   * this map tells `noteRecord` which blobs to release.
+   */
+  readonly #tracked = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
+  /** One listing runs at a time, because each holds all uploads of its bucket in memory. */
   readonly #listings = new WorkQueue(1);
 
   constructor(records: Records, storage: Storage) {
@@ -96,8 +99,10 @@ export class PartUploads implements Uploads {
     // Refuses an invalid key before its parts arrive.
     this.#storage.checkTarget(bucket, key);
     checkKeyForParts(bucket, key);
+    // Called only because it throws for an empty, malformed or overlong key.
     this.#records.object(bucket, key);
-    // After a jump of the wall clock either time may prove right, and the earlier one could end the upload too soon.
+    // The two clocks differ after a jump of the wall clock, and either may prove right. Take the later time, so that
+    // `abortAbandoned` cannot end the upload too soon.
     const record = { key, created: Math.max(this.#storage.now(), this.#records.steadyTime()), headers };
     // Listings are ordered by id, and clients expect the oldest upload of a key first.
     const id = `${record.created.toString(16).padStart(TIME_DIGITS, '0')}-${randomUUID()}`;
@@ -151,7 +156,7 @@ export class PartUploads implements Uploads {
   }
 
   async parts(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<readonly Part[]> {
-    return (await this.#arrived(bucket, id, expected)).map(([number, record]) => partOf(number, record));
+    return (await this.#arrivedParts(bucket, id, expected)).map(([number, record]) => partOf(number, record));
   }
 
   async complete(
@@ -160,15 +165,16 @@ export class PartUploads implements Uploads {
     chosen: readonly NamedPart[],
     options: CompleteOptions,
   ): Promise<ObjectInfo> {
-    const { key, headers: created } = await this.#findUpload(bucket, id);
-    const { headers = created, partChecksums, ...condition } = options;
-    const all = await this.#arrived(bucket, id, chosen);
+    const { key, headers: initialHeaders } = await this.#findUpload(bucket, id);
+    const { headers = initialHeaders, partChecksums, ...condition } = options;
+    const all = await this.#arrivedParts(bucket, id, chosen);
     const parts = chosen.map(({ number, etag }) => {
       const record = this.#records.part(bucket, id, number).get();
       if (record?.etag !== etag)
         throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived, or was replaced`);
       return record;
     });
+    // The size of a record is limited, so a very large object omits details of its blobs.
     const isDetailed = parts.length <= MAX_DETAILED_PARTS;
     const hasRoomForCrcs = parts.reduce((sum, { blob }) => sum + (blob.crcs?.length ?? 0), 0) <= MAX_RECORDED_CRCS;
     const object = {
@@ -176,7 +182,10 @@ export class PartUploads implements Uploads {
       etag: etagOfParts(parts.map(({ etag }) => etag)),
       modified: this.#storage.now(),
       headers,
-      blobs: parts.map(({ blob }) => (isDetailed ? (hasRoomForCrcs ? blob : withoutCrcs(blob)) : withoutDetails(blob))),
+      blobs: parts.map(({ blob }) => {
+        if (!isDetailed) return withoutDetails(blob);
+        return hasRoomForCrcs ? blob : withoutCrcs(blob);
+      }),
       ...(isDetailed && partChecksums !== undefined && { partChecksums }),
     };
     const info = await this.#storage.writeObject(bucket, key, object, {
@@ -194,31 +203,33 @@ export class PartUploads implements Uploads {
   }
 
   async abort(bucket: string, id: string): Promise<void> {
-    const all = await this.#arrived(bucket, id);
+    const all = await this.#arrivedParts(bucket, id);
     this.#deleteRecords(bucket, id, all);
     await this.#storage.saved();
     this.#storage.release(all.map(([, { blob }]) => blob));
   }
 
   /**
-   * Must be called when this node or another one has changed the record of an upload or a part.
-   * @param name the id of the upload; for a part, followed by a slash and its number
+   * Releases the blobs of ended uploads and of replaced parts. Must be called when this node or another one has changed
+   * the record of an upload or a part.
+   * @param name the id of the upload; for a part, `ID/NUMBER`
    */
   noteRecord(bucket: string, name: string): void {
     const [id = '', number] = name.split('/');
     const upload = this.#records.upload(bucket, id).get();
-    let followed = this.#followed.get(`${bucket}/${id}`);
+    let tracked = this.#tracked.get(`${bucket}/${id}`);
     if (upload === undefined) {
-      this.#followed.delete(`${bucket}/${id}`);
-      if (followed !== undefined) this.#storage.releaseUnused(bucket, followed.key, [...followed.blobs.values()]);
+      // The upload was completed or aborted.
+      this.#tracked.delete(`${bucket}/${id}`);
+      if (tracked !== undefined) this.#storage.releaseUnused(bucket, tracked.key, [...tracked.blobs.values()]);
       return;
     }
     const blob = number === undefined ? undefined : this.#records.part(bucket, id, Number(number)).get()?.blob;
     if (blob === undefined) return;
-    followed ??= { key: upload.key, blobs: new Map() };
-    this.#followed.set(`${bucket}/${id}`, followed);
-    const previous = followed.blobs.get(Number(number));
-    followed.blobs.set(Number(number), blob);
+    tracked ??= { key: upload.key, blobs: new Map() };
+    this.#tracked.set(`${bucket}/${id}`, tracked);
+    const previous = tracked.blobs.get(Number(number));
+    tracked.blobs.set(Number(number), blob);
     if (previous !== undefined && previous.id !== blob.id) this.#storage.releaseUnused(bucket, upload.key, [previous]);
   }
 
@@ -232,13 +243,14 @@ export class PartUploads implements Uploads {
     }
   }
 
-  /** Aborts the uploads of a bucket that began a week ago. */
+  /** Aborts the uploads of a bucket that began at least a week ago. */
   async abortAbandoned(bucket: string): Promise<void> {
     try {
       for (const { id, created } of await this.list(bucket))
         if (this.#records.steadyTime() - created >= ABANDONED_MS) await this.abort(bucket, id);
     } catch (error) {
-      // Another node was faster, or this one stops. The next call continues.
+      // Ignore expected errors: another node has aborted the upload first, or this node is stopping. The next call
+      // handles the remaining uploads.
       if (!(error instanceof MerganserError)) throw error;
     }
   }
@@ -268,7 +280,7 @@ export class PartUploads implements Uploads {
   }
 
   /** The records of the parts that have arrived, by number. Errors: NOT_FOUND. */
-  async #arrived(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<[number, PartRecord][]> {
+  async #arrivedParts(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<[number, PartRecord][]> {
     await this.#findUpload(bucket, id, expected);
     const numbers = await this.#records.partNumbers(bucket, id);
     return numbers.flatMap((number): [number, PartRecord][] => {

@@ -4,7 +4,7 @@
  *
  *   obj/bucket/BUCKET              when the bucket was created
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
- *                                  the store lacks
+ *                                  has not been uploaded there yet
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
  *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
@@ -32,9 +32,12 @@ import { Turn } from './turn.js';
 const ROOT = 'obj';
 /** The number of names that are read from the index at once. */
 const PAGE = 500;
-/** The most unreported names in one `Set`, which moves all its entries at once when it grows or shrinks. */
+/** The most names in one batch of `#unreported`. Rehashing a single huge `Set` would block the event loop. */
 const BATCH_NAMES = 4096;
-/** The kinds of records that refer to blobs. A blob passes from one kind only to a later one. */
+/**
+ * The kinds of records that refer to blobs. A blob moves through them only in this order: from a part to the completed
+ * object, and then to the object in the backing store. `eachBlob` relies on that.
+ */
 const KINDS_WITH_BLOBS = ['part', 'object', 'backed'] as const;
 /** The numbers of parts, up to 10,000, are padded to this length, so that their names sort by number. */
 const PART_DIGITS = 5;
@@ -79,14 +82,18 @@ export interface UploadRecord extends Omit<Upload, 'id'> {
 
 export interface PartRecord extends Omit<Part, 'number'> {
   readonly blob: Blob;
-  /** Set if the bytes end with the process that received them, so that the completion waits for the backing store. */
+  /** Set if the bytes are only in the memory of one node. Completing the upload then waits for the backing store. */
   readonly isAtRisk?: true;
 }
 
-/** Where the object of a document was saved or loaded (store-places.ts). */
+/**
+ * Identifies the backing store and the version of a document's object. store-places.ts uses these fields to detect
+ * nodes that are configured with different stores.
+ */
 export interface SavedOrigin {
+  /** A hash of the address of the backing store at which the object was saved or loaded. */
   readonly place?: number | undefined;
-  /** That of the object; undefined if another program has written it. */
+  /** The hybrid timestamp of the object; undefined if another program has written it. */
   readonly timestamp?: number | undefined;
   /** The CRC-32 of an object without a timestamp. */
   readonly crc?: number | undefined;
@@ -101,7 +108,7 @@ export interface SavedRecord extends SavedOrigin {
   readonly isCached?: true;
   /** When the document expires, in milliseconds since 1970. */
   readonly expires?: number;
-  /** Set if the bucket has received a deletion, to a hybrid timestamp that tells deletions apart. `md5` is then empty. */
+  /** Set if the saved change is a deletion; `md5` is then empty. A hybrid timestamp, which tells deletions apart. */
   readonly deleted?: number;
 }
 
@@ -158,7 +165,7 @@ export class Records {
     return this.#register(`tombstone/${bucket}/${checkObjectKey(key)}`);
   }
 
-  /** @param key of the document in the store */
+  /** @param key the key of the document in the database, not the key of its object */
   saved(bucket: string, key: string): Register<SavedRecord> {
     return this.#register(`saved/${bucket}/${key}`);
   }
@@ -167,8 +174,9 @@ export class Records {
    * Calls `changed` after a record has changed, here or at another node, until the signal is aborted. Many changes are
    * reported over several turns of the event loop, so that clients are served in between. `changed` must not throw.
    *
-   * Reports wait while a large frame is merged. The node sends no write until then, so no write of an object is
-   * answered, and the work that the reports cause would make the merge many times longer.
+   * Reports pause while a large frame from a peer is being merged (`replica.overlay`), because the work that they cause
+   * would make the merge many times longer. The merge is urgent: until it ends, the node replicates no writes, and so
+   * cannot acknowledge writes of objects.
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const batches = this.#unreported;
@@ -192,8 +200,9 @@ export class Records {
       if (signal.aborted || waiting.has(name)) return;
       waiting.set(name, true);
       const last = batches.at(-1);
-      // The store must not be used before its change is complete. The microtask places the report after the step that
-      // sends or acknowledges the change, for which a client may wait.
+      // The first waiting name schedules the report. Reporting is deferred, because this callback runs in the middle of
+      // a change, when the database must not be used. The extra microtask queues the report behind the step that
+      // replicates or acknowledges the change, so that a waiting client is served first.
       if (last === undefined) queueMicrotask(() => setImmediate(report));
       if (last === undefined || last.size >= BATCH_NAMES) batches.push(new Set([name]));
       else last.add(name);
@@ -213,7 +222,7 @@ export class Records {
   }
 
   /**
-   * Runs changes as one transaction. Without memory for further records, it refuses them. Errors: OUT_OF_MEMORY,
+   * Runs changes as one transaction. Refuses them if the node is short of memory. Errors: OUT_OF_MEMORY,
    * SHUTTING_DOWN and others with which the node refuses writes.
    */
   write<T>(change: () => Synchronous<T>): T {
@@ -221,7 +230,9 @@ export class Records {
     return this.#store.transaction<T>(change);
   }
 
-  /** Runs changes that a cache can do without, as one transaction. Returns false if the node refuses them. */
+  /**
+   * Like `write`, for optional changes such as cache entries: returns false instead of throwing if they are refused.
+   */
   tryWrite(change: () => void): boolean {
     try {
       this.write(change);
@@ -284,8 +295,8 @@ export class Records {
 
   /**
    * Calls `visit` with each blob to which a record refers, and whether a backing store has it. Clients are served in
-   * between. A blob that passes to another record meanwhile is not missed, because that record is read later. Cost:
-   * some microseconds per record.
+   * between. A blob that moves to another kind of record meanwhile is not missed, because the kinds are scanned in the
+   * order in which blobs move. Cost: some microseconds per record.
    * @param visitObject receives each record of the kind `object`
    */
   async eachBlob(visit: (blob: Blob, isBacked: boolean) => void, visitObject?: RecordVisitor): Promise<void> {
@@ -298,8 +309,8 @@ export class Records {
   }
 
   /**
-   * Like `eachBlob`, but resolves only after the watcher has received all changes until the end of the search. So no
-   * blob with a record is missed, also if its record was written at a place that the search had passed.
+   * Like `eachBlob`, but then waits until `watchObjects` has reported all changes made during the scan. The scan misses
+   * a record that is written behind its position, so each blob reaches either `visit` or the watcher.
    */
   async eachBlobAndReport(visit: (blob: Blob, isBacked: boolean) => void, visitObject?: RecordVisitor): Promise<void> {
     await this.eachBlob(visit, visitObject);
@@ -315,6 +326,7 @@ export class Records {
       for (const name of names) {
         const record = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
         visitRecord?.(name.slice(start.length), record);
+        // The record of a part has one `blob`, and the record of an object has `blobs`.
         const { blobs = [], blob } = record;
         for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
@@ -324,7 +336,7 @@ export class Records {
     }
   }
 
-  /** The sorted names in a folder such as `bucket/`. Neither they, nor `prefix` and `after`, include the folder. */
+  /** The sorted names in a folder such as `bucket/`. The results, `prefix` and `after` are relative to the folder. */
   async #names(folder: string, { prefix = '', after = '', limit = Number.POSITIVE_INFINITY } = {}): Promise<string[]> {
     const start = `${ROOT}/${folder}`;
     const turn = new Turn();

@@ -1,7 +1,9 @@
 /**
- * Makes sure that other nodes have the slices of a node that is about to end. They usually have most of them, so the
- * node first requests that they keep these, and sends only the rest. A repeated handover therefore sends no slice
- * twice, but repeats these requests: at least one round trip for each NAMES_AT_ONCE slices.
+ * Copies the slices (pieces of objects) of a node that is about to end to other nodes. The other nodes usually have
+ * most slices already. So for each batch, this node first sends only the names, with the request to keep these slices,
+ * that is, never to evict them. It then sends the bytes of the slices that no node has confirmed.
+ *
+ * Cost: a repeated handover sends no bytes twice, but takes at least one round trip per NAMES_AT_ONCE slices.
  */
 import type { Cluster, Copies, OtherNode } from './copies.js';
 import { type Blob, seal } from './slices/slice.js';
@@ -19,34 +21,34 @@ export type OwnSlice = readonly [blob: Blob, name: string];
 export interface HandoverOptions {
   /** The handover ends after this many milliseconds without progress. */
   readonly timeoutMs: number;
-  /** It ends after this many in any case, except for the requests that have begun. By default, never. */
+  /** Limits the total time, but not below `timeoutMs`. Requests in flight still finish. Unlimited by default. */
   readonly longestMs?: number;
-  /** Whether only nodes that stay count as receivers, for example because this one will not return. */
+  /** Excludes receivers that may end soon themselves. Set it, for example, if this node will not return. */
   readonly isForGood?: boolean;
   /** Ends the handover early. */
   readonly signal?: AbortSignal;
-  /** Receives the part of the slices that other nodes have confirmed, from 0 to 1. */
+  /** Receives the fraction of the slices that other nodes have confirmed, from 0 to 1. */
   readonly onProgress?: (done: number) => void;
 }
 
-interface Parts {
+interface Dependencies {
   readonly cluster: Cluster;
   readonly copies: Copies;
   readonly slices: Slices;
 }
 
 export class SliceHandover {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #options: HandoverOptions;
   readonly #beganAt = performance.now();
   #progressAt = this.#beganAt;
   #total = 0;
   #confirmed = 0;
-  /** By node: how many slices it has confirmed, and its incarnation at the first of them. */
+  /** By node: how many slices it has confirmed, and its incarnation at the first confirmation, to detect a restart. */
   readonly #receipts = new Map<string, { readonly incarnation: number | undefined; slices: number }>();
 
-  constructor(parts: Parts, options: HandoverOptions) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, options: HandoverOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
@@ -61,7 +63,7 @@ export class SliceHandover {
       };
       await Promise.all(Array.from({ length: SENT_AT_ONCE }, sendRest));
     }
-    return own.length - this.#confirmed + this.#countVoidReceipts();
+    return own.length - this.#confirmed + this.#countStaleReceipts();
   }
 
   #noteReceipt(node: string, slices: number): void {
@@ -74,8 +76,8 @@ export class SliceHandover {
     this.#options.onProgress?.(this.#confirmed / this.#total);
   }
 
-  /** The number of slices whose receiver has ended during the handover, perhaps with them. */
-  #countVoidReceipts(): number {
+  /** Counts the confirmed slices that may be lost, because their receiver has since gone down or restarted. */
+  #countStaleReceipts(): number {
     let count = 0;
     for (const [node, { incarnation, slices }] of this.#receipts) {
       const other = this.#find(node);
@@ -85,7 +87,7 @@ export class SliceHandover {
   }
 
   #find(node: string): OtherNode | undefined {
-    return this.#parts.cluster.others().find(({ name }) => name === node);
+    return this.#deps.cluster.others().find(({ name }) => name === node);
   }
 
   get #hasTime(): boolean {
@@ -95,12 +97,16 @@ export class SliceHandover {
   }
 
   #receiversOf(blob: Blob): string[] {
-    return this.#parts.copies.receiversOf(blob, this.#options.isForGood === true);
+    return this.#deps.copies.receiversOf(blob, this.#options.isForGood === true);
   }
 
-  /** Requests that the receivers of each slice keep it, the best one first. Returns the slices that all of them lack. */
+  /**
+   * Requests that other nodes keep the slices, and returns the slices that no node has confirmed. Each slice has its
+   * own ranking of receivers. The first pass tries the first receiver of each slice, the next pass the second, and so
+   * on.
+   */
   async #findMissing(batch: readonly OwnSlice[]): Promise<OwnSlice[]> {
-    const { cluster } = this.#parts;
+    const { cluster } = this.#deps;
     let missing = [...batch];
     // Half of the time must remain for sending.
     const deadline = performance.now() + this.#options.timeoutMs / 2;
@@ -120,16 +126,16 @@ export class SliceHandover {
     return missing;
   }
 
-  /** The names of the slices, by their receiver of this rank. Leaves out silent nodes. */
+  /** Groups slice names by the receiver at position `rank`. Skips silent nodes, to which requests time out. */
   async #groupByReceiver(own: readonly OwnSlice[], rank: number): Promise<Map<string, string[]>> {
     const namesByNode = new Map<string, string[]>();
     const turn = new Turn();
     for (const [blob, name] of own) {
       if (turn.isOver) await turn.next();
-      // The copy of a node that may end counts only if no node stays.
-      const staying = this.#parts.copies.receiversOf(blob, true);
+      // Rely on a node that may end soon only if there is no other receiver.
+      const staying = this.#deps.copies.receiversOf(blob, /* mustStay */ true);
       const node = (staying.length > 0 ? staying : this.#receiversOf(blob))[rank];
-      if (node === undefined || this.#parts.cluster.isSilent(node)) continue;
+      if (node === undefined || this.#deps.cluster.isSilent(node)) continue;
       const names = namesByNode.get(node) ?? [];
       names.push(name);
       namesByNode.set(node, names);
@@ -137,13 +143,17 @@ export class SliceHandover {
     return namesByNode;
   }
 
-  /** Sends a slice to the first receiver that takes it. One that is gone meanwhile counts as done. Errors: DISK_FAILED. */
+  /** Sends a slice to the first receiver that accepts it. Errors: DISK_FAILED. */
   async #send([blob, name]: OwnSlice): Promise<void> {
-    const { cluster, slices } = this.#parts;
+    const { cluster, slices } = this.#deps;
     for (const node of this.#receiversOf(blob)) {
       const bytes = await slices.read(name);
-      if (bytes === undefined) return void this.#confirmed++;
-      // The wait for one node can use up the time. The next one still gets its attempt.
+      if (bytes === undefined) {
+        // This node no longer has the slice, so there is nothing to hand over.
+        this.#confirmed++;
+        return;
+      }
+      // One slow receiver can use up the time. Still try the remaining receivers, except those known to time out.
       if (!this.#hasTime && cluster.isSilent(node)) continue;
       if (await cluster.send(node, name, seal(name, bytes))) return this.#noteReceipt(node, 1);
     }

@@ -1,15 +1,16 @@
 /**
- * Keeps slow uploads from taking the room that other writes need. The slices that an unfinished upload has stored cannot
- * be evicted, so a client could fill the node quickly, and then keep it full for hours with a few bytes per second.
+ * Keeps slow uploads from taking the room that other writes need. The slices that an unfinished upload has stored
+ * cannot be evicted, so a client could fill the node quickly, and then keep it full for hours with a few bytes per
+ * second.
  *
- * An upload is slow while its next slice takes longer than SLOW_MS to arrive. Slow uploads may keep a share of the room
- * together. Beyond that, the largest ones end.
+ * An upload is slow while its next slice takes longer than SLOW_MS to arrive. All slow uploads together may occupy
+ * ROOM_SHARE of the room. If they exceed it, the largest ones are aborted.
  */
 import { MerganserError } from '../base/error.js';
 
 /** A slice of 4 MB in this time is 140 kB per second. */
 const SLOW_MS = 30_000;
-/** Leaves room for the copies of the slow uploads at other nodes, too. */
+/** The share is small, because this node also stores copies for the slow uploads that other nodes receive. */
 const ROOM_SHARE = 1 / 4;
 
 export interface Upload {
@@ -21,11 +22,18 @@ export interface Upload {
   end(reason: MerganserError): Promise<void>;
 }
 
-/** @param roomBytes the most bytes of slices that the node can keep */
+/**
+ * Aborts the slow uploads that exceed the share. `Objects.follow` calls it every second.
+ * @param roomBytes the most bytes of slices that the node can keep
+ */
 export async function endSlowUploads(uploads: Iterable<Upload>, roomBytes: number): Promise<void> {
   const slow = [...uploads].filter(({ waitedMs }) => waitedMs >= SLOW_MS).sort((a, b) => a.storedBytes - b.storedBytes);
-  let bytes = 0;
-  const beyondShare = slow.filter(({ storedBytes }) => (bytes += storedBytes) > ROOM_SHARE * roomBytes);
+  const beyondShare: Upload[] = [];
+  let totalBytes = 0;
+  for (const upload of slow) {
+    totalBytes += upload.storedBytes;
+    if (totalBytes > ROOM_SHARE * roomBytes) beyondShare.push(upload);
+  }
   const message = 'this upload is slow, and takes room that other writes need; send it faster, or in parts';
   await Promise.all(beyondShare.map((upload) => upload.end(new MerganserError('OVER_BUDGET', message))));
 }

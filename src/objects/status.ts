@@ -1,5 +1,5 @@
 /**
- * The figures about objects in the status of a node, from which the metrics and the console take theirs.
+ * The section on object storage in the status of a node. The metrics and the console read their figures from it.
  *
  * The published types of the package refer to this file. It uses no types of Node.js, so that projects without them
  * compile.
@@ -20,9 +20,9 @@ export interface ObjectsStatus {
   readonly copyProblem?: string;
   /** Why the nodes seem to have different backing stores for one bucket. */
   readonly storeProblem?: string;
-  /** Names an object whose bytes no node gives, although all members are up. */
+  /** Names an object whose bytes no node can supply, although all members are up. */
   readonly bytesProblem?: string;
-  /** Names a change that waits for a backing store which no member has. */
+  /** Names a change that waits for a backing store with which no member is configured. */
   readonly uploadProblem?: string;
 }
 
@@ -62,7 +62,7 @@ export function joinQueues(
   return Object.fromEntries(byBucket);
 }
 
-/** If both queues have a failure, the result names that of the first. */
+/** If both queues have a failure, the result reports the failure of `first`. */
 function joinTwo(first: QueueStatus, second: QueueStatus): QueueStatus {
   const times = [first.oldest, second.oldest].filter((time) => time !== undefined);
   const { failedKey, problem } = first.failedKey === undefined ? second : first;

@@ -1,12 +1,16 @@
 /**
  * Finds out whether this node has the same backing store as the nodes that have saved documents. With a mistyped
- * address or a drive that is not mounted, it has another one, where all documents seem to have been deleted.
+ * address or a drive that is not mounted, this node sees a different store, where all documents seem to have been
+ * deleted.
  *
- * Each saved record names a *place*: a hash of the address at which a node has saved or loaded the object. Nodes may
- * reach one store by different addresses, so another place is only *in doubt*. The doubt ends when this node finds one
- * object of that place in its own store, with the recorded version. Nothing is written to the store for this.
+ * A document is saved as an object, and a replicated *saved record* describes that object. The record names a *place*:
+ * a hash of the address at which a node has saved or loaded the object. Nodes may reach one store by different
+ * addresses, so a place other than this node's own is not necessarily wrong: it is *in doubt*. The doubt ends when this
+ * node finds one object of that place in its own store, with the recorded version. Nothing is written to the store for
+ * this.
  *
- * Invariant: a document of a place in doubt is neither deleted by a load, nor replaced with an earlier timestamp.
+ * Invariant: while the place of a document is in doubt, loading neither deletes the document nor replaces it with an
+ * older version.
  * Cost: usually one read for each other place; up to SAMPLES for each `check` while a wrong place receives documents.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -21,7 +25,7 @@ import { timestampIn } from './write-order.js';
 /** The most documents of one place that wait for `check`. */
 const SAMPLES = 16;
 
-/** What tells an object from another one with its key. */
+/** Identifies the version of an object: by its timestamp, or by a CRC if another program wrote it without one. */
 export function versionOf({ headers, bytes }: StoredObject): Omit<SavedOrigin, 'place'> {
   const timestamp = timestampIn(headers);
   return timestamp === undefined ? { crc: crc32(bytes) } : { timestamp };
@@ -31,12 +35,16 @@ export class StorePlaces {
   readonly #bucket: string;
   readonly #backed: BackedBucket;
   readonly #records: Records;
-  /** The other places that lead to the same store, each with the place that this node had when it found that out. */
+  /**
+   * The places that are known to lead to this node's store. The value is this node's own place at the time of the
+   * confirmation. If the own place changes, as when another drive is mounted, the confirmation no longer counts.
+   */
   readonly #confirmed = new Map<number, number | undefined>();
   /** By place in doubt: the keys of documents to look for. */
   readonly #samples = new Map<number, Set<string>>();
   /** By place in doubt: the key of a document whose saved version was not found. */
   readonly #missing = new Map<number, string>();
+  /** The running `check`, which concurrent callers share. */
   #checking: Promise<void> | undefined;
 
   constructor(bucket: string, backed: BackedBucket, records: Records) {
@@ -72,22 +80,28 @@ export class StorePlaces {
   }
 
   async #readSamples(keys: Set<string>): Promise<void> {
-    // A copy, so that new samples do not prolong the check.
+    // Iterate over a copy, so that new samples do not prolong the check.
     const samples = [...keys];
     for (const key of samples) {
       keys.delete(key);
       if (this.#placeInDoubt(key) === undefined) continue;
-      // A sample without an answer stays, as the last one.
+      // Add the key again, now at the end of the set. If the read fails, the next check tries the other samples first.
       keys.add(key);
       const origin = this.#originOf(key);
       const found = await this.#backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
+      // The read proves nothing if the object has a pending upload, or has changed meanwhile. Keep the sample.
       if (found === 'changed' || !isDeepStrictEqual(origin, this.#originOf(key))) continue;
       keys.delete(key);
       this.judge(key, found);
     }
   }
 
-  /** Learns from what the store has for a document. Returns an error if that must not replace the document. */
+  /**
+   * Compares an object with the saved record of its document, if the record's place is in doubt. An exact match
+   * confirms the place. Returns an error if the object is missing or older: the caller must then leave the document as
+   * it is.
+   * @param found the object in this node's backing store; undefined if there is none
+   */
   judge(key: string, found: StoredObject | undefined): MerganserError | undefined {
     const place = this.#placeInDoubt(key);
     if (place === undefined) return undefined;
@@ -95,7 +109,9 @@ export class StorePlaces {
       const [stored, saved] = [versionOf(found), this.#originOf(key)];
       if (stored.timestamp === saved.timestamp && stored.crc === saved.crc)
         this.#confirmed.set(place, this.#backed.place);
-      if ((stored.timestamp ?? Infinity) >= (saved.timestamp ?? 0)) return undefined;
+      // If either timestamp is missing, the versions cannot be ordered, and the object is accepted.
+      const isUpToDate = (stored.timestamp ?? Infinity) >= (saved.timestamp ?? 0);
+      if (isUpToDate) return undefined;
     }
     this.#missing.set(place, key);
     return new MerganserError('BACKING_STORE_FAILED', this.#describe(key));
@@ -105,11 +121,13 @@ export class StorePlaces {
     return this.#records.saved(this.#bucket, key).get() ?? {};
   }
 
+  /** The place at which a document was saved; undefined if it is unknown, this node's own, or confirmed. */
   #placeInDoubt(key: string): number | undefined {
     const { place } = this.#originOf(key);
     const own = this.#backed.place;
     if (place === undefined || place === own) return undefined;
-    return own !== undefined && this.#confirmed.get(place) === own ? undefined : place;
+    const isConfirmed = own !== undefined && this.#confirmed.get(place) === own;
+    return isConfirmed ? undefined : place;
   }
 
   #describe(key: string): string {

@@ -1,11 +1,13 @@
 /**
- * Deletes an object from a backing store again if a node that was cut off has brought it back. write-order.ts cannot
- * prevent that: to such a node, an object that was uploaded and deleted looks like one that was never uploaded.
+ * Deletes an object from a backing store again if a node that was cut off has brought it back. Uploads are ordered by a
+ * timestamp in the stored object (write-order.ts), but a deleted object has none. So the disconnected node concludes
+ * that its old write was never uploaded, and uploads it.
  *
  * A deletion leaves a *tombstone*, a replicated record with the timestamp of the deleted write. Once all members have
  * received the tombstone, none of them uploads that write any more. One node then looks into the store, deletes the
  * object if it has this timestamp or an earlier one, and removes the tombstone. Later writes stay, and so do direct
- * writes and objects without a timestamp. Readers ignore tombstones.
+ * writes (which bypass the upload queue) and the objects of other programs (which have no timestamp). Readers ignore
+ * tombstones.
  *
  * Cost: one request (HEAD) for each deletion of an object that a node has written; nothing on a node without members.
  */
@@ -21,7 +23,7 @@ export interface TombstoneStorage extends Replication {
   readonly records: Records;
   readonly cluster: Cluster;
   readonly hasMembers: () => boolean;
-  /** The most backed records of a bucket, and also the most tombstones. */
+  /** The most tombstones of a bucket. The same limit applies to its cache of object metadata. */
   readonly maxKnown: number;
 }
 
@@ -33,9 +35,9 @@ export class Tombstones {
   readonly #keys = new Set<string>();
   /** The timestamps of the tombstones that a member may still lack. */
   readonly #deliveries: Deliveries<number>;
-  /** The timestamps of those that wait in the queue for the look into the store, at the node that a hash chooses. */
+  /** By key: the timestamps of the tombstones in `#queue`. */
   readonly #due = new Map<string, number>();
-  /** Its failures are not reported: the store lacks no change, and the queue tries again. */
+  /** Runs `#deleteAgain` with retries. Failures are not reported, because no change of a client is waiting. */
   readonly #queue = new UploadQueue(
     (key, signal) => this.#deleteAgain(key, signal),
     () => undefined,
@@ -57,12 +59,15 @@ export class Tombstones {
     return Math.max(0, ...this.#storage.records.tombstone(this.#bucket, key).values());
   }
 
-  /** Writes a tombstone, unless there are too many or memory is full. @param deleted the timestamp of the write */
+  /**
+   * Writes a tombstone, unless this node is the only member, there are too many tombstones, or memory is full.
+   * @param deleted the timestamp of the deleted write
+   */
   add(key: string, deleted: number): void {
     const { records, hasMembers, maxKnown } = this.#storage;
     const hasRoom = this.#keys.size < maxKnown || this.#keys.has(key);
     if (!hasMembers() || !hasRoom) return;
-    // A timestamp from a clock that was ahead would also cover the next writes.
+    // Cap the timestamp at the present. If it came from a clock that was ahead, it would also delete the next writes.
     const timestamp = Math.min(deleted, records.nextTimestamp());
     if (timestamp > this.timestampOf(key)) records.tryWrite(() => records.tombstone(this.#bucket, key).set(timestamp));
   }
@@ -81,13 +86,15 @@ export class Tombstones {
 
   /** Queues the tombstones that all members have received. Call it every second, while this node has all records. */
   async follow(): Promise<void> {
-    // This also brings the backed record of an object that has come back, so that `#deleteAgain` can delete it too.
+    // `take` also catches up with all members. If one of them has uploaded the object again, this node therefore has
+    // the cached metadata (the `backed` record) of that upload, which `#deleteAgain` must delete too.
     const timestamps = await this.#deliveries.take();
     const { cluster } = this.#storage;
     const nodes = [cluster.self, ...otherUploaders(cluster, this.#bucket)];
     const turn = new Turn();
     for (const [key, timestamp] of timestamps) {
       if (turn.isOver) await turn.next();
+      // Every node sees the tombstone, and a hash of the key chooses the one node that handles it.
       if (chooseNode(`${this.#bucket}/${key}`, nodes) !== cluster.self) continue;
       this.#due.set(key, timestamp);
       this.#queue.add(key, Date.now());
@@ -100,14 +107,17 @@ export class Tombstones {
     const timestamp = this.#due.get(key);
     const isUnchanged = (): boolean => this.timestampOf(key) === timestamp;
     const hasWaitingChange = records.object(this.#bucket, key).get() !== undefined;
-    // A store that ignores conditions could delete the upload of that change. So the tombstone begins again.
+    // If a change of the object waits for its upload, postpone the tombstone to a later `follow`. The deletion would
+    // race with the upload, and a store that ignores conditions could delete the new object.
     if (hasWaitingChange) this.noteRecord(key);
     else if (timestamp !== undefined && isUnchanged()) {
       await this.#order.deleteUpTo(key, timestamp, signal);
       const cached = records.backed(this.#bucket, key).values();
-      if (cached.some((record) => (record.timestamp ?? Infinity) <= timestamp)) records.forgetBacked(this.#bucket, key);
+      const isDeletedWriteCached = cached.some((record) => (record.timestamp ?? Infinity) <= timestamp);
+      if (isDeletedWriteCached) records.forgetBacked(this.#bucket, key);
       if (isUnchanged()) records.tombstone(this.#bucket, key).delete();
     }
+    // Keep the entry if `follow` has queued a newer tombstone meanwhile.
     if (this.#due.get(key) === timestamp) this.#due.delete(key);
   }
 }

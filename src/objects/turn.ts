@@ -11,13 +11,16 @@ export class Turn {
     return performance.now() - this.#began >= TURN_MS;
   }
 
-  /** Resolves when the work may continue. */
+  /** Yields to the event loop, and then begins a new turn. */
   async next(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     this.#began = performance.now();
   }
 
-  /** Runs a generator of steps to its end. Pauses when the turn is over, or when a step asks for that with LATER. */
+  /**
+   * Runs a generator of steps to its end. Pauses when the turn is over, or when a step yields LATER, which means that
+   * it waits for other work.
+   */
   async run<T>(steps: Steps<T>): Promise<T> {
     for (;;) {
       const step = steps.next();

@@ -1,11 +1,11 @@
 /**
- * Writes the changes of a bucket to its backing store in the background. backed-bucket.ts says when clients wait for
- * it.
+ * Writes the changes of a bucket to its backing store in the background. Clients usually do not wait for the upload
+ * (write-behind). If they must, as in a write-through bucket, the caller uses `uploadAndWait`.
  *
  * The queue holds only keys. After a restart, it is filled again from the records of the changes that the store lacks
- * (records.ts). A queue runs one write of a key at a time, always of its present version; direct writes and the queues
- * of other nodes do not wait for it. A key that changes meanwhile goes to the end of the queue. A failed write is
- * repeated, at longer and longer intervals.
+ * (records.ts). A queue runs one write of a key at a time, always of its present version. It does not coordinate with
+ * other nodes, or with writes that bypass the queue. A key that changes during its write goes to the end of the queue.
+ * A failed write is retried with exponential backoff.
  *
  * Example: `a` is written, replaced and deleted while the store cannot be reached. When the store is back, the queue
  * deletes `a` there, and sends none of the versions.
@@ -15,13 +15,14 @@ import { MerganserError } from '../base/error.js';
 import { describeFailure } from './backing/failure.js';
 import type { QueueStatus } from './status.js';
 
-/** The number of writes at the same time. Each begins with a request that sends no bytes (write-order.ts). */
+/** The most writes in flight. Not all of them transfer bytes: each begins with a HEAD request (write-order.ts). */
 const MAX_RUNNING = 16;
 /**
- * A new key waits this long. The client's answer needs the confirmation of another node or the disk first, and the
- * preparation of a write would delay it by milliseconds.
+ * The delay before a new key is written. The client is still waiting for another node or the disk to confirm its
+ * change, and preparing the upload at once would delay that answer by milliseconds.
  */
 const START_DELAY_MS = 10;
+/** The pause before a retry doubles with each failure, from FIRST_PAUSE_MS up to MAX_PAUSE_MS. */
 const FIRST_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
 /** The shortest time between two reports, because all keys fail while the store is down. */
@@ -30,43 +31,46 @@ const REPORT_MS = 1_000;
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
   since: number;
-  /** The queue's `#round` at that time, or an earlier one. */
+  /** A lower bound for the `#round` in which the oldest unwritten change was added. */
   round: number;
+  /** The number of consecutive failed attempts. */
   failures: number;
   /** Whether a failure of the key was reported. */
   isReported: boolean;
-  /** When the first change since the beginning of the last attempt was made; undefined if there was none. */
+  /** Set if the key has changed again since the last attempt began: the time of the first such change. */
   changedAt: number | undefined;
   /** The callers of `uploadAndWait`, oldest first. */
   readonly waiting: ((error: MerganserError | undefined) => void)[];
 }
 
-/** The parts of a queue that reports read. */
+/** The view of a queue for status reports. */
 export type QueueState = Pick<UploadQueue, 'waiting' | 'status' | 'problems' | 'track'>;
 
 export class UploadQueue {
   readonly #write: (key: string, signal: AbortSignal) => Promise<void>;
   readonly #report: (key: string, error: MerganserError) => void;
   readonly #entries = new Map<string, Entry>();
-  /** Keys that wait for a free task, oldest first. The other keys are being written, or pause after a failure. */
+  /** Keys that are ready to be written, oldest first. The other keys are being written, or pause after a failure. */
   readonly #due = new Set<string>();
   /**
-   * One iterator for all time, which also sees keys that are added later. A new iterator for each key would have to
-   * skip the places of all deleted keys.
+   * Yields the oldest key of `#due`. The iterator is reused, because a new one would have to skip the holes that
+   * deleted keys leave in the set. It also sees keys that are added later, provided that it is never advanced on an
+   * empty set.
    */
   readonly #dueKeys = this.#due.values();
-  /** Those due keys that are written first, and whether the last write was one of them. */
+  /** The keys of `#due` that were passed to `prioritise`. */
   readonly #urgent = new Set<string>();
+  /** Whether the last write took its key from `#urgent`. Urgent and other keys alternate. */
   #wasUrgent = false;
   /** The timers of the keys that pause after a failure. */
   readonly #retries = new Map<string, NodeJS.Timeout>();
   /** The timer after which new keys are written. */
-  #start: NodeJS.Timeout | undefined;
+  #startTimer: NodeJS.Timeout | undefined;
   readonly #stopped = new AbortController();
   /** The longest time between two attempts. */
   #maxPauseMs = MAX_PAUSE_MS;
   #running = 0;
-  /** The number of calls of `track`. */
+  /** Incremented by each call of `track`, to tell the changes before that call from later ones. */
   #round = 0;
   /** Why the last attempt of each failing key has failed, in the order of their first failures. */
   readonly #problems = new Map<string, string>();
@@ -74,7 +78,8 @@ export class UploadQueue {
 
   /**
    * @param write writes the present version of a key, if the store lacks it
-   * @param report receives one failure of each key. Within REPORT_MS after a report, a key waits for its next failure
+   * @param report called once for each failing key, but at most every REPORT_MS. A key that is skipped for this reason
+   *   is reported at a later failure
    */
   constructor(
     write: (key: string, signal: AbortSignal) => Promise<void>,
@@ -102,11 +107,17 @@ export class UploadQueue {
     return { waiting: this.#entries.size, oldest, failedKey, problem };
   }
 
-  /** Adds a key that has changed. One that waits already keeps its place. @param since in milliseconds since 1970 */
+  /**
+   * Adds a key that has changed. A key that is queued already keeps its place.
+   * @param since the time of the change, in milliseconds since 1970
+   */
   add(key: string, since: number): void {
     const known = this.#entries.get(key);
-    if (known !== undefined) known.changedAt ??= since;
-    if (known !== undefined || this.#stopped.signal.aborted) return;
+    if (known !== undefined) {
+      known.changedAt ??= since;
+      return;
+    }
+    if (this.#stopped.signal.aborted) return;
     this.#entries.set(key, {
       since,
       round: this.#round,
@@ -116,7 +127,7 @@ export class UploadQueue {
       waiting: [],
     });
     this.#due.add(key);
-    this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
+    this.#startTimer ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
 
   /** Returns a function that tells whether the changes that wait now are written. Later ones do not count. */
@@ -152,7 +163,7 @@ export class UploadQueue {
     if (error !== undefined) throw error.withNewStack();
   }
 
-  /** Repeats failed writes at once, and then every second, because the node is about to stop. */
+  /** Retries failed writes at once, and then every second, because the node is about to stop. */
   hasten(): void {
     this.#maxPauseMs = FIRST_PAUSE_MS;
     for (const key of this.#retries.keys()) this.#retryNow(key);
@@ -166,18 +177,20 @@ export class UploadQueue {
     this.#startDueWrites();
   }
 
-  /** Starts no further writes, and ends those that run. They are repeated after the next start. */
+  /** Starts no further writes, and aborts the writes in flight. They are retried after the node restarts. */
   stop(): void {
     this.#stopped.abort(stopping());
     for (const timer of this.#retries.values()) clearTimeout(timer);
   }
 
   #startDueWrites(): void {
-    clearTimeout(this.#start);
-    this.#start = undefined;
+    clearTimeout(this.#startTimer);
+    this.#startTimer = undefined;
     while (this.#running < MAX_RUNNING && this.#due.size > 0) {
-      this.#wasUrgent = !this.#wasUrgent && this.#urgent.size > 0;
-      const key = (this.#wasUrgent ? this.#urgent.values() : this.#dueKeys).next().value as string;
+      const isUrgent = !this.#wasUrgent && this.#urgent.size > 0;
+      this.#wasUrgent = isUrgent;
+      const keys = isUrgent ? this.#urgent.values() : this.#dueKeys;
+      const key = keys.next().value as string;
       this.#urgent.delete(key);
       this.#due.delete(key);
       this.#running++;
@@ -196,6 +209,7 @@ export class UploadQueue {
     try {
       signal.throwIfAborted();
       await this.#write(key, signal);
+      // All changes from before this attempt are written now.
       entry.round = roundAtStart;
       this.#noteSuccess(key, entry, waitingAtStart);
     } catch (error) {
@@ -208,12 +222,13 @@ export class UploadQueue {
     }
   }
 
-  /** Removes a key that was written, or queues it again if it has changed. Later callers may wait for that change. */
+  /** Removes a key that was written, or queues it again if it has changed during the write. */
   #noteSuccess(key: string, entry: Entry, waitingAtStart: number): void {
     const { changedAt, waiting } = entry;
     this.#problems.delete(key);
-    for (const resolve of waiting.splice(0, changedAt === undefined ? waiting.length : waitingAtStart))
-      resolve(undefined);
+    // If the key has changed, callers that arrived during the write may need the new version, so they keep waiting.
+    const satisfiedCount = changedAt === undefined ? waiting.length : waitingAtStart;
+    for (const resolve of waiting.splice(0, satisfiedCount)) resolve(undefined);
     if (changedAt === undefined) return void this.#entries.delete(key);
     entry.since = changedAt;
     entry.failures = 0;
@@ -229,8 +244,10 @@ export class UploadQueue {
   }
 
   #retryLater(key: string, entry: Entry): void {
-    const pause = Math.min(this.#maxPauseMs, FIRST_PAUSE_MS * 2 ** entry.failures++);
-    const timer = setTimeout(() => this.#retryNow(key), pause * (0.5 + Math.random() / 2));
+    const pause = Math.min(this.#maxPauseMs, FIRST_PAUSE_MS * 2 ** entry.failures);
+    entry.failures++;
+    const jitter = 0.5 + Math.random() / 2;
+    const timer = setTimeout(() => this.#retryNow(key), pause * jitter);
     timer.unref();
     this.#retries.set(key, timer);
   }

@@ -1,9 +1,11 @@
 /**
- * Limits how much work runs at a time, if short requests can start work that takes megabytes. A budget that is checked
- * at intervals comes too late for that: hundreds of such requests can arrive in one turn of the event loop.
+ * A weighted semaphore. Each piece of work has a weight, and waits until that weight fits into the free capacity. Work
+ * begins in the order of its arrival.
  *
- * Each piece of work has a weight, and waits until it fits beside those that run. Work begins in the order of its
- * arrival. Work that can stall, on a client or on a backing store, needs a queue with `leaseMs`.
+ * It protects the node where a small request can start work that takes megabytes. A memory budget that is checked at
+ * intervals would react too late, because hundreds of requests can arrive in one turn of the event loop.
+ *
+ * If work can stall, on a client or on a backing store, set `leaseMs` so that it cannot block the queue for ever.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { onAbort } from '../base/abort.js';
@@ -30,9 +32,14 @@ export class WorkQueue {
     this.#capacity = capacity;
   }
 
-  /** Errors: those of `work`, and the reason of the signal if it is aborted before the work begins. */
+  /**
+   * Runs `work` once its weight fits. Errors: those of `work`, and the reason of the signal if it is aborted before the
+   * work begins.
+   */
   async run<T>(weight: number, signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
-    if (this.#waiting.size > 0 || !this.#tryTake(weight)) await this.#wait(weight, signal);
+    const isAcquired = this.#waiting.size === 0 && this.#tryAcquire(weight);
+    if (!isAcquired) await this.#wait(weight, signal);
+    // `release` runs twice if the lease expires, and must return the weight only once.
     let heldWeight = weight;
     const release = (): void => {
       this.#used -= heldWeight;
@@ -44,11 +51,13 @@ export class WorkQueue {
       return await work();
     } finally {
       clearTimeout(lease);
-      // In the next turn, because the results of work without pauses would otherwise pile up within this one.
+      // Release in the next turn of the event loop. Otherwise queued work that never waits for I/O would all run in
+      // this turn, and its results would pile up in memory.
       void nextTurn().then(release);
     }
   }
 
+  /** Joins the queue. Resolves once `#beginWaiting` has acquired the weight on behalf of the caller. */
   async #wait(weight: number, signal: AbortSignal | undefined): Promise<void> {
     let removeAbortListener: (() => void) | undefined;
     await new Promise<void>((begin, reject) => {
@@ -64,7 +73,7 @@ export class WorkQueue {
     }).finally(() => removeAbortListener?.());
   }
 
-  #tryTake(weight: number): boolean {
+  #tryAcquire(weight: number): boolean {
     if (this.#used > 0 && this.#used + weight > this.#capacity) return false;
     this.#used += weight;
     return true;
@@ -72,7 +81,7 @@ export class WorkQueue {
 
   #beginWaiting(): void {
     for (const waiting of this.#waiting) {
-      if (!this.#tryTake(waiting.weight)) return;
+      if (!this.#tryAcquire(waiting.weight)) return;
       this.#waiting.delete(waiting);
       waiting.begin();
     }

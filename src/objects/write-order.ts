@@ -15,7 +15,7 @@
  *   an object that cannot be read    counts as one without a timestamp, and is replaced without a condition
  *   a timestamp in the future        may come from a wrong clock, see `#isLater`
  *   a deleted object                 leaves no timestamp in the store, see tombstones.ts
- *   a store without conditions       is protected only until the timestamp was read, see `#replace`
+ *   a store without conditions       can lose a write made between the read and the request, see `#replace`
  *
  * Cost: one more request (HEAD) for each change.
  */
@@ -25,7 +25,7 @@ import { describeFailure, UnreadableObjectError } from './backing/failure.js';
 import type { Condition, StoredHeaders } from './object-store.js';
 
 const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
-/** Follows the timestamp of a direct write: one without a change record (backed-bucket.ts). */
+/** Appended to the timestamp of a *direct write*, which bypasses the upload queue while its client waits. */
 const DIRECT_SUFFIX = '-direct';
 /** How often a request is sent with a condition, before the attempt fails or the condition is left out. */
 const CONDITIONAL_ATTEMPTS = 3;
@@ -33,16 +33,16 @@ const CONDITIONAL_ATTEMPTS = 3;
 const PAUSE_MS = 600_000;
 
 type Stored = Pick<BackedInfo, 'etag' | 'headers'>;
-/** Stands for the description of an object that cannot be read. */
+/** Returned by `#describe` for an object that exists but cannot be read. Compared by identity. */
 const UNREADABLE: Stored = { etag: '', headers: {} };
 
 export interface WriteOrderOptions {
   readonly backing: BackingStore;
-  /** Returns a new hybrid timestamp: later than those of all records that this node has received. */
+  /** Returns a new hybrid timestamp: later than all changes that this node has received. */
   readonly now: () => number;
-  /** Waits for the records of all members. Returns false if a member is down or does not answer. */
+  /** Waits until this node has the changes of all members. Returns false if a member is down or does not answer. */
   readonly caughtUp: () => Promise<boolean>;
-  /** Reports why a request has no condition: once in PAUSE_MS for each condition, and for all unreadable objects. */
+  /** Reports why a request is sent without a condition. Called at most once per PAUSE_MS for each cause. */
   readonly warn: (key: string, cause: string) => void;
 }
 
@@ -57,8 +57,9 @@ interface Replacement<T> {
 export class WriteOrder {
   readonly #options: WriteOrderOptions;
   /**
-   * When the pauses end, by `performance.now()`. Their names are `unreadable`, and the conditions that the store has
-   * refused although they held, such as `delete ifMatch`.
+   * By name: when each pause ends, in the time of `performance.now()`. A pause such as `delete ifMatch` suspends a kind
+   * of condition that the store has refused although it held. The pause `unreadable` only suppresses repeated warnings
+   * about unreadable objects.
    */
   readonly #pauses = new Map<string, number>();
 
@@ -103,8 +104,9 @@ export class WriteOrder {
   }
 
   /**
-   * Deletes an object if a node has uploaded it with this timestamp or an earlier one. A direct write stays: it can
-   * begin before a deletion and succeed after it, and no node ever repeats it.
+   * Deletes an object if a node has uploaded it with this timestamp or an earlier one. Never deletes a direct write. No
+   * node replays a direct write, so it cannot be a stale upload. Its timestamp can still be the earlier one, if it
+   * began before the deletion and succeeded after it.
    */
   deleteUpTo(key: string, timestamp: number, signal: AbortSignal): Promise<void> {
     return this.#deleteIf(key, signal, ({ headers }) => {
@@ -125,7 +127,7 @@ export class WriteOrder {
         send: ({ ifMatch }) => this.#options.backing.delete(key, signal, ifMatch?.[0]),
       });
     } catch (error) {
-      // A store has no object whose key it refuses.
+      // Ignore BAD_KEY: if the store refuses the key, it has no such object to delete.
       if (!(error instanceof MerganserError) || error.code !== 'BAD_KEY') throw error;
     }
   }
@@ -133,9 +135,10 @@ export class WriteOrder {
   /**
    * Whether the object in the store has a later timestamp than a change.
    *
-   * A timestamp in the future is either that of a change whose record has not arrived here, or it comes from a clock
-   * that was wrong. A wrong clock must not cost an acknowledged change, so the node first waits for all records, which
-   * advance its clock. Errors: BACKING_STORE_FAILED if a member does not answer, so that the change stays queued.
+   * A stored timestamp in the future belongs to a change that has not replicated here yet, or comes from a wrong clock.
+   * A wrong clock must not make the node drop an acknowledged change. To tell the cases apart, the node catches up with
+   * all members, which advances its hybrid clock past all real changes. A timestamp that is still in the future is
+   * ignored. Errors: BACKING_STORE_FAILED if a member does not answer, so that the change stays queued.
    */
   async #isLater(stored: Stored | undefined, timestamp: number): Promise<boolean> {
     const { now, caughtUp } = this.#options;
@@ -149,11 +152,11 @@ export class WriteOrder {
   }
 
   /**
-   * Reads the description of an object, and sends a request on condition that the object is still the same. Begins
-   * again if the store refuses the condition. Returns undefined if the request is not wanted.
+   * A compare-and-swap: reads the metadata of an object, and sends a request on condition that the object is still the
+   * same. Begins again if the store refuses the condition. Returns undefined if the request is not wanted.
    *
    * Some stores refuse conditions that hold. So after several refusals during which the object has not changed, the
-   * request is sent without a condition. The cause may pass, so the condition is tried again after PAUSE_MS.
+   * request is sent without a condition. The fault may be transient, so the condition is tried again after PAUSE_MS.
    */
   async #replace<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
     const versionsSeen = new Set<string>();
@@ -166,6 +169,7 @@ export class WriteOrder {
       const condition = stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
       const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
       const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
+      // If the object has changed between the attempts, the refusals were justified, so the condition must stay.
       if (isLastAttempt && versionsSeen.size > 1) throw describeFailure(new Error(`others keep changing ${key}`));
       if (isLastAttempt || this.#isPaused(conditionName)) {
         const result = await request.send({});
@@ -219,7 +223,7 @@ export function withoutTimestamp(headers: StoredHeaders): StoredHeaders {
   return timestamp === undefined ? headers : others;
 }
 
-/** Undefined if another program has written the object. */
+/** The timestamp of a stored object; undefined if another program has written the object. */
 export function timestampIn(headers: StoredHeaders): number | undefined {
   const timestamp = Number(headers[TIMESTAMP_HEADER]?.replace(DIRECT_SUFFIX, ''));
   return Number.isSafeInteger(timestamp) ? timestamp : undefined;

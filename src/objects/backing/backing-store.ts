@@ -11,7 +11,10 @@ import type { Condition, ListOptions, NamedChecksum, ObjectInfo, ObjectPage, Sto
 export interface BackedInfo extends ObjectInfo {
   /** The MD5 of the bytes in hexadecimal, if the store knows it; the cluster then checks what it reads. */
   readonly md5?: string | undefined;
-  /** Another checksum, which the cluster uses if there is no MD5. A composite one needs `partSize`. */
+  /**
+   * Another checksum, which the cluster uses if there is no MD5. A composite checksum (computed from the checksums of
+   * parts) can be verified only if the store implements `partSize`.
+   */
   readonly checksum?: NamedChecksum;
 }
 
@@ -37,18 +40,24 @@ export interface BackedWrite extends Condition {
 export interface BackingStore {
   /** Throws BAD_KEY for a key that the store never accepts, so that the cluster does not acknowledge such a write. */
   checkKey?(key: string): void;
-  /** Whether the store may refuse this object at every attempt. The cluster then writes it before it answers. */
+  /**
+   * Whether the store might refuse this object permanently. If so, the cluster writes it to the store before it answers
+   * the client, so that the client receives the error.
+   */
   mayRefuse?(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean;
-  /** Undefined if the object does not exist. After an `UnreadableObjectError`, the cluster may still replace it. */
+  /**
+   * The metadata of an object; undefined if it does not exist. Throw `UnreadableObjectError` (failure.ts) if only this
+   * object cannot be read, so that the cluster can still overwrite it.
+   */
   info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined>;
   /**
    * Returns the bytes from `start` to the end, of which the caller may read only some. Undefined if the object does not
-   * exist. Errors: VERSION_CHANGED if it has another ETag.
+   * exist. Errors: VERSION_CHANGED if `etag` is given and the object has another ETag.
    */
   read(key: string, start: number, etag: string | undefined, signal: AbortSignal): Promise<BackedContent | undefined>;
   /**
-   * The size of a part of the object with this ETag; undefined if the store does not tell it.
-   * @param number from 1
+   * The size of a part of the object with this ETag; undefined if the store does not report it.
+   * @param number the part number, counted from 1
    */
   partSize?(key: string, etag: string, number: number, signal: AbortSignal): Promise<number | undefined>;
   /** Replaces an object as a whole. Returns its ETag. Errors: VERSION_CHANGED. */
@@ -62,5 +71,5 @@ export interface BackingStore {
   list(options: ListOptions, signal: AbortSignal): Promise<ObjectPage>;
 }
 
-/** Functions that open backing stores, by the scheme of their addresses: `map` for `map://BUCKET`. */
+/** Functions that open backing stores, by the scheme of their URLs: `map` for `map://BUCKET`. */
 export type BackingStores = Readonly<Record<string, (address: string) => BackingStore | Promise<BackingStore>>>;

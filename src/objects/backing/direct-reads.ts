@@ -1,10 +1,11 @@
 /**
- * Reads objects from S3 without the SDK, whose steps before and after a request delay the first byte by two
+ * Reads objects from S3 with plain HTTP requests, because the middleware of the AWS SDK delays the first byte by two
  * milliseconds.
  *
- * The SDK still makes all decisions. A read that it has sent shows the address and the region of the bucket, and it
- * provides the credentials. If a direct read ends with anything but the bytes or `NoSuchKey`, the caller repeats it with
- * the SDK, which retries, corrects its clock and explains errors. Direct reads then pause until the SDK has succeeded.
+ * The first read goes through the SDK, and `noteRead` copies the host, path and region from its request. The
+ * credentials also come from the SDK. If a direct read returns neither the object nor `NoSuchKey`, the caller (s3.ts)
+ * falls back on the SDK, which retries, corrects clock skew and explains errors. Direct reads then stay off until a
+ * read through the SDK has succeeded.
  */
 import { type Agent, type IncomingMessage, request as sendPlain } from 'node:http';
 import { request as sendEncrypted } from 'node:https';
@@ -12,9 +13,12 @@ import type { S3Client } from '@aws-sdk/client-s3';
 import { onAbort } from '../../base/abort.js';
 import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from './signing.js';
 
-/** The region in the header `Authorization`. Buckets of S3 Express name another service, and need the SDK. */
+/**
+ * Extracts the region from the header `Authorization`. It does not match for S3 Express, which signs with another
+ * service name than `s3`, so those buckets always use the SDK.
+ */
 const REGION = /^AWS4-HMAC-SHA256 Credential=[^,]+\/\d{8}\/([^/]+)\/s3\/aws4_request,/;
-/** A longer answer with the status 404 is left to the SDK. */
+/** The most bytes of an error response that are searched for `NoSuchKey`. */
 const MAX_ERROR_BYTES = 16 << 10;
 
 /** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
@@ -68,19 +72,22 @@ export class DirectReads {
     this.#connections = connections;
   }
 
-  /** Must be called when the SDK has read an object. */
+  /** Learns the route from a successful read through the SDK, which enables direct reads. */
   noteRead(key: string, { protocol, hostname, port, path, headers }: SentRequest): void {
     const { host, authorization = '' } = headers;
     const region = REGION.exec(authorization)?.[1];
     const keyPath = pathOf(key);
     if (region === undefined || host === undefined || !path.endsWith(`/${keyPath}`)) return;
     const prefix = path.slice(0, -keyPath.length);
-    // The SDK keeps the brackets around an address of IPv6.
+    // Strip the brackets that the SDK keeps around an IPv6 address.
     const bare = hostname.replace(/^\[|]$/g, '');
     this.#route = { isEncrypted: protocol === 'https:', hostname: bare, port, host, prefix, region };
   }
 
-  /** Returns the answer with the bytes, 'missing' if there is no such object, and undefined if the SDK must be asked. */
+  /**
+   * Returns the answer with the bytes, 'missing' if there is no such object, and undefined if the caller must fall back
+   * on the SDK.
+   */
   async read(
     key: string,
     conditions: ReadConditions,
@@ -94,13 +101,14 @@ export class DirectReads {
       if (answer.statusCode === 200 || answer.statusCode === 206) return answer;
       if (await isNoSuchKey(answer)) return 'missing';
     } catch {
-      // A reader that gives up says nothing about the store.
+      // Keep the route if the reader has aborted, because that is no failure of the store.
       if (signal.aborted) return undefined;
     }
     this.#route = undefined;
     return undefined;
   }
 
+  /** The headers of a GET request, signed with AWS Signature Version 4. */
   async #signedHeaders(
     { host, region }: Route,
     path: string,
@@ -122,10 +130,11 @@ export class DirectReads {
     const names = Object.keys(headers).sort().join(';');
     headers['authorization'] =
       `${ALGORITHM} Credential=${accessKeyId}/${scope}, SignedHeaders=${names}, Signature=${signature}`;
+    // Added after signing, because proxies change this header.
     return Object.assign(headers, AS_STORED);
   }
 
-  /** Silence and the signal also end the body of the answer. */
+  /** Sends a GET request, and resolves once the headers arrive. The timeout and `signal` also apply to the body. */
   #send(
     { isEncrypted, hostname, port }: Route,
     path: string,
@@ -137,9 +146,10 @@ export class DirectReads {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       let answer: IncomingMessage | undefined;
-      const request = (isEncrypted ? sendEncrypted : sendPlain)(options, (message) =>
-        resolve((answer = message)),
-      ).end();
+      const request = (isEncrypted ? sendEncrypted : sendPlain)(options, (message) => {
+        answer = message;
+        resolve(message);
+      }).end();
       const removeAbortListener = onAbort(signal, () => request.destroy());
       request.on('error', reject).on('timeout', () => request.destroy());
       request.on('close', () => {
@@ -155,7 +165,7 @@ function pathOf(key: string): string {
   return key.split('/').map(encodePathPart).join('/');
 }
 
-/** Ends an answer without the bytes. Returns whether it says that the bucket exists and lacks the object. */
+/** Consumes an error response. Returns whether it is `NoSuchKey`: the bucket exists, but the object does not. */
 async function isNoSuchKey(answer: IncomingMessage): Promise<boolean> {
   let text = '';
   for await (const chunk of answer as AsyncIterable<Buffer>) {

@@ -1,7 +1,10 @@
 /** Converts the errors of backing stores into a `MerganserError` with the code BACKING_STORE_FAILED. */
 import { MerganserError } from '../../base/error.js';
 
-/** The metadata of one object cannot be read: the object is damaged, or the node lacks its key or the permission. */
+/**
+ * The metadata of one object cannot be read: the object is damaged, or the node lacks its encryption key or the
+ * permission.
+ */
 export class UnreadableObjectError extends MerganserError {
   constructor(reason: string) {
     super('BACKING_STORE_FAILED', `an object in the backing store cannot be read: ${reason}`);
@@ -14,7 +17,7 @@ interface StoreError extends Error {
   readonly $metadata?: { readonly httpStatusCode?: number };
 }
 
-/** @param error of any kind; a `MerganserError` stays as it is */
+/** Wraps any error as BACKING_STORE_FAILED. Returns a `MerganserError` unchanged. */
 export function describeFailure(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;
   const { name, message, code, $metadata } = error as StoreError;

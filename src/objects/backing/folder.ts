@@ -4,11 +4,11 @@
  *
  *     the bytes of the object | its description as JSON | the length of the description (four bytes, little-endian)
  *
- * A process checks the condition of a write and replaces the file in one step. Between processes, only "if the object
- * does not exist" is safe, and only if the file system has hard links.
+ * Within one process, conditional writes are atomic. Between processes, only the condition "if the object does not
+ * exist" is atomic, and only if the file system has hard links.
  *
- * If the file system ignores case, `a` and `A` are *twins*: they lead to one file, whose description tells its key. The
- * other key counts as missing, and cannot be written.
+ * If the file system ignores case, `a` and `A` are *twins*: both keys map to the same file. The description in the file
+ * names the key that owns it. The other key counts as missing, and cannot be written.
  *
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
@@ -36,7 +36,7 @@ const NAMES_AT_ONCE = 1000;
 
 export class FolderBacking implements BackingStore {
   readonly #folder: string;
-  /** The changes of files, by key in lower case. */
+  /** Serialises the writes and deletions of each file. Keys are passed in lower case, so that twins share a lock. */
   readonly #changes = new InOrder();
   #place: string | undefined;
 
@@ -44,14 +44,17 @@ export class FolderBacking implements BackingStore {
     this.#folder = folder;
   }
 
-  /** Tells the folder from another one, also at the same path. Undefined until the folder was found. */
+  /**
+   * Identifies the folder by path and inode, so that another drive at the same path is noticed (store-places.ts).
+   * Undefined until `findFolder` has succeeded.
+   */
   get place(): string | undefined {
     return this.#place;
   }
 
   /**
-   * Fails if the folder is missing, as on a drive that is not mounted. Creates it only if it was never found, and never
-   * creates its parent.
+   * Checks that the folder exists, and updates `place`. Creates the folder on first use, but never its parent. Throws
+   * if the folder disappears later, so that an unmounted drive does not look like an empty store.
    */
   async findFolder(): Promise<void> {
     if (this.#place === undefined)
@@ -67,13 +70,14 @@ export class FolderBacking implements BackingStore {
     return isTwin(info, key) ? undefined : info;
   }
 
-  /** The description in the file to which a key leads. It may be that of a twin. */
+  /** Reads the description from the file of a key. The description may belong to a twin of the key. */
   async #infoAt(key: string): Promise<BackedInfo | undefined> {
     const file = await open(this.#pathOf(key), 'r').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'EACCES') throw new UnreadableObjectError(error.message);
       return ignoreMissing(error);
     });
     if (file === undefined) {
+      // Throws if the whole folder is missing, and not just this object.
       await this.findFolder();
       return undefined;
     }
@@ -91,7 +95,7 @@ export class FolderBacking implements BackingStore {
     return { info, body: this.#bytesOf(info, start) };
   }
 
-  /** Opens the file only if the caller reads. Errors: VERSION_CHANGED if it was replaced until then. */
+  /** Opens the file lazily, at the first read. Errors: VERSION_CHANGED if the object was replaced in the meantime. */
   async *#bytesOf({ key, size, etag }: BackedInfo, start: number): AsyncGenerator<Uint8Array, void, undefined> {
     if (start >= size) return;
     const file = await open(this.#pathOf(key), 'r');
@@ -135,16 +139,16 @@ export class FolderBacking implements BackingStore {
     }
   }
 
-  /** Makes a finished file the object, if the condition holds. Errors: VERSION_CHANGED, BAD_KEY. */
+  /** Moves a complete temporary file into place, if the condition holds. Errors: VERSION_CHANGED, BAD_KEY. */
   async #publish(key: string, file: string, condition: Condition, signal: AbortSignal): Promise<void> {
     const path = this.#pathOf(key);
     signal.throwIfAborted();
-    // Unlike `rename`, `link` fails if another process has created the file. The checks below then decide.
+    // First try to create the object atomically: unlike `rename`, `link` fails if the target exists.
     if (condition.ifMatch === undefined) {
       try {
         return await link(file, path);
       } catch {
-        // The file system may also lack hard links.
+        // The object exists, or the file system has no hard links. Fall back on checking the condition and renaming.
       }
     }
     // Without a condition, the write also replaces a file that cannot be read.
@@ -173,7 +177,7 @@ export class FolderBacking implements BackingStore {
     await this.#syncFoldersOf(path).catch(ignoreMissing);
   }
 
-  /** Makes the name of a file, or its removal, survive a loss of power. */
+  /** Syncs each folder from a file up to `#folder`, so that its creation or removal survives a loss of power. */
   async #syncFoldersOf(path: string): Promise<void> {
     const folder = dirname(path);
     await syncFolder(folder);
@@ -183,7 +187,9 @@ export class FolderBacking implements BackingStore {
   async list(options: ListOptions): Promise<ObjectPage> {
     await this.findFolder();
     return listKeys(this.#keysIn(this.#folder), options, async (key) => {
-      // The folders in the path of a long key may have the case of another key.
+      // `key` is derived from the path. If the file system ignores case, the folders of a long key may have been
+      // created by another key with a different case. So list the true key from the description, unless it lacks the
+      // prefix.
       const info = await this.#infoAt(key);
       return isTwin(info, key) && info?.key.startsWith(options.prefix) === false ? undefined : info;
     });
@@ -212,6 +218,7 @@ export class FolderBacking implements BackingStore {
   }
 }
 
+/** Whether a description belongs to another key, which differs from `key` only in case. */
 function isTwin(info: Partial<BackedInfo> | undefined, key: string): boolean {
   return typeof info?.key === 'string' && info.key !== key && info.key.toLowerCase() === key.toLowerCase();
 }
@@ -220,6 +227,7 @@ function ignoreUnreadable(error: unknown): undefined {
   if (!(error instanceof UnreadableObjectError)) throw error;
 }
 
+/** Reads the description at the end of a file. Throws `UnreadableObjectError` if the file is damaged. */
 async function infoIn(file: FileHandle): Promise<BackedInfo> {
   const { size } = await file.stat();
   const length = (await readAt(file, size - LENGTH_BYTES, LENGTH_BYTES)).readUInt32LE();
@@ -229,7 +237,7 @@ async function infoIn(file: FileHandle): Promise<BackedInfo> {
     const info: unknown = JSON.parse(description.toString());
     if (isPlainObject(info)) return info as unknown as BackedInfo;
   } catch {
-    // The description is no JSON.
+    // The description is not valid JSON.
   }
   throw damagedFile();
 }

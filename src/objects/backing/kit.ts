@@ -8,7 +8,7 @@ import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../obje
 import { Turn } from '../turn.js';
 import type { BackedInfo, BackedPart } from './backing-store.js';
 
-/** The bytes of all parts. Errors: BAD_CHECKSUM at the end of a part that does not have its MD5. */
+/** The bytes of all parts. Errors: BAD_CHECKSUM at the end of a part that does not match its MD5. */
 export async function* joinParts(parts: readonly BackedPart[]): AsyncGenerator<Uint8Array, void, undefined> {
   for (const { md5, read } of parts) {
     const hash = createHash('md5');
@@ -52,7 +52,11 @@ export async function listKeys(
   return { objects, prefixes, ...(next !== undefined && { next }) };
 }
 
-/** One key for each name of a page, and for the next name, in their order. Needs memory for two pages only. */
+/**
+ * Selects the sorted keys for one page from unsorted keys. A *name* is an entry of the listing: a key, or a common
+ * prefix such as `a/` that stands for many keys. Returns one key for each of the first `limit + 1` names; the extra
+ * name shows that another page follows. To limit memory, the candidates are trimmed whenever they exceed two pages.
+ */
 async function keysOfPage(
   keys: Iterable<string> | AsyncIterable<string>,
   { prefix, delimiter, after, limit }: ListOptions,
@@ -60,20 +64,22 @@ async function keysOfPage(
   let keysByName = new Map<string, string>();
   const firstEntries = (): [string, string][] =>
     [...keysByName].sort(([a], [b]) => compareStrings(a, b)).slice(0, limit + 1);
-  const skipped = isCommonPrefix(after, prefix, delimiter) ? after : undefined;
-  /** No later name can be among the first ones. */
-  let last: string | undefined;
+  // If the previous page ended with a common prefix, all keys with that prefix are listed already.
+  const listedPrefix = isCommonPrefix(after, prefix, delimiter) ? after : undefined;
+  /** The greatest name that survived the last trim. Greater names cannot be on the page. */
+  let cutoff: string | undefined;
   const turn = new Turn();
   for await (const key of keys) {
     if (turn.isOver) await turn.next();
     if (!key.startsWith(prefix) || compareStrings(key, after) <= 0) continue;
     const name = listedName(key, prefix, delimiter);
-    if ((skipped !== undefined && key.startsWith(skipped)) || (last !== undefined && compareStrings(name, last) > 0))
-      continue;
-    if (keysByName.set(name, key).size <= 2 * (limit + 1)) continue;
+    if (listedPrefix !== undefined && key.startsWith(listedPrefix)) continue;
+    if (cutoff !== undefined && compareStrings(name, cutoff) > 0) continue;
+    keysByName.set(name, key);
+    if (keysByName.size <= 2 * (limit + 1)) continue;
     const entries = firstEntries();
     keysByName = new Map(entries);
-    last = entries.at(-1)?.[0];
+    cutoff = entries.at(-1)?.[0];
   }
   return firstEntries().map(([, key]) => key);
 }

@@ -1,6 +1,7 @@
 /**
- * Requests from a backing store the sizes of the parts in which an object was uploaded. A composite checksum needs them
- * (checksums.ts), and they need not be equal.
+ * Requests from a backing store the sizes of the parts in which an object was uploaded. Verifying a composite checksum
+ * (the checksum of the parts' checksums) requires the part boundaries. Parts can differ in size, so each size must be
+ * requested.
  *
  * Cost: one request for each part.
  */
@@ -9,12 +10,13 @@ import { onAbort } from '../../base/abort.js';
 import type { BackingStore } from './backing-store.js';
 
 const REQUESTS_AT_ONCE = 16;
-/** A reader waits for all requests, even if the node has all bytes. So their total time is limited. */
+/** The timeout for all requests of one call together. A client's read waits for them, even if its bytes are cached. */
 const TIMEOUT_MS = 5_000;
 
 /**
- * Undefined if the store does not report the sizes. Throws if it fails, or is too slow.
- * @param first the number of a part, from 1
+ * Returns the sizes of `count` consecutive parts; undefined if the store does not report them. Throws if the store
+ * fails or times out.
+ * @param first the number of the first wanted part, counted from 1
  */
 export function readPartSizes(
   backing: BackingStore,
@@ -25,10 +27,10 @@ export function readPartSizes(
   signal: AbortSignal,
 ): Promise<number[] | undefined> {
   const sizes: number[] = [];
-  return inTime(signal, async (limited) => {
+  return withTimeout(signal, async (requestSignal) => {
     while (sizes.length < count) {
       const group = Array.from({ length: Math.min(REQUESTS_AT_ONCE, count - sizes.length) }, async (_, i) =>
-        backing.partSize?.(key, etag, first + sizes.length + i, limited),
+        backing.partSize?.(key, etag, first + sizes.length + i, requestSignal),
       );
       const answers = await Promise.all(group);
       if (!answers.every((size) => size !== undefined)) return undefined;
@@ -45,11 +47,12 @@ export async function readSize(
   etag: string,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const info = await inTime(signal, (limited) => backing.info(key, limited));
+  const info = await withTimeout(signal, (requestSignal) => backing.info(key, requestSignal));
   return info?.etag === etag ? info.size : undefined;
 }
 
-async function inTime<T>(signal: AbortSignal, send: (limited: AbortSignal) => Promise<T>): Promise<T> {
+/** Runs `send` with a signal that aborts with `signal`, or after TIMEOUT_MS. Finally aborts any leftover requests. */
+async function withTimeout<T>(signal: AbortSignal, send: (requestSignal: AbortSignal) => Promise<T>): Promise<T> {
   const requests = new AbortController();
   setMaxListeners(0, requests.signal);
   const removeAbortListener = onAbort(signal, () => requests.abort());

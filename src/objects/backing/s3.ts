@@ -1,6 +1,7 @@
 /**
- * Keeps the objects of a bucket in S3, or in a server with the same interface. A status alone proves nothing, because a
- * proxy can answer in place of the server. So each answer must also have the headers or elements that S3 sends with it.
+ * Keeps the objects of a bucket in S3, or in a server with the same interface. An HTTP status alone proves nothing,
+ * because a proxy can answer in place of the server. So each answer must also have the headers or elements that S3
+ * sends with it.
  */
 import {
   AbortMultipartUploadCommand,
@@ -35,7 +36,7 @@ import { UNSIGNED_PAYLOAD } from './signing.js';
 
 export interface S3Options {
   readonly bucket: string;
-  /** The address of another server than that of Amazon. */
+  /** The URL of an S3-compatible server; undefined for Amazon S3. */
   readonly endpoint: string | undefined;
   readonly region: string | undefined;
   /** By default, they come from the places that all programs of AWS use, such as AWS_ACCESS_KEY_ID. */
@@ -44,7 +45,7 @@ export interface S3Options {
   readonly silenceMs?: number;
 }
 
-/** The stored headers for which S3 has parameters of their own. */
+/** Maps stored headers to the parameters with which the SDK sets them. */
 const PARAMETERS = {
   'cache-control': 'CacheControl',
   'content-disposition': 'ContentDisposition',
@@ -65,16 +66,19 @@ const NOT_ASCII = /[^\t -~]/g;
 const MD5 = /^[0-9a-f]{32}$/;
 /** The ETag of an object with 2 to 10,000 parts. Some servers end an ETag with `-1` to show that it is no MD5. */
 const ETAG_OF_PARTS = /^([0-9a-f]{32})-([2-9]|[1-9]\d{1,3}|10000)$/;
+/** A checksum in Base64. A composite checksum (computed from those of parts) ends with `-` and the number of parts. */
 const CHECKSUM = /^[\w+/]+={0,2}(?:-(?:[1-9]\d{0,3}|10000))?$/;
-/** Two slashes, a control character, or dots and spaces alone between slashes. */
+/** Keys that some servers refuse: with `//`, a control character, or a path segment of only dots and spaces. */
 const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
-/** Servers that keep objects in files accept no longer text between two slashes. */
+/** The longest path segment of a key on servers that keep objects in files. */
 const MAX_FILE_NAME_BYTES = 255;
-/** The limit of S3 for metadata. Servers differ in the headers that they count, and in whether they decode them first. */
+/**
+ * The limit of S3 for metadata. Servers differ in the headers that they count, and in whether they decode them first.
+ */
 const MAX_HEADER_BYTES = 2048;
 /** The limit of S3 for a part. */
 const MAX_PART_BYTES = 5 * 2 ** 30;
-/** The errors with which a server refuses a request at every attempt, by their names in S3. */
+/** Maps the names of permanent S3 errors, which no retry can fix, to the error codes of Merganser. */
 const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
   EntityTooLarge: 'MESSAGE_TOO_LARGE',
   EntityTooSmall: 'BAD_ARGUMENT',
@@ -87,7 +91,7 @@ const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
   XMinioInvalidObjectName: 'BAD_KEY',
   XMinioInvalidResourceName: 'BAD_KEY',
 };
-/** The errors for the read of an object that the node may not read, or that has a key of another user (SSE-C). */
+/** The S3 errors for an object that the node may not read, or that is encrypted with a customer's key (SSE-C). */
 const UNREADABLE = new Set(['AccessDenied', 'InvalidArgument', 'InvalidRequest']);
 
 /** The parameters that name an object. Here and below, names in upper case are those of the SDK. */
@@ -102,25 +106,26 @@ interface SentBody {
   readonly ContentMD5: string;
 }
 
-/** What the constructor of `S3Backing` adds to each result of the SDK. */
-interface Exchanged {
+/** The fields that a middleware, installed by the constructor of `S3Backing`, adds to each result of the SDK. */
+interface HttpExchange {
   readonly request: SentRequest;
-  /** Those of the answer. */
+  /** The raw response headers. */
   readonly headers: IncomingHttpHeaders;
 }
 
 export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
+  /** A faster path for reads, which bypasses the SDK. */
   readonly #directReads: DirectReads;
   readonly #hasEndpoint: boolean;
 
   constructor({ bucket, endpoint, region, credentials, silenceMs = SILENCE_MS }: S3Options) {
     this.#bucket = bucket;
     this.#hasEndpoint = [endpoint, process.env['AWS_ENDPOINT_URL_S3'], process.env['AWS_ENDPOINT_URL']].some(Boolean);
-    // The version of the SDK is pinned, so the end of its support for this Node.js does not concern users.
+    // Silence the SDK's warning that it will drop this version of Node.js. The SDK is pinned, so users are unaffected.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
-    // These agents have no limit. With the 50 connections of the SDK, as many slow readers would delay all requests.
+    // Use agents without a connection limit. With the SDK's limit of 50, fifty slow readers would block all requests.
     const connections = {
       httpAgent: new Agent({ keepAlive: true }),
       httpsAgent: new EncryptingAgent({ keepAlive: true }),
@@ -128,10 +133,10 @@ export class S3Backing implements BackingStore {
     };
     this.#client = new S3Client({
       logger: SILENT_LOGGER,
-      // Otherwise the SDK orders its steps again for each request.
+      // Otherwise the SDK sorts its middleware again for each request.
       cacheMiddleware: true,
       requestHandler: { ...connections, connectionTimeout: silenceMs },
-      // A copy, because the SDK adds a field.
+      // Copy the credentials, because the SDK adds a field to the object.
       ...(credentials !== undefined && { credentials: { ...credentials } }),
       ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
       // The SDK needs a region even for another server. For Amazon, it finds the region in its own configuration.
@@ -142,10 +147,10 @@ export class S3Backing implements BackingStore {
     });
     this.#client.middlewareStack.add(
       (next) => async (args) => {
-        // After the signature, because proxies change this header.
+        // Forbid compression. The header is added after signing, because proxies change it.
         Object.assign((args.request as SentRequest).headers, AS_STORED);
         const result = await next(args);
-        const { headers } = result.response as Pick<Exchanged, 'headers'>;
+        const { headers } = result.response as Pick<HttpExchange, 'headers'>;
         Object.assign(result.output as object, { request: args.request, headers });
         return result;
       },
@@ -157,7 +162,7 @@ export class S3Backing implements BackingStore {
           const { headers } = args.request as { readonly headers: Record<string, string> };
           // The signature covers the MD5, and S3 compares the body with it. So the SDK need not hash the body again.
           if ('content-md5' in headers) headers['x-amz-content-sha256'] = UNSIGNED_PAYLOAD;
-          // With its own parameter for this, the SDK would compute the checksum too.
+          // Request the checksum with a raw header. With the SDK's parameter, the SDK would also compute the checksum.
           if (commandName === 'GetObjectCommand' || commandName === 'HeadObjectCommand')
             Object.assign(headers, WITH_CHECKSUM);
           return next(args);
@@ -181,8 +186,10 @@ export class S3Backing implements BackingStore {
   mayRefuse(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean {
     let headerBytes = 0;
     for (const [name, value] of Object.entries(headers)) {
+      // Some servers refuse unusual characters in the name of a header.
       if (/[^\w.-]/.test(name)) return true;
-      headerBytes += name.length + (name.startsWith(METADATA_PREFIX) ? encodedWord : percentEncoded)(value).length;
+      const encoded = name.startsWith(METADATA_PREFIX) ? encodedWord(value) : percentEncoded(value);
+      headerBytes += name.length + encoded.length;
     }
     return (
       headerBytes > MAX_HEADER_BYTES ||
@@ -201,14 +208,14 @@ export class S3Backing implements BackingStore {
     const request = new HeadObjectCommand(this.#target(key));
     try {
       const answer = await this.#client.send(request, { abortSignal: signal });
-      return infoOf(key, (answer as unknown as Exchanged).headers, 0);
+      return infoOf(key, (answer as unknown as HttpExchange).headers, 0);
     } catch (error) {
       const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
-      // S3 gives each of its answers an id, and a proxy does not.
+      // Trust a 404 only if it has a request id, which shows that it comes from S3 and not from a proxy.
       if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined) return undefined;
       if (statusCode !== 404 && statusCode !== 403 && statusCode !== 400) throw error;
     }
-    // The answer to HEAD has no body, so only a read can tell what is missing or wrong.
+    // The answer to HEAD has no body with an error name. So send a GET to learn the cause, and discard its bytes.
     const content = await this.read(key, 0, undefined, signal).catch((error: Error) => {
       throw UNREADABLE.has(error.name) ? new UnreadableObjectError(error.message) : error;
     });
@@ -247,9 +254,9 @@ export class S3Backing implements BackingStore {
     signal: AbortSignal,
   ): Promise<IncomingMessage | 'missing'> {
     const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
-    const answer = await unless(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
+    const answer = await ignoringErrors(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
     if (answer === undefined) return 'missing';
-    this.#directReads.noteRead(target.Key, (answer as unknown as Exchanged).request);
+    this.#directReads.noteRead(target.Key, (answer as unknown as HttpExchange).request);
     return answer.Body as IncomingMessage;
   }
 
@@ -257,7 +264,7 @@ export class S3Backing implements BackingStore {
     const request = new HeadObjectCommand({ ...this.#target(key), PartNumber });
     try {
       const answer = await this.#client.send(request, { abortSignal: signal });
-      // A server that ignores the number describes the whole object, without the count.
+      // A server that ignores `PartNumber` describes the whole object, and omits `PartsCount`.
       if (answer.PartsCount === undefined) return undefined;
       if (etagOf(answer) !== etag) throw versionChanged();
       return answer.ContentLength;
@@ -277,7 +284,7 @@ export class S3Backing implements BackingStore {
       isWhole ? this.#writeWhole(target, first, write) : this.#writeInParts(target, parts, write);
     if ((write.ifMatch ?? write.ifNoneMatch) === undefined) return withKnownErrors(send);
     // If the object does not exist, S3 refuses a condition with NoSuchKey.
-    const etag = await unless(['NoSuchKey'], send);
+    const etag = await ignoringErrors(['NoSuchKey'], send);
     if (etag === undefined) throw versionChanged();
     return etag;
   }
@@ -311,7 +318,7 @@ export class S3Backing implements BackingStore {
       if ((await this.info(target.Key, signal))?.etag === expected) return expected;
       throw new Error('its answer lacks an ETag, and it has another object than the uploaded one');
     } catch (error) {
-      // Parts of an unfinished upload cost money.
+      // Abort the upload, because S3 keeps charging for the parts of an unfinished one.
       await this.#client.send(new AbortMultipartUploadCommand(upload)).catch(() => undefined);
       throw error;
     }
@@ -325,7 +332,7 @@ export class S3Backing implements BackingStore {
   ): Promise<{ readonly ETag?: string | undefined }> {
     const lengthAndMd5 = { ContentLength: size, ContentMD5: Buffer.from(md5, 'hex').toString('base64') };
     if (size <= MAX_BUFFERED_BYTES) {
-      // The SDK can repeat such a request by itself.
+      // Buffer a short body, because the SDK can retry a request with a buffer by itself.
       const chunks: Uint8Array[] = [];
       for await (const chunk of requireLength(size, read())) chunks.push(chunk);
       const request = requestWith({ Body: joined(chunks), ...lengthAndMd5 }) as PutObjectCommand;
@@ -351,11 +358,13 @@ export class S3Backing implements BackingStore {
 
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const request = new DeleteObjectCommand({ ...this.#target(key), IfMatch: etag && quoted([etag]) });
-    // A server has no object whose key it refuses. With a condition, it also reports an object that is gone already.
+    // Both errors mean that there is nothing to delete: BAD_KEY for a key that the server refuses, and NoSuchKey for
+    // the conditional deletion of a missing object.
     const { $metadata } =
-      (await unless(['BAD_KEY', 'NoSuchKey'], () => this.#client.send(request, { abortSignal: signal }))) ?? {};
+      (await ignoringErrors(['BAD_KEY', 'NoSuchKey'], () => this.#client.send(request, { abortSignal: signal }))) ?? {};
     if ($metadata === undefined) return;
-    // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3.
+    // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3, so check that the
+    // object is really gone.
     if ($metadata.httpStatusCode !== 204 && (await this.info(key, signal)) !== undefined)
       throw new Error(`it answered the deletion of ${key} with ${$metadata.httpStatusCode}, and still has the object`);
   }
@@ -369,10 +378,10 @@ export class S3Backing implements BackingStore {
       ...(delimiter !== '' && { Delimiter: delimiter }),
       ...(after !== '' && { StartAfter }),
       MaxKeys: limit,
-      // XML cannot contain all characters.
+      // Request URL-encoded keys, because XML cannot contain all characters.
       EncodingType: 'url' as const,
     };
-    const answer = await withKnownErrors(() => this.#pageWithNames(parameters, signal));
+    const answer = await withKnownErrors(() => this.#firstNonEmptyPage(parameters, signal));
     // Some servers ignore the requested encoding.
     const decoded = answer.EncodingType === 'url' ? decodeKey : String;
     const objects = (answer.Contents ?? []).map(({ Key = '', Size = 0, ETag, LastModified }): ObjectInfo => ({
@@ -387,11 +396,15 @@ export class S3Backing implements BackingStore {
     return { objects, prefixes, ...(answer.IsTruncated === true && last !== undefined && { next: last }) };
   }
 
-  /** Skips pages without a name, unless the listing ends there. S3 sends those, for example over many delete markers. */
-  async #pageWithNames(first: ListObjectsV2CommandInput, signal: AbortSignal): Promise<ListObjectsV2CommandOutput> {
+  /**
+   * Returns the first page that is not empty, or the last page. S3 can send empty pages in the middle of a listing, for
+   * example while it skips many delete markers.
+   */
+  async #firstNonEmptyPage(first: ListObjectsV2CommandInput, signal: AbortSignal): Promise<ListObjectsV2CommandOutput> {
     for (let parameters = first; ;) {
       const answer = await this.#client.send(new ListObjectsV2Command(parameters), { abortSignal: signal });
       const { IsTruncated, Contents = [], CommonPrefixes = [], NextContinuationToken: token } = answer;
+      // A real listing has at least one of these elements. An answer without both may come from a proxy.
       if ((IsTruncated ?? answer.Name) === undefined) throw new Error('its answer is no listing');
       if (IsTruncated !== true || Contents.length + CommonPrefixes.length > 0) return answer;
       if (token === undefined || token === parameters.ContinuationToken)
@@ -441,16 +454,18 @@ function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): P
     answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined ||
     answer['x-amz-storage-class'] === 'EXPRESS_ONEZONE';
   if (MD5.test(etag) && !isOpaque) return { md5: etag };
-  // The answer with a range can have the checksum of a part.
+  // Ignore the checksum headers of a range response, because they may cover only one part.
   if (start > 0) return {};
   for (const algorithm of Object.keys(ALGORITHMS) as NamedChecksum['algorithm'][]) {
     const value = String(answer[`x-amz-checksum-${algorithm}`] ?? '');
-    // Some servers omit the number of parts from a composite checksum.
-    const isClear = value.includes('-') || !etag.includes('-') || answer['x-amz-checksum-type'] === 'FULL_OBJECT';
-    if (CHECKSUM.test(value) && isClear) return { checksum: { algorithm, value } };
+    // Some servers omit the suffix `-N` from a composite checksum. So for a multipart object (with `-` in its ETag), a
+    // value without the suffix is usable only if it is declared to cover the full object.
+    const isUnambiguous = value.includes('-') || !etag.includes('-') || answer['x-amz-checksum-type'] === 'FULL_OBJECT';
+    if (CHECKSUM.test(value) && isUnambiguous) return { checksum: { algorithm, value } };
   }
   const [, md5, count] = ETAG_OF_PARTS.exec(etag) ?? [];
-  // Other servers compute such an ETag differently, so correct objects would count as damaged.
+  // As a last resort, use a multipart ETag as a composite MD5, but only from Amazon, or MinIO without encryption. Other
+  // servers compute this ETag differently, so correct objects would count as damaged.
   const isPlainMinio = answer['server'] === 'MinIO' && answer['x-amz-server-side-encryption'] === undefined;
   if (md5 === undefined || isOpaque || !(answer['server'] === 'AmazonS3' || isPlainMinio)) return {};
   return { checksum: { algorithm: 'md5', value: `${Buffer.from(md5, 'hex').toString('base64')}-${count}` } };
@@ -495,7 +510,7 @@ function percentEncoded(value: string): string {
     .replace(NOT_ASCII, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`);
 }
 
-/** Joins chunks. Those of a slice follow each other in memory, and need no copy. */
+/** Concatenates chunks. Avoids the copy if they are adjacent views of one buffer, as the chunks of one slice are. */
 function joined(chunks: readonly Uint8Array[]): Buffer {
   const [first] = chunks;
   if (first === undefined) return Buffer.alloc(0);
@@ -528,7 +543,10 @@ function unquoted(etag = ''): string {
   return etag.replace(/^(?:W\/)?"|"$/g, '');
 }
 
-/** Throws without an ETag: such an answer does not come from S3, or would not tell versions apart. */
+/**
+ * Returns the ETag without quotes. Throws if it is missing: such an answer does not come from S3, or would not tell
+ * versions apart.
+ */
 function etagOf({ ETag }: { readonly ETag?: string | undefined }): string {
   const etag = unquoted(ETag);
   if (etag === '') throw new Error('its answer lacks an ETag');
@@ -559,7 +577,7 @@ function versionChanged(): MerganserError {
 }
 
 /** Like `withKnownErrors`, but returns undefined for the errors that have these names in the SDK, or these codes. */
-async function unless<T>(expected: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
+async function ignoringErrors<T>(expected: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await withKnownErrors(work);
   } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * The parts of signature version 4 that two sides share: the node signs its reads from S3 (direct-reads.ts), and
+ * Computes AWS Signature Version 4, for two uses: the node signs its reads from S3 (direct-reads.ts), and
  * verifies the requests of S3 clients (node/s3/signature.ts).
  *
  * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first use of a key on each day.
@@ -13,16 +13,16 @@ const MAX_CACHED_KEYS = 1000;
 /** A request in the normal form that AWS defines. */
 export interface CanonicalRequest {
   readonly method: string;
-  /** Each part is encoded with `encodePathPart`. */
+  /** Each segment is encoded with `encodePathPart`. */
   readonly path: string;
   readonly query: string;
   /** The signed headers, by their names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
-  /** The SHA-256 of the body, or a word for its encoding. */
+  /** The SHA-256 of the body, or a placeholder such as UNSIGNED_PAYLOAD. */
   readonly bodyHash: string;
   /** Such as `20261224T173000Z`. */
   readonly time: string;
-  /** The day, region, service and purpose for which the key is derived. */
+  /** The scope for which the signing key is derived, such as `20261224/us-east-1/s3/aws4_request`. */
   readonly scope: string;
 }
 
@@ -45,7 +45,7 @@ export function sign(secretKey: string, request: CanonicalRequest): string {
     .digest('hex');
 }
 
-/** Encodes the text between two slashes of a path. */
+/** Percent-encodes a path segment. AWS also encodes five characters that `encodeURIComponent` leaves alone. */
 export function encodePathPart(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*]/g,

@@ -32,10 +32,12 @@ export async function readWhole(
     for await (const chunk of content.body) {
       length += chunk.length;
       if (length > size) break;
-      // A copy, because the store may read its next chunk into the same buffer.
+      // Copy the chunk, because the store may read its next chunk into the same buffer.
       chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
+    // The callbacks are used only for the checksum of a multipart upload. If there is no usable checksum, `expected` or
+    // the result of `matches` is undefined, and only the length is checked.
     const expected = await expectChecksum(
       content.info,
       (first, count) => readPartSizes(backing, key, etag, first, count, signal),

@@ -7,13 +7,14 @@ import { onAbort } from '../../base/abort.js';
 import type { MerganserError } from '../../base/error.js';
 
 export class ArrivingSlice {
-  /** All bytes of the slice. Those that have not arrived are undefined. */
+  /** The buffer for the whole slice. Beyond `#length`, it is uninitialised memory. */
   readonly bytes: Buffer;
   /** The number of bytes that have arrived. */
   #length = 0;
   /** The number of bytes that readers may see. */
   #shown = 0;
   #error: MerganserError | undefined;
+  /** The callbacks that resume the readers in `#waitForChange`. */
   #waiting: (() => void)[] = [];
 
   constructor(length: number) {
@@ -50,7 +51,9 @@ export class ArrivingSlice {
     for (const resume of waiting) resume();
   }
 
-  /** The bytes from `from` to `to`, as they arrive. Errors: that of `fail`, and the reason of the signal. */
+  /**
+   * The bytes from `from` to `to`, as they arrive. Errors: the error passed to `fail`, and the reason of the signal.
+   */
   async *read(from: number, to: number, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
     for (let at = from; at < to;) {
       signal.throwIfAborted();
@@ -65,6 +68,7 @@ export class ArrivingSlice {
 
   /** Resolves when all bytes have arrived. Errors: as for `read`. */
   async waitUntilComplete(signal: AbortSignal): Promise<void> {
+    // Bytes arrive in order, so it suffices to wait for the last one.
     await this.read(this.bytes.length - 1, this.bytes.length, signal).next();
   }
 

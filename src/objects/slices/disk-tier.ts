@@ -1,14 +1,15 @@
 /**
  * Slices (pieces of objects, of up to 4 MB) on disk. Each is a file with the bytes and their checksum, in a subfolder
  * named after the first two characters of its name. A file gets its name only when it is complete, so a crash leaves no
- * torn slices. When room is short, slices are evicted, except kept ones (slice-table.ts).
+ * torn slices. When room is short, slices are evicted, except *kept* slices, for which this node is responsible.
  *
  * Room is also short if the file system has less than a reserve left, which the journal of the node needs.
  *
- * An operator can delete or move the folder while the node runs, so the table alone does not prove that a file exists.
- * The files can also return, as when a volume is mounted again, and may be the only copies.
+ * An operator can delete or move the folder while the node runs, so an entry in `#slices` does not prove that a file
+ * exists. The files can also return, as when a volume is mounted again, and may be the only copies.
  *
- * Cost: three system calls more than a plain file. slice-syncs.ts says which writes also wait for the disk.
+ * Cost: three system calls more than a plain file. Depending on the fsync policy, a write also waits for its sync
+ * (slice-syncs.ts).
  */
 import { existsSync, statSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
@@ -32,12 +33,15 @@ export const PRIVATE_FOLDER = 0o700;
 export class DiskTier {
   readonly #folder: string;
   readonly limitBytes: number;
+  /**
+   * The index of the files, with their order of eviction. Its entries have no content, because the bytes are on disk.
+   */
   readonly #slices: SliceTable<undefined>;
   /** The slices whose files have disappeared, with their sizes. */
   readonly #missing: SliceTable<number>;
   /** The size of the slices that are being written, which are not in the table yet. */
   #writingBytes = 0;
-  /** The writes and deletions, by slice. */
+  /** Serialises the writes, deletions and checks of each slice. */
   readonly #changes = new InOrder();
   readonly #syncs: SliceSyncs;
 
@@ -50,8 +54,9 @@ export class DiskTier {
   }
 
   /**
-   * Lists the slices that an earlier process has left. All of them are kept. Errors: DISK_FAILED.
-   * @param maxCached the most slices that need not be kept
+   * Opens the folder, and indexes the slices that an earlier process has left. All of them start as kept. Errors:
+   * DISK_FAILED.
+   * @param maxCached the most evictable slices
    */
   static async open(
     folder: string,
@@ -61,7 +66,7 @@ export class DiskTier {
   ): Promise<DiskTier> {
     const tier = new DiskTier(folder, limitBytes, maxCached, syncs);
     return onDisk('open', folder, async () => {
-      // The first write creates the folder, because a node that refuses to start must not change its data folder.
+      // Leave creating the folder to the first write: a node that refuses to start must not change its data folder.
       if (existsSync(folder)) for (const subfolder of await readdir(folder)) await tier.#scan(subfolder);
       return tier;
     });
@@ -76,7 +81,7 @@ export class DiskTier {
       const path = join(this.#folder, subfolder, name);
       if (name.endsWith(UNFINISHED)) await rm(path);
       else if (isSliceName(name)) {
-        // A call through the thread pool takes ten times as long, and a node can have millions of files.
+        // Use `statSync`, because the asynchronous call takes ten times as long, and there can be millions of files.
         const bytes = statSync(path).size - CHECKSUM_BYTES;
         this.#slices.add(name, { content: undefined, bytes, isKept: true });
       }
@@ -95,15 +100,19 @@ export class DiskTier {
     return this.#slices.has(name);
   }
 
+  /** Protects a slice from eviction. Returns false if it is not on the disk. */
   keep(name: string): boolean {
+    // A slice that was only cached has not been synced, so schedule its sync now.
     if (this.#slices.isEvictable(name)) this.#syncs.add(this.#pathOf(name));
     return this.#slices.keep(name);
   }
 
+  /** Makes a slice evictable. */
   release(name: string): void {
     this.#slices.release(name);
   }
 
+  /** Whether this process has ever seen the record (the metadata) of an object refer to the slice. */
   hadRecord(name: string): boolean {
     return this.#slices.hadRecord(name);
   }
@@ -113,6 +122,7 @@ export class DiskTier {
     return (this.#slices.has(name) || this.#missing.has(name)) && this.#changes.run(name, () => this.#verify(name));
   }
 
+  /** Moves a slice between `#slices` and `#missing` to match the disk. Must run within `#changes.run`. */
   async #verify(name: string): Promise<boolean> {
     const path = this.#pathOf(name);
     const file = await onDisk('read', path, () => stat(path).catch(ignoreMissing));
@@ -123,14 +133,14 @@ export class DiskTier {
       this.#missing.add(name, { ...gone, content: gone.bytes });
       return false;
     }
-    // An operator may still be copying the file back.
+    // Take a missing slice back only at its full size, because an operator may still be copying the file.
     const isComplete = this.#missing.peek(name) === file.size - CHECKSUM_BYTES;
     const returned = isComplete ? this.#missing.delete(name) : undefined;
     if (returned !== undefined) this.#slices.add(name, { ...returned, content: undefined });
     return this.#slices.has(name);
   }
 
-  /** Forgets the slices whose files are gone, but not those that the disk fails to show. Cost: lists each subfolder. */
+  /** Moves slices without a file to `#missing`. A disk error does not count as missing. Cost: lists each subfolder. */
   forgetMissing(): Promise<void> {
     return this.#compareWithFiles(this.#slices.names());
   }
@@ -140,17 +150,20 @@ export class DiskTier {
     return this.#compareWithFiles(this.#missing.names());
   }
 
-  /** @param names of a table, which has those of a subfolder next to each other (split-map.ts) */
+  /**
+   * Verifies each slice on which `#slices` and the listing of its subfolder disagree.
+   * @param names grouped by subfolder, as `SliceTable.names` returns them, so that each subfolder is read once
+   */
   async #compareWithFiles(names: Iterable<string>): Promise<void> {
     const turn = new Turn();
-    let listed: string | undefined;
+    let listedSubfolder: string | undefined;
     let files = new Set<string>();
     for (const name of names) {
-      if (listed !== subfolderOf(name)) {
-        listed = subfolderOf(name);
-        files = new Set(await readdir(join(this.#folder, listed)).catch(() => []));
+      if (listedSubfolder !== subfolderOf(name)) {
+        listedSubfolder = subfolderOf(name);
+        files = new Set(await readdir(join(this.#folder, listedSubfolder)).catch(() => []));
       }
-      // The list may be out of date.
+      // The listing may be out of date, so `verify` checks the file itself.
       if (files.has(name) !== this.#slices.has(name)) await this.verify(name).catch(() => undefined);
       if (turn.isOver) await turn.next();
     }
@@ -177,14 +190,17 @@ export class DiskTier {
    * Errors: DISK_FAILED.
    */
   async write(name: string, bytes: Uint8Array, retention: Retention): Promise<boolean> {
-    // An object in a restored backup can claim to have any slices.
+    // Validate the name, because it becomes a path, and a restored backup can contain arbitrary names.
     if (!isSliceName(name)) throw new MerganserError('DISK_FAILED', 'the name of a slice is malformed');
     const isKept = retention !== 'cached';
     return this.#changes.run(name, async () => {
       if (this.#slices.has(name)) await this.#verify(name);
       // The bytes of a slice never change, so an existing file is not written again.
       const isNew = !this.#slices.has(name);
-      if (isNew && !(await this.#writeNew(name, bytes, isKept))) return false;
+      if (isNew) {
+        const isWritten = await this.#writeNew(name, bytes, isKept);
+        if (!isWritten) return false;
+      }
       this.#slices.add(name, { content: undefined, bytes: bytes.length, isKept });
       this.#missing.delete(name);
       if (!isKept) return true;
@@ -205,8 +221,9 @@ export class DiskTier {
         throw new MerganserError('DISK_FAILED', message);
       }
       const path = this.#pathOf(name);
+      const isReserveFree = await this.#freeReserve();
       // A kept slice may use the reserve.
-      if (!(await this.#freeReserve()) && !isKept) return false;
+      if (!isReserveFree && !isKept) return false;
       await onDisk('write', path, async () => {
         const file = await this.#createFile(path + UNFINISHED);
         try {
@@ -227,7 +244,7 @@ export class DiskTier {
     }
   }
 
-  /** Syncs a kept slice, unless that may happen later. Errors: DISK_FAILED. */
+  /** Syncs a kept slice, unless the fsync policy leaves that to the background. Errors: DISK_FAILED. */
   async syncIfDue(name: string): Promise<void> {
     const path = this.#pathOf(name);
     if (this.#syncs.isDue(path)) await onDisk('write', path, () => this.#syncs.queueSync(path));
@@ -238,7 +255,7 @@ export class DiskTier {
     return onDisk('write', path, () => this.#syncs.sync(path));
   }
 
-  /** Completes the syncs of the background. */
+  /** Flushes the files that still wait for a background sync. */
   close(): Promise<void> {
     return this.#syncs.close();
   }
@@ -248,7 +265,7 @@ export class DiskTier {
     if (this.#slices.delete(name) !== undefined) await this.#remove(name);
   }
 
-  /** Deletes the file of a slice that is no longer in the table, unless the slice is written again before. */
+  /** Deletes the file of a slice that is no longer in the table, unless the slice was written again meanwhile. */
   #remove(name: string): Promise<void> {
     const path = this.#pathOf(name);
     return this.#changes.run(name, async () => {
@@ -266,13 +283,14 @@ export class DiskTier {
     return true;
   }
 
-  /** Evicts slices until the file system has its reserve, and room for all that are being written. False if it has not. */
+  /** Evicts slices until the writes in flight leave the file system's reserve free. Returns false if that fails. */
   async #freeReserve(): Promise<boolean> {
     // The folder does not exist before the first write, and some file systems report no size.
     const space = await statfs(this.#folder).catch(() => undefined);
     if (space === undefined || space.blocks === 0) return true;
     const reserve = Math.min(MAX_RESERVE_BYTES, space.blocks * space.bsize * RESERVE_SHARE);
-    // Measured once, because file systems such as ZFS report freed room only seconds later.
+    // Compute the target once, instead of measuring after each eviction, because file systems such as ZFS report freed
+    // room only seconds later.
     const maxBytes = this.bytes + space.bavail * space.bsize - reserve - this.#writingBytes;
     while (this.bytes > maxBytes) {
       const evicted = this.#slices.evict();

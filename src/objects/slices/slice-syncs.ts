@@ -1,9 +1,10 @@
 /**
- * Makes the files of kept slices survive a loss of power, by the same policy as the journal that has their records:
+ * Calls `fsync` on the files of kept slices (the pieces of objects that this node must not lose), so that they survive
+ * a loss of power. It follows the same policy as the node's journal, which stores the metadata of the objects:
  *
  *   always   a write waits for its sync
  *   1s       a *round* in the background syncs the files, and begins a second after the first of them was written
- *   off      only durable writes are synced
+ *   off      a file is synced only by an explicit call of `sync`
  *
  * Cost: one sync per file, and one per folder and round.
  */
@@ -15,7 +16,7 @@ import { WorkQueue } from '../work-queue.js';
 const ROUND_MS = 1000;
 /** With more files waiting, the disk does not keep up, and further writes wait for their own sync. */
 export const MAX_UNSYNCED = 4096;
-/** Leaves two of the four threads of Node.js to the journal and to requests. */
+/** The concurrency of a round. It leaves two of the four I/O threads of Node.js to the journal and to requests. */
 const SYNCS_AT_ONCE = 2;
 /** The limit for a round and `queueSync` together, which leaves one thread. */
 const ALL_SYNCS_AT_ONCE = 3;
@@ -28,13 +29,16 @@ export interface SyncOptions {
 
 export class SliceSyncs {
   readonly #options: SyncOptions;
-  /** By path: a number that changes if the file is written again during its sync. */
+  /**
+   * The files that wait for a sync, by path, each with a generation. Every `add` assigns a new generation, so that a
+   * file that is written again during its sync stays in the map.
+   */
   readonly #unsynced = new Map<string, number>();
-  #lastNumber = 0;
+  #lastGeneration = 0;
   readonly #threads = new WorkQueue(ALL_SYNCS_AT_ONCE);
-  /** Folders that survive a loss of power. */
+  /** The subfolders for which the parent folders have been synced, so that the subfolder itself is durable. */
   readonly #durableFolders = new Set<string>();
-  /** Set until the next round begins. */
+  /** The timer of the next round. It stays set until that round begins, so that only one round is scheduled. */
   #timer: NodeJS.Timeout | undefined;
   #lastRound: Promise<void> = Promise.resolve();
   #isFailing = false;
@@ -44,14 +48,14 @@ export class SliceSyncs {
     this.#options = options;
   }
 
-  /** Notes a file that is kept from now on. */
+  /** Schedules the sync of a file. Call it when a slice becomes kept. */
   add(path: string): void {
     if (this.#options.fsync === 'off') return;
-    this.#unsynced.set(path, ++this.#lastNumber);
+    this.#unsynced.set(path, ++this.#lastGeneration);
     this.#schedule();
   }
 
-  /** Notes a subfolder that is created, perhaps again. */
+  /** Call it when a subfolder is created or recreated, so that its parent folders are synced again. */
   noteNewFolder(folder: string): void {
     this.#durableFolders.delete(folder);
   }
@@ -62,15 +66,18 @@ export class SliceSyncs {
     return isUrgent && this.#unsynced.has(path);
   }
 
-  /** Syncs a file and its name now. Errors: those of the file system. */
+  /** Syncs a file and its folder now. Errors: those of the file system. */
   async sync(path: string): Promise<void> {
-    const number = this.#unsynced.get(path);
+    const generation = this.#unsynced.get(path);
     await syncFile(path);
-    await this.#syncNames(dirname(path));
-    this.#forget(path, number);
+    await this.#syncFolders(dirname(path));
+    this.#markSynced(path, generation);
   }
 
-  /** Like `sync`, but only a few at a time, so that the journal does not wait behind the copies for a new node. */
+  /**
+   * Like `sync`, but with limited concurrency. A new node copies many slices at once, and their syncs must not occupy
+   * all I/O threads, which the journal needs too.
+   */
   queueSync(path: string): Promise<void> {
     return this.#threads.run(1, undefined, () => this.sync(path));
   }
@@ -91,6 +98,7 @@ export class SliceSyncs {
     return this.#lastRound;
   }
 
+  /** Syncs all waiting files, and then their folders. A file that fails is retried in the next round. */
   async #runRound(): Promise<void> {
     this.#timer = undefined;
     const files = [...this.#unsynced];
@@ -102,21 +110,22 @@ export class SliceSyncs {
     );
     await syncEach(
       [...new Set(files.map(([path]) => dirname(path)))],
-      (folder) => this.#threads.run(1, undefined, () => this.#syncNames(folder)),
+      (folder) => this.#threads.run(1, undefined, () => this.#syncFolders(folder)),
       errors,
     );
-    for (const [path, number] of files) if (!errors.has(path) && !errors.has(dirname(path))) this.#forget(path, number);
+    for (const [path, generation] of files)
+      if (!errors.has(path) && !errors.has(dirname(path))) this.#markSynced(path, generation);
     if (errors.size > 0 && !this.#isFailing) this.#options.onFailure?.(errors.values().next().value);
     this.#isFailing = errors.size > 0;
     if (this.#isFailing) this.#schedule();
   }
 
-  #forget(path: string, number: number | undefined): void {
-    if (this.#unsynced.get(path) === number) this.#unsynced.delete(path);
+  #markSynced(path: string, generation: number | undefined): void {
+    if (this.#unsynced.get(path) === generation) this.#unsynced.delete(path);
   }
 
   /** Syncs a subfolder, and the first time also the folder of all slices and the data folder. */
-  async #syncNames(folder: string): Promise<void> {
+  async #syncFolders(folder: string): Promise<void> {
     await syncFolder(folder);
     if (this.#durableFolders.has(folder)) return;
     for (const above of [dirname(folder), dirname(dirname(folder))]) await syncFolder(above);
@@ -124,7 +133,10 @@ export class SliceSyncs {
   }
 }
 
-/** Skips what was deleted meanwhile. @param errors receives the other errors, by path */
+/**
+ * Syncs the paths with SYNCS_AT_ONCE workers, which share one iterator. Ignores paths that were deleted meanwhile.
+ * @param errors receives all other errors, by path
+ */
 async function syncEach(
   paths: readonly string[],
   sync: (path: string) => Promise<void>,

@@ -9,17 +9,20 @@ import { hashText } from '../../base/hash.js';
 import { EvictionOrder } from '../../store/eviction-order.js';
 import { SplitMap } from './split-map.js';
 
-/** The number of no slice. `EvictionOrder.take` returns it if nothing can be evicted. */
+/** A number that no slice has. `EvictionOrder.take` returns it if nothing can be evicted. */
 const NONE = 0;
 
 interface Entry<Content> {
   readonly name: string;
   /** The size of the slice. */
   readonly bytes: number;
-  /** In memory, the buffer of the slice. */
+  /** The payload of the entry. The memory tier stores the buffer of the slice here. */
   readonly content: Content;
   isKept: boolean;
-  /** Whether the record of an object has ever referred to the slice. Then garbage.ts need not wait for a record. */
+  /**
+   * Whether the record (the metadata) of an object has ever referred to the slice. If a slice has no record now, this
+   * tells garbage.ts whether the record was deleted, or may still be in flight.
+   */
   hadRecord: boolean;
 }
 
@@ -27,11 +30,12 @@ export class SliceTable<Content> {
   /** The sizes of all slices together. */
   bytes = 0;
   readonly #maxEvictable: number;
-  /** `EvictionOrder` works with small numbers, so each name has one. */
+  /** By name: the number of the slice, because `EvictionOrder` identifies its items by small integers. */
   readonly #numbers = new SplitMap<number>();
   /** By number. The entry at NONE is always undefined. */
   readonly #entries: (Entry<Content> | undefined)[] = [undefined];
   readonly #freeNumbers: number[] = [];
+  /** Contains only the evictable slices. */
   readonly #order = new EvictionOrder((number) => hashText(this.#entries[number]?.name ?? ''));
 
   /** @param maxEvictable limits the number of evictable slices, because each takes memory, however short it is */
@@ -39,7 +43,7 @@ export class SliceTable<Content> {
     this.#maxEvictable = maxEvictable;
   }
 
-  /** Whether a slice must be evicted before another one is added. */
+  /** Whether the evictable slices have reached their maximum number. If so, call `evict` before `add`. */
   get isCrowded(): boolean {
     return this.#order.size >= this.#maxEvictable;
   }

@@ -14,14 +14,14 @@ import type { NamedChecksum } from '../object-store.js';
 export const SLICE_BYTES: number = 4 << 20;
 export const CHECKSUM_BYTES = 4;
 export const MAX_SEALED_BYTES: number = SLICE_BYTES + CHECKSUM_BYTES;
-/** 5 TB. Nodes list the slices of a blob in memory, and one of this size has more than a million. */
+/** 5 TB. The limit bounds the array of `sliceNamesOf`, which has more than a million names at this size. */
 const MAX_BLOB_BYTES: number = 5 * 2 ** 40;
 
 /**
  * How firmly a node stores a slice:
  *
  *   cached    it may be evicted, and is not stored at all if there is no room
- *   kept      it stays until it is released, and is synced as the policy says (slice-syncs.ts)
+ *   kept      it stays until it is released, and is synced according to the fsync policy (slice-syncs.ts)
  *   durable   it is kept, and survives a loss of power if the node has a disk
  */
 export type Retention = 'cached' | 'kept' | 'durable';
@@ -31,7 +31,7 @@ export interface Blob {
   readonly size: number;
   /** In hexadecimal; undefined if it is unknown, because another program has written the object. */
   readonly md5?: string | undefined;
-  /** The checksum that a backing store has named, if it knows no MD5. */
+  /** The checksum that a backing store has reported, if it knows no MD5. */
   readonly checksum?: NamedChecksum;
   /** The result of `crcOf` for each slice, if the blob was written to a bucket with a backing store. */
   readonly crcs?: readonly number[];
@@ -45,11 +45,11 @@ export interface SentBlob extends Blob {
   readonly node: string;
 }
 
-/** The most CRCs in a record, whose size is limited. They cover an object of about 20 GB. */
+/** The most `crcs` in the record (the metadata) of an object, which has a size limit. Enough for about 20 GB. */
 export const MAX_RECORDED_CRCS = 5000;
 
 export function newBlobId(): string {
-  // Unlike `randomBytes`, this takes its bytes from a pool.
+  // Use `randomUUID`, because unlike `randomBytes` it draws from a pool of pregenerated random bytes.
   return randomUUID().replaceAll('-', '');
 }
 
@@ -76,7 +76,7 @@ export function isSliceName(text: string): boolean {
   return /^[0-9a-f]{32}\.\d{1,8}$/.test(text);
 }
 
-/** Throws if no blob can have this size, which comes from a backing store or a restored backup. */
+/** Validates a size from an untrusted source: a backing store, or a restored backup. */
 export function checkBlobSize(size: number): void {
   if (!Number.isInteger(size) || size < 0 || size > MAX_BLOB_BYTES)
     throw new RangeError(`an object has the size ${size}, not 0 to ${MAX_BLOB_BYTES} bytes`);
@@ -87,12 +87,12 @@ export function sliceNamesOf(blob: Blob): string[] {
   return Array.from({ length: sliceCount(blob) }, (_, index) => sliceName(blob.id, index));
 }
 
-/** The CRC of each long slice in memory, so that a node computes it once for its disk and for all other nodes. */
+/** Caches the CRCs of long slices by buffer, so that writing a slice and sending it to peers computes the CRC once. */
 const knownCrcs = new WeakMap<Uint8Array, { readonly name: string; readonly crc: number }>();
 /** The CRC of a shorter slice takes at most 20 µs, and is not worth an entry. */
 const LONG_SLICE_BYTES = 64 << 10;
 
-/** @param bytes must not change afterwards */
+/** The CRC-32 of the name and the bytes of a slice. The result is cached, so `bytes` must not change afterwards. */
 export function crcOf(name: string, bytes: Uint8Array): number {
   const known = knownCrcs.get(bytes);
   const crc = known?.name === name ? known.crc : crc32(bytes, crc32(name));
@@ -100,7 +100,7 @@ export function crcOf(name: string, bytes: Uint8Array): number {
   return crc;
 }
 
-/** The result of `crcOf`, as it follows the bytes of a sealed slice. */
+/** Encodes the result of `crcOf` as the four bytes that end a sealed slice. */
 export function checksumOf(name: string, bytes: Uint8Array): Buffer {
   const checksum = Buffer.allocUnsafe(CHECKSUM_BYTES);
   checksum.writeUInt32LE(crcOf(name, bytes));

@@ -10,9 +10,11 @@ import type { DiskTier } from './disk-tier.js';
 import type { Retention } from './slice.js';
 import { SliceTable } from './slice-table.js';
 
-/** The most reads from the disk at a time. Each takes the memory of a slice, which no request's budget counts yet. */
+/**
+ * The most disk reads in flight. Each allocates a slice, which counts for a request's memory budget only afterwards.
+ */
 const MAX_DISK_READS = 8;
-/** The most files that `verify` looks for at a time. The journal needs the same threads. */
+/** The most files that `verify` looks for at a time. More would delay the journal, which shares the I/O threads. */
 const VERIFIED_AT_ONCE = 100;
 
 export interface SlicesOptions {
@@ -20,7 +22,7 @@ export interface SlicesOptions {
   readonly disk: DiskTier | undefined;
   /** The most memory for slices. */
   readonly memoryBytes: number;
-  /** The most slices in memory that need not be kept. */
+  /** The most evictable slices in memory. */
   readonly maxCached: number;
 }
 
@@ -30,7 +32,10 @@ export class Slices {
   readonly #memory: SliceTable<Buffer>;
   /** Reads from the disk that have not finished. Concurrent readers share them. */
   readonly #reads = new Map<string, Promise<Buffer | undefined>>();
-  /** Reads from the disk are distributed in turn to MAX_DISK_READS queues. This has the last read of each queue. */
+  /**
+   * Limits the concurrency of disk reads: they are assigned round-robin to MAX_DISK_READS promise chains. Each element
+   * is the tail of one chain.
+   */
   readonly #queues: Promise<unknown>[] = Array.from({ length: MAX_DISK_READS }, () => Promise.resolve());
 
   constructor({ disk, memoryBytes, maxCached }: SlicesOptions) {
@@ -94,7 +99,7 @@ export class Slices {
     // The queue must neither retain the bytes nor pass an error on to the next read.
     this.#queues.push(read.then(ignore, ignore));
     const bytes = await read;
-    // A client may have deleted the object meanwhile.
+    // Cache the bytes, unless the slice was deleted during the read.
     if (bytes !== undefined && disk.has(name)) this.#putInMemory(name, bytes, 'cached');
     return bytes;
   }
@@ -113,12 +118,14 @@ export class Slices {
     throw new MerganserError('OUT_OF_MEMORY', `${cause}: delete some, or start the node with --data`);
   }
 
-  /** Keeps a slice from now on, because a record refers to it. Returns false if this node lacks it. */
+  /**
+   * Protects a slice from eviction, because the record of an object refers to it. Returns false if the node lacks it.
+   */
   keep(name: string): boolean {
     return (this.#disk ?? this.#memory).keep(name);
   }
 
-  /** Leaves out the slices whose files this node does not find, if it has a disk. */
+  /** Returns the names of the slices that have a file on the disk. Without a disk, returns all names unchecked. */
   async verify(names: readonly string[]): Promise<readonly string[]> {
     const disk = this.#disk;
     if (disk === undefined) return names;
@@ -136,7 +143,7 @@ export class Slices {
     await this.#disk?.forgetMissing();
   }
 
-  /** Takes back the forgotten files that are on the disk again. */
+  /** Undoes `forgetMissing` for the files that are back, as after a volume was mounted again. */
   async findReturned(): Promise<void> {
     await this.#disk?.findReturned();
   }
@@ -156,12 +163,12 @@ export class Slices {
     await this.#disk?.delete(name);
   }
 
-  /** Syncs a kept slice, unless that may happen later. Errors: DISK_FAILED. */
+  /** Syncs a kept slice, unless the fsync policy leaves that to the background. Errors: DISK_FAILED. */
   async syncIfDue(name: string): Promise<void> {
     await this.#disk?.syncIfDue(name);
   }
 
-  /** Completes the syncs of the background. */
+  /** Flushes the files that still wait for a background sync. */
   async close(): Promise<void> {
     await this.#disk?.close();
   }

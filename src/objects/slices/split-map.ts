@@ -1,13 +1,13 @@
 /**
- * A map for millions of slices or blobs, by their names. A single `Map` moves all its entries whenever it grows, which
- * stops the node for a tenth of a second with half a million names. This one divides the names among 256 maps by their
- * first two characters, which are random hexadecimal digits.
+ * A map for millions of slices or blobs, by their names. A single `Map` rehashes all its entries whenever it grows,
+ * which stops the node for a tenth of a second with half a million names. A `SplitMap` shards the names over 256 maps,
+ * its *parts*, by their first two characters, which are random hexadecimal digits.
  */
 export class SplitMap<Value> {
   readonly #parts = new Map<number, Map<string, Value>>();
   readonly #partOf: (name: string) => number;
 
-  /** @param partOf divides names that do not begin with random digits */
+  /** @param partOf returns the number of a name's part. Pass it if the names do not begin with random digits */
   constructor(partOf: (name: string) => number = partOfRandomName) {
     this.#partOf = partOf;
   }
@@ -38,13 +38,13 @@ export class SplitMap<Value> {
     this.#parts.clear();
   }
 
-  /** One part after the other. Names that are added meanwhile may be missing. */
+  /** Yields all names, part by part. Names that are added during the iteration may be missed. */
   *names(): Generator<string, void, undefined> {
     for (const part of this.#parts.values()) yield* part.keys();
   }
 }
 
-/** The hexadecimal digits differ in their last five bits. */
+/** Combines the low five bits of the first two characters. Five bits suffice to tell hexadecimal digits apart. */
 function partOfRandomName(name: string): number {
   return ((name.charCodeAt(0) & 31) << 5) | (name.charCodeAt(1) & 31);
 }
