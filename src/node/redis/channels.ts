@@ -33,7 +33,7 @@ import { type Text, storedValueOf } from './strings.js';
 
 /** The largest message. All nodes keep the log in memory. */
 const MAX_MESSAGE_BYTES = 1 << 16;
-/** Each queued message lengthens a turn of the delivery, up to a limit, so that it keeps up with busy writers. */
+/** The time slice for deliveries grows with the backlog, up to a limit, so that delivery keeps up with busy writers. */
 const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
 /** One step sends a message to `ITEMS_PER_STEP` subscribers, or to fewer if the copies reach this length together. */
@@ -59,17 +59,21 @@ export class Channels {
     pattern: new Map(),
     shard: new Map(),
   };
+  /** The parsed form of each pattern that has subscribers. */
   readonly #patterns = new Map<string, Glob>();
   /** Keyspace notifications that are not delivered yet. */
-  readonly #queue: Message[] = [];
+  readonly #notifications: Message[] = [];
   #queuedBytes = 0;
-  /** Further messages are dropped, so that slow patterns cannot fill the memory. */
+  /** Beyond this backlog, new notifications are dropped, so that slow pattern matching cannot fill the memory. */
   readonly #maxQueuedBytes: number;
-  /** The delivery of these messages, while it is interrupted. */
-  #delivery: Steps<void> | undefined;
-  /** The steps that send one message to its remaining subscribers, while they have paused. */
-  #sending: Steps<void> | undefined;
-  /** How long deliveries have taken since the last microtask. One command can cause a thousand notifications. */
+  /** The running `#deliverQueue`; undefined once all notifications are delivered. */
+  #queueDelivery: Steps<void> | undefined;
+  /** A `#send` that has paused before its message has reached all subscribers. There is at most one. */
+  #unfinishedSend: Steps<void> | undefined;
+  /**
+   * The time that `#enqueue` has spent on deliveries; a microtask resets it. One command can cause a thousand
+   * notifications, and all of them must share one time slice.
+   */
   #spentMs = 0;
 
   constructor(store: Engine, timers: Timers, turns: TurnQueue, internalErrors: InternalErrors, maxQueuedBytes: number) {
@@ -82,17 +86,21 @@ export class Channels {
     this.#inbox = new MessageInbox(logs, turns, (message) => this.#deliver(message));
   }
 
-  /** The subscribers, by the name of the channel or by the pattern. */
+  /** Returns the subscribers of each channel or pattern. First completes the removal of those that have left. */
   *names(kind: SubscriptionKind): Steps<ReadonlyMap<string, ReadonlySet<Client>>> {
     yield* this.#cleanups.drain();
     return this.#subscribers[kind];
   }
 
-  /** Errors: those of writes, for the first subscription at this node; then nothing has changed. */
+  /**
+   * Adds a subscription. The first one at this node opens the inbox, which writes to the store. If the store refuses
+   * that write, its error is thrown and nothing has changed.
+   */
   subscribe(client: Client, kind: SubscriptionKind, name: string): void {
     if (client.subscriptions[kind].has(name)) return;
     const bytes = bytesOfSubscription(kind, name);
-    // First, because it can close the inbox.
+    // Free as much memory of ended subscriptions as the new one takes. This must precede `open`, because removing the
+    // last ended subscription closes the inbox.
     this.#cleanups.free(bytes);
     this.#inbox.open();
     client.subscriptionBytes += bytes;
@@ -109,6 +117,7 @@ export class Channels {
     this.#leave(client, kind, name);
   }
 
+  /** Removes a client from `#subscribers`. Closes the inbox if the node has no subscriptions left. */
   #leave(client: Client, kind: SubscriptionKind, name: string): void {
     const names = this.#subscribers[kind];
     const subscribers = names.get(name);
@@ -131,6 +140,7 @@ export class Channels {
     }
   }
 
+  /** Calls `#leave` for one ended subscription at a time, and yields the freed bytes. */
   *#leaveAll(client: Client, kind: SubscriptionKind, ended: string[]): Cleanup {
     for (let name = ended.pop(); name !== undefined; name = ended.pop()) {
       // After RESET or AUTH, the client may have subscribed again.
@@ -147,10 +157,11 @@ export class Channels {
     if (channel.length > MAX_KEY_BYTES)
       throw new RedisError(`ERR the name of a channel can have at most ${MAX_KEY_BYTES} characters`);
     const content = storedValueOf(message);
-    // The message must not overtake the notifications of earlier commands.
-    while (this.#delivery?.next().done === false) yield;
+    // Deliver the queued notifications first, because the message must not overtake those of earlier commands.
+    while (this.#queueDelivery?.next().done === false) yield;
     const patterns = yield* this.#patternsOf(kind, channel);
-    // No pause may follow before the first copy: the publisher could leave, or the answer of another node could arrive.
+    // Do not pause between the next two lines. The publisher could disconnect, so that only other nodes get the
+    // message. Or a response from another node could reach the local subscribers before the message itself.
     this.outbox.send([kind, channel, content]);
     return yield* this.#sendInOrder([kind, channel, content], patterns);
   }
@@ -173,14 +184,18 @@ export class Channels {
     return yield* this.#sendInOrder(message, yield* this.#patternsOf(kind, channel));
   }
 
-  /** Completes the previous message and begins this one in its first step. Returns the number of subscribers. */
+  /**
+   * Sends a message to the subscribers at this node, and returns their number. To keep the order, first completes the
+   * previous message without a pause.
+   */
   *#sendInOrder(message: Message, patterns: readonly string[]): Steps<number> {
-    if (this.#sending !== undefined) finish(this.#sending);
+    if (this.#unfinishedSend !== undefined) finish(this.#unfinishedSend);
     let count = 0;
     const sending = this.#send(message, patterns, () => count++);
     if (sending.next().done === true) return count;
-    this.#sending = sending;
-    // The other subscribers must receive the message even if its publisher leaves, or does not read its replies.
+    this.#unfinishedSend = sending;
+    // Both a background task and the loop below advance `sending`. The task ensures that the remaining subscribers get
+    // the message even if its publisher leaves, or does not read its replies.
     this.#turns.add(() => this.#continueDelivery(sending));
     do yield;
     while (sending.next().done !== true);
@@ -192,21 +207,21 @@ export class Channels {
     const perStep = Math.min(ITEMS_PER_STEP, BYTES_PER_STEP / (channel.length + content.length));
     let sentInStep = 0;
     for (const [i, name] of [channel, ...patterns].entries()) {
-      const to = i === 0 ? kind : 'pattern';
-      // A copy, so that a client that subscribes again during a pause does not receive the message twice.
-      for (const client of Array.from(this.#subscribers[to].get(name) ?? [])) {
+      const subscriptionKind = i === 0 ? kind : 'pattern';
+      // Iterate over a copy, so that a client that resubscribes during a pause does not receive the message twice.
+      for (const client of Array.from(this.#subscribers[subscriptionKind].get(name) ?? [])) {
         if (sentInStep >= perStep) {
           sentInStep = 0;
           yield;
         }
         // The subscription may have ended during a pause, for example with the client's credentials.
-        if (!client.subscriptions[to].has(name)) continue;
-        client.connection.push((reply) => writeMessage(reply, to, name, channel, content));
+        if (!client.subscriptions[subscriptionKind].has(name)) continue;
+        client.connection.push((reply) => writeMessage(reply, subscriptionKind, name, channel, content));
         sentInStep++;
         onSent();
       }
     }
-    this.#sending = undefined;
+    this.#unfinishedSend = undefined;
   }
 
   /** The patterns that match the name of a channel. None match a shard channel. */
@@ -221,26 +236,26 @@ export class Channels {
     return found;
   }
 
-  /** Delivers a message after those in the queue: at once, unless that takes long. */
+  /** Queues a notification. Unless a delivery is under way, delivers it at once, as far as the time slice allows. */
   #enqueue(message: Message): void {
     if (this.#queuedBytes > this.#maxQueuedBytes) return;
-    this.#queue.push(message);
+    this.#notifications.push(message);
     this.#queuedBytes += bytesOfMessage(message);
-    if (this.#delivery !== undefined) return;
-    this.#delivery = this.#deliverQueue();
+    if (this.#queueDelivery !== undefined) return;
+    this.#queueDelivery = this.#deliverQueue();
     if (this.#spentMs === 0) queueMicrotask(() => (this.#spentMs = 0));
     const began = performance.now();
-    this.#continueDelivery(this.#delivery, TURN_MS - this.#spentMs);
+    this.#continueDelivery(this.#queueDelivery, TURN_MS - this.#spentMs);
     this.#spentMs += performance.now() - began;
   }
 
   *#deliverQueue(): Steps<void> {
-    while (this.#queue.length > 0)
-      for (const message of this.#queue.splice(0)) {
+    while (this.#notifications.length > 0)
+      for (const message of this.#notifications.splice(0)) {
         this.#queuedBytes -= bytesOfMessage(message);
         yield* this.#deliver(message);
       }
-    this.#delivery = undefined;
+    this.#queueDelivery = undefined;
   }
 
   /** Delivers messages for a few milliseconds, and continues after all clients were served. */

@@ -34,7 +34,7 @@ export interface ConnectionState {
   readonly outputBytes: number;
 }
 
-/** What commands can do with the connection of a client. */
+/** The operations that commands can perform on the connection of a client. */
 export interface ClientConnection {
   readonly address: string;
   /** The address at which the client has reached the node. */
@@ -92,7 +92,7 @@ export class Client {
     pattern: new Set(),
     shard: new Set(),
   };
-  /** Their memory. Adding it up for each check of the budget would delay other clients. */
+  /** The memory of `subscriptions`. A running total, because summing it for each check of the budget would be slow. */
   subscriptionBytes = 0;
   /** The requests since MULTI; undefined outside of a transaction. */
   queue: Request[] | undefined;
@@ -107,13 +107,16 @@ export class Client {
   mustFinishCommand = false;
   /** Whether a script executes the present command. */
   isInScript = false;
-  /** Whether that script has the flag `allow-oom`. */
+  /** Whether the running script has the flag `allow-oom`, which exempts it from the setting `maxmemory`. */
   ignoresMaxMemory = false;
   /** Whether the current command continues even if its memory takes the node beyond its limit (large-reads.ts). */
   ignoresFreeMemory = false;
   /** Whether EXEC is executing a transaction that may change data. */
   isInWritingTransaction = false;
-  /** Memory of the current command that is not in `commandBytes`, so that it is refused as late as possible. */
+  /**
+   * Further memory of the current command. Unlike `commandBytes`, it does not count towards the memory budget for
+   * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).
+   */
   unbudgetedBytes = 0;
   /** Whether the present command of a transaction has failed for lack of memory, or of room in its reply. */
   hasLackedRoom = false;
@@ -125,13 +128,16 @@ export class Client {
   readonly watched: Map<string, KeyWatch> = new Map();
   /** Whether the client has published a message into a full outbox. Its next request waits until there is room. */
   hasFilledOutbox = false;
-  /** Whether other clients have waited for keys that the present command has held (held-keys.ts). */
+  /**
+   * Set when the current command releases locked keys for which other clients have waited (held-keys.ts). The
+   * connection then lets those clients go first, and clears the flag.
+   */
   hasWokenWaiters = false;
   readonly streamReaders: StreamReaders = new StreamReaders();
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';
 
-  /** What the client has added to gauges and presences. Its shares end with the connection. */
+  /** The client's contributions to gauges and presences. They are removed when the connection ends. */
   readonly shares: Shares;
 
   constructor(id: number, connection: ClientConnection, shares: Shares) {
@@ -170,8 +176,10 @@ export class Client {
       throw new RedisError('ERR the transaction is too large; divide its commands among several');
     this.queuedBytes = bytes;
     const copy = request.copy();
-    // A transaction keeps at most one pool of buffers. Most arrive at once, and so fit into one.
-    if (copy.bytes.buffer !== (this.queue?.[0] ?? copy).bytes.buffer) copy.bytes = unpooled(copy.bytes);
+    // Node.js cuts small buffers out of larger pools, and one queued buffer keeps its whole pool alive. So only the
+    // requests in the same pool as the first request stay there, which is the usual case. Others get their own memory.
+    const first = this.queue?.[0] ?? copy;
+    if (copy.bytes.buffer !== first.bytes.buffer) copy.bytes = unpooled(copy.bytes);
     this.queue?.push(copy);
   }
 

@@ -70,7 +70,7 @@ export function eventsOf(
   if (POPS.test(command)) {
     const key = keys.find((each) => store.type(each) !== undefined);
     const end = request.word((keyPositions.at(-1) ?? 0) + 1);
-    // The event of BLPOP is that of LPOP.
+    // LMPOP and its variants name the end after their keys. The others drop their B: BLPOP has the event `lpop`.
     const event = command.endsWith('mpop') ? (POP_AT[end] ?? NO_EVENT) : command.slice(1);
     events = key === undefined ? [] : [[key, event]];
   } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventOf(command, i)]);
@@ -91,6 +91,7 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
   ];
   switch (command) {
     case 'set':
+      // An expiry option such as EX follows the value, possibly after NX or XX, and GET.
       return [3, 4, 5].some((i) => UNITS.has(request.word(i))) ? ofKey('set', 'expire') : ofKey('set');
     case 'setex':
     case 'psetex':
@@ -124,13 +125,16 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
   }
 }
 
-/** The event of the key after the option STORE. @param from the position of the first option */
+/**
+ * The event for the target key of the option STORE or STOREDIST; none if the request has no such option.
+ * @param from the position of the first option
+ */
 function storedEvent(request: Request, from: number, event: string): readonly KeyEvent[] {
   let target: string | undefined;
   for (let i = from; i + 1 < request.count; i++) {
     const word = request.word(i);
     if (word === 'store' || word === 'storedist') target = request.key(++i);
-    // A pattern follows, which is no option.
+    // Skip the pattern after BY or GET, which could itself be the word "store".
     else if (word === 'by' || word === 'get') i++;
   }
   return target === undefined ? [] : [[target, event]];

@@ -3,7 +3,7 @@
  * requests, and needs neither a timer nor work for each command.
  */
 
-/** A shorter period would show chance rather than load. */
+/** The rate over a shorter period would be too noisy. */
 const MIN_PERIOD_MS = 1000;
 
 export class CommandRate {
@@ -15,7 +15,10 @@ export class CommandRate {
     this.#periodStart = { count: 0, at: now };
   }
 
-  /** The rate in the latest period. Ends the current period if it is long enough. @param count all commands so far */
+  /**
+   * Returns the rate in the last completed period. First completes the current period if it is long enough.
+   * @param count the total number of commands so far
+   */
   perSecond(count: number, now: number): number {
     const periodMs = now - this.#periodStart.at;
     if (periodMs >= MIN_PERIOD_MS) {

@@ -135,11 +135,15 @@ export interface Command {
    */
   readonly effects?: readonly Effect[];
   /**
-   * Whether the command waits while any key is held (held-keys.ts). Required if it may write keys that `keys` omits, or
-   * if it holds keys itself without `holdsTarget`. A command that changes data and has no `keys` always waits.
+   * Makes the command wait while another client holds (locks) any key, as RENAME does (held-keys.ts). Set it if the
+   * command may write keys that are not listed in `keys`, or if it holds keys itself without `holdsTarget`. It is
+   * implied for a command that changes data and has no `keys`.
    */
   readonly mayWriteAnyKey?: true;
-  /** Whether the command uses `withHeldTarget`. It then waits while any key is held, but writes only its `keys`. */
+  /**
+   * Whether the command locks its target key with `withHeldTarget`, as SUNIONSTORE does. Only one client can hold keys,
+   * so the command waits while any key is held. Unlike with `mayWriteAnyKey`, it writes only its `keys`.
+   */
   readonly holdsTarget?: true;
   /**
    * Whether the command writes, and its reply hands stored data to the client, as those of LPOP and GETDEL do. If it
@@ -203,7 +207,10 @@ export interface Blocked {
   attempt(): boolean | Steps<void>;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
-  /** Calls `changed` whenever `attempt` may succeed for another reason. Returns a function that stops watching. */
+  /**
+   * Calls `changed` whenever `attempt` may succeed for a reason other than a changed key, such as an acknowledgement
+   * for WAIT. Returns a function that stops watching.
+   */
   watch?(changed: () => void): () => void;
 }
 

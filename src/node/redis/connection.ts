@@ -53,7 +53,10 @@ import { waitBytes } from './waiting-clients.js';
 const CHECKED_BYTES = 1 << 20;
 /** With more buffered input than this, the memory budget is checked, and a connection that must wait stops reading. */
 const LARGE_INPUT_BYTES = 1 << 20;
-/** A blocked command with more memory is counted at once. Many could begin before the next check of the budget. */
+/**
+ * A command that blocks with more memory than this triggers a check of the memory budget at once. Otherwise many such
+ * commands could pile up before the next regular check.
+ */
 const LARGE_WAIT_BYTES = 16 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
@@ -76,10 +79,10 @@ const PROBE_AFTER_MS = 60_000;
 
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
-/** A publisher examines a full outbox again after this time. */
+/** A publisher polls at this interval while the outbox, which holds the messages for other nodes, is full. */
 const FULL_OUTBOX_MS = 2;
 
-/** What all connections share. */
+/** The objects that all connections share. */
 export interface ConnectionHost {
   readonly server: Server;
   readonly strings: Strings;
@@ -105,6 +108,7 @@ export class RedisConnection implements ClientConnection {
   readonly #output: Output;
   #reader = new RequestReader();
   readonly #context: Context;
+  /** Measures how much of its time slice this client has used. */
   readonly #turnShare: TurnShare;
   /** The remaining steps of a long command that has begun. */
   #steps: Steps<void> | undefined;
@@ -118,9 +122,9 @@ export class RedisConnection implements ClientConnection {
   #interrupt: ((error?: string) => void) | undefined;
   /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseFor`. */
   #isPaused = false;
-  /** Whether the request in `#reader` has not begun yet. */
+  /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
   #isPostponed = false;
-  /** Whether the client does not read its replies. */
+  /** Backpressure: set when too many replies are unsent, and cleared when the socket has drained. */
   #isFull = false;
   /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
   #hasInputEnded = false;
@@ -193,7 +197,7 @@ export class RedisConnection implements ClientConnection {
 
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
-    // Large commands have a limit of their own.
+    // A command that may hold much memory is limited by large-reads.ts, and does not count towards the budget.
     const mayBeLarge = this.#isLargeReader || isAwaitedByLargeReader(this.#host.server, this.client);
     const commandBytes = mayBeLarge ? 0 : this.client.commandBytes;
     return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#waitBytes + this.#unsentBytes;
@@ -216,14 +220,16 @@ export class RedisConnection implements ClientConnection {
       this.client.permissions = identity.permissions;
       this.client.credential = identity.credential;
       if (!this.client.isAuthenticated) this.#markAuthenticated();
+      // The callback runs when the token ceases to be valid.
       this.#unfollowToken = identity.follow('Redis client', (error) => {
-        // A transaction continues after the end of the connection. This refuses its remaining commands.
+        // A running transaction outlives its connection. Remove the permissions, so that its remaining commands fail.
         this.client.permissions = NO_PERMISSIONS;
         this.fail(error);
         noteCredentialsEnd(this.#socket);
       });
     } catch (error) {
-      // A node that does not serve may lack the token. That answer is delayed too, because known tokens are accepted.
+      // A node that is not serving may not have received the token yet, so it reports its own state instead. Delay that
+      // reply like any failed login: known tokens are accepted, so the reply still reveals a wrong guess.
       const refusal = this.#host.server.gateway.refusal ?? (error as MerganserError);
       this.#delayMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', refusal.code);
       throw refusal;
@@ -276,6 +282,7 @@ export class RedisConnection implements ClientConnection {
     if (Math.floor(this.#unsentBytes / CHECKED_BYTES) > Math.floor(before / CHECKED_BYTES)) this.#host.noteGrowth();
   }
 
+  /** Queues the replies so far for sending, followed by the messages that were held back in `#ownMessages`. */
   #sendOwnMessages(): void {
     if (this.#ownMessages.length === 0) return;
     this.#output.sendSoon(this.#host.replies.take());
@@ -300,7 +307,7 @@ export class RedisConnection implements ClientConnection {
         isMalformed = true;
       }
     });
-    // The turn ends only with the script.
+    // Flush now. Output normally leaves after the turn, but the script blocks the event loop until it ends.
     this.#output.flush();
     if (isMalformed) this.end();
   }
@@ -460,6 +467,7 @@ export class RedisConnection implements ClientConnection {
       return false;
     }
     if (!this.#isPostponed && !this.#reader.next()) {
+      // The reader copies a very long request in portions. Let it continue in a later turn.
       if (this.#reader.isJoining) this.#pause();
       return false;
     }
@@ -486,14 +494,17 @@ export class RedisConnection implements ClientConnection {
     return true;
   }
 
-  /** Pauses if other nodes still lack too many messages. Returns whether it has paused. */
+  /** Pauses a publisher while too many messages await delivery at other nodes. Returns whether it has paused. */
   #pauseForOutbox(): boolean {
     this.client.hasFilledOutbox = this.#host.server.channels.outbox.isFull();
     if (this.client.hasFilledOutbox) this.#pauseFor(FULL_OUTBOX_MS);
     return this.client.hasFilledOutbox;
   }
 
-  /** Pauses until a hold ends, if the present request may write a held key. Returns whether it has paused. */
+  /**
+   * Pauses if the current request may write a key that another client has locked (a *hold*, as during RENAME). The
+   * connection continues when the hold ends. Returns whether it has paused.
+   */
   #pauseForHeldKey(): boolean {
     if (!mayWriteHeldKey(this.#context, this.#reader.request)) return false;
     this.#isPaused = true;
@@ -502,6 +513,7 @@ export class RedisConnection implements ClientConnection {
     return true;
   }
 
+  /** Schedules `work` for when the other client releases its held keys. */
   #afterHold(work: () => void): void {
     const { heldKeys, gateway } = this.#host.server;
     heldKeys.waiters.set(this.client, () => gateway.turns.add(work));
@@ -511,6 +523,7 @@ export class RedisConnection implements ClientConnection {
   #serveWaiting(): void {
     const { replies, server } = this.#host;
     if (!server.waiting.isAnyReady) return;
+    // Empty the shared writer, because the woken clients write their replies into it.
     this.#output.sendSoon(replies.take());
     server.waiting.serve();
     // The other clients have set the shared writer to their own RESP version.
@@ -531,7 +544,8 @@ export class RedisConnection implements ClientConnection {
     this.#steps = undefined;
     this.#isChanging = false;
     this.#turnShare.endCommand();
-    // The waiters continue before this client's next command, which may hold keys again.
+    // If other clients have waited for keys that this command held, let them go first. Otherwise this client's next
+    // command could hold the keys again, and starve them.
     if (this.client.hasWokenWaiters) this.#pause();
     this.client.hasWokenWaiters = false;
     this.#sendOwnMessages();
@@ -546,7 +560,10 @@ export class RedisConnection implements ClientConnection {
   #block(command: Blocked, isSilent: boolean): void {
     const { server, replies } = this.#host;
     const { access, turns } = server.gateway;
-    /** Returns whether the wait has ended. @param giveUp writes the reply, instead of another attempt */
+    /**
+     * Retries the command, and sends its reply if it succeeds. Returns whether this call has ended the wait.
+     * @param giveUp if given, the command is not retried; this callback writes a timeout or error reply instead
+     */
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#unblock !== unblock || this.#socket.destroyed) return false;
@@ -603,7 +620,7 @@ export class RedisConnection implements ClientConnection {
     if (this.#turnShare.renewIfUsedUp()) this.#pause();
   }
 
-  /** Serves all other clients first. */
+  /** Pauses this connection until all other clients have been served. */
   #pause(): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
@@ -611,7 +628,7 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.gateway.turns.add(() => this.#unpause());
   }
 
-  /** @param onEnd is called before the connection continues */
+  /** Pauses this connection for a fixed time. Calls `onEnd` just before the connection continues. */
   #pauseFor(ms: number, onEnd?: () => void): void {
     this.#isPaused = true;
     this.#socket.pause();
@@ -621,13 +638,17 @@ export class RedisConnection implements ClientConnection {
     });
   }
 
-  /** Holds back the replies after wrong credentials. */
+  /** Holds back the replies after wrong credentials, to slow down the guessing of tokens. */
   #delayReplies(): void {
     const held = Buffer.from(this.#host.replies.take());
     this.#pauseFor(this.#delayMs, () => this.#output.send(held));
     this.#delayMs = 0;
   }
 
+  /**
+   * Empties the shared writer into the socket. If the bytes leave at once, the writer can reuse their memory. If a long
+   * reply stays buffered, `readPace` counts it, so that further long reads wait.
+   */
   #sendReplies(): void {
     const { replies, server } = this.#host;
     const { size } = replies;
@@ -636,7 +657,10 @@ export class RedisConnection implements ClientConnection {
     else if (size >= LONG_ANSWER_BYTES) server.connectionMemory.readPace.noteUnsentIn(this.#socket);
   }
 
-  /** Returns whether the memory of the bytes can be reused, because they were sent or dropped. */
+  /**
+   * Writes to the socket, and stops reading if too much output is buffered. Returns whether the memory of `bytes` can
+   * be reused, because they were sent or dropped.
+   */
   #write(bytes: Buffer): boolean {
     if (bytes.length === 0 || !this.isReachable || this.#direct.write(bytes)) return true;
     if (!this.#isFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {
@@ -665,10 +689,11 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.monitors.remove(this.client);
     this.client.streamReaders.end();
     this.client.shares.drop();
-    // The generator cleans up in its `finally` blocks.
+    // Abort an unfinished command. It cleans up in its `finally` blocks.
     this.#steps?.return(undefined);
     this.#steps = undefined;
-    // The budget no longer counts the requests, and the cleanup of subscriptions can keep this object for a while.
+    // Drop the queued and buffered requests now. The budget no longer counts them, and the gradual cleanup of
+    // subscriptions can keep this object from being garbage collected for a while.
     this.client.endTransaction();
     this.#reader = new RequestReader();
   }

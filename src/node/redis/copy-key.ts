@@ -18,7 +18,10 @@ import { checkRoom, mayRefuse } from './large-reads.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
-/** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `sourceOf`. */
+/**
+ * Copies `from` to `to`, and holds (locks) the target meanwhile. Returns false, and changes nothing, if the target
+ * exists and `replaces` is false. Errors: as `contentOf`.
+ */
 export function copyKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, server, client } = context;
   function* copy(): Steps<boolean> {
@@ -31,6 +34,10 @@ export function copyKey(context: Context, from: string, to: string, replaces: bo
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, strings, server, client } = context;
   const views: SnapshotView[] = [];
+  /**
+   * Copies the source; returns undefined if the target must not be replaced. The result has the version vectors from
+   * before and after the copy, by which the deletion recognises writes that the copy lacks.
+   */
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
@@ -42,10 +49,12 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
   function* copyAndDelete(): Steps<boolean> {
     let move = yield* copy(replaces);
     if (move === undefined) return false;
-    // A single value takes one write, and no pause has followed it. So a second copy replaces only the first one.
+    // If the source is a single value, such as a counter, and has changed since the snapshot, copy it again without a
+    // pause. Overwriting the target is safe: there was no pause since the first copy, so no other client has written
+    // it.
     const replacesCopy = true;
-    const isImported = store.replica.keysInImport.has(from);
-    if (!isImported && store.mustBeCopiedAgain(move)) move = finish(copy(replacesCopy));
+    const isBeingImported = store.replica.keysInImport.has(from);
+    if (!isBeingImported && store.mustBeCopiedAgain(move)) move = finish(copy(replacesCopy));
     yield* strings.deleteInSteps(from, move);
     return true;
   }
@@ -53,8 +62,9 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
 }
 
 /**
- * Must run before a command examines the source and the target of its copy, with no pause between that and the hold.
- * Completes deletions of these keys that have paused. Errors: KEY_IN_IMPORT, and those of a deletion.
+ * Completes any half-done deletions of the source and target of a copy. A command must call this before it checks
+ * whether the keys exist, and must not pause between that check and `copyKey` or `moveKey`. Errors: KEY_IN_IMPORT, and
+ * those of a deletion.
  */
 export function* prepareCopy(store: Engine, keys: readonly string[]): Steps<void> {
   yield* store.completeDeletions(keys);
@@ -62,8 +72,8 @@ export function* prepareCopy(store: Engine, keys: readonly string[]): Steps<void
 }
 
 /**
- * A command that copies content from or to a key would wait for an import of that key, however slow its upload is, and
- * other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
+ * Throws KEY_IN_IMPORT if a key is being imported. A copy fails rather than waits, because the upload can be
+ * arbitrarily slow, and other clients would meanwhile wait for the keys that the copy holds.
  */
 export function refuseKeyInImport(store: Engine, key: string): void {
   if (store.replica.keysInImport.has(key))
@@ -75,7 +85,7 @@ export function notCopyable(type: string): RedisError {
   return new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
 }
 
-/** Like `contentOf`, but never returns the part of a key that an import has written or a deletion has left so far. */
+/** Like `contentOf`, but first waits until the key is neither half imported nor half deleted. */
 export function* sourceOf(context: Context, key: string): Steps<readonly PlainKey[]> {
   yield* waitUntilWhole(context.store, key);
   return yield* contentOf(context, key);
@@ -103,11 +113,14 @@ export function contentOf(context: Context, key: string): Steps<readonly PlainKe
 }
 
 /**
- * A private replica with the key as it is now. Errors: as `contentOf`.
- * @param views receives the view of the replica. While that is open, the replica does not count as data of the node
+ * Takes a snapshot, and copies the key from it into a private replica. Errors: as `contentOf`.
+ * @param views receives the view of the snapshot, which the caller must close. While the view is open, the private
+ *   replica does not count as data of the node
  */
 function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Steps<Access> {
   const { store } = context;
+  // The node closes snapshots when memory is short. Pinning prevents that where a failure would leave work half done,
+  // as in a transaction.
   const isPinned = !mayRefuse(context);
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
@@ -119,7 +132,8 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
     copy = yield* view.copyOnlyKey(key);
   }
   for (const step of fill()) {
-    // The node does not measure the copy of a pinned view, so any copy that pauses counts as large.
+    // The size of a pinned copy is unknown. Treat any copy that takes several steps as large, and check the free
+    // memory.
     if (isPinned) checkRoom(context, Number.POSITIVE_INFINITY);
     yield step;
   }
@@ -172,7 +186,7 @@ export function* writeContent(
     isUnfinished = false;
     throw error;
   } finally {
-    // If the client leaves during a pause, the generator ends here, without further steps.
+    // If the client leaves during a pause, the generator is aborted and cannot pause again. So clean up in one step.
     if (isUnfinished) finish(keyImport.abandon());
   }
 }

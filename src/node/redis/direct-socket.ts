@@ -29,7 +29,7 @@ export class DirectSocket {
   /** The file descriptor; negative if only the stream can write. */
   readonly #descriptor: number;
 
-  /** @param receive may keep the bytes */
+  /** @param receive is called with the bytes of each read. They are not overwritten later, so it may keep them */
   constructor(socket: Socket, receive: (bytes: Buffer) => void) {
     this.#socket = socket;
     this.#descriptor = handleOf(socket)?.fd ?? -1;
@@ -60,14 +60,15 @@ export class DirectSocket {
     const written = canWriteDirectly ? tryWrite(this.#descriptor, bytes) : 0;
     if (written === bytes.length) return true;
     const rest = bytes.subarray(written);
-    // Waiting bytes keep their whole buffer in memory, while the memory budget counts only their length.
+    // A queued slice keeps its whole buffer alive, but the memory budget counts only the slice. So copy a small slice
+    // that has to wait behind other bytes.
     const wastesMemory = this.#socket.writableLength > 0 && rest.length < rest.buffer.byteLength / 2;
     this.#socket.write(wastesMemory ? new Uint8Array(rest) : rest);
     return false;
   }
 }
 
-/** Undefined for a socket with TLS, whose file descriptor is that of the encrypted bytes. */
+/** The internal handle of a plain TCP socket. Undefined with TLS, because direct access would bypass the encryption. */
 function handleOf(socket: Socket): Handle | undefined {
   if (Object.getPrototypeOf(socket) !== Socket.prototype) return undefined;
   return (socket as { readonly _handle?: Handle | null })._handle ?? undefined;

@@ -1,8 +1,10 @@
 /** Counts the error replies by their first word, such as WRONGTYPE, for INFO. */
 
-/** Scripts can invent codes. Errors with further ones count only towards the total. */
+/** Limits the distinct codes, because scripts can invent any. Errors with further codes count only towards `total`. */
 const MAX_CODES = 128;
-/** Other first words could break the lines of INFO, so these errors count as ERR. */
+/**
+ * A valid code. An error that begins differently counts as ERR, because its first word could break the lines of INFO.
+ */
 const CODE = /^\w{1,32}(?= )/;
 
 export class ErrorCounts {

@@ -1,6 +1,6 @@
 /**
  * Executes a request: finds its command, checks the number of arguments and the permissions of the client, and runs it.
- * Also informs those who observe commands: monitors, the audit log, the slow log, blocked clients and subscribers of
+ * Also notifies the observers of commands: monitors, the audit log, the slow log, blocked clients and subscribers of
  * keyspace notifications. Every error becomes a reply.
  */
 import { isSteps, type Steps } from '../../base/steps.js';
@@ -25,7 +25,10 @@ const MAX_QUOTED_ARGUMENTS = 20;
 /** What remains of a request after `execute`: steps that end with the reply, a wait for other clients, or nothing. */
 type Remainder = Steps<void> | Blocked | undefined;
 
-/** @param isResumed whether this is the second call for the request, after its expired key was removed in steps */
+/**
+ * Executes a request, or queues it if the client has sent MULTI. Returns undefined if the reply is complete.
+ * @param isResumed whether this is the second call for the request, after its expired key was removed in steps
+ */
 export function execute(context: Context, request: Request, isResumed = false): Remainder {
   const { client, reply } = context;
   const before = reply.size;
@@ -44,8 +47,10 @@ export function execute(context: Context, request: Request, isResumed = false): 
     }
     checkLength(command, request);
     if (!isResumed) checkMaxMemory(context, request);
+    // If the command recreates a large expired key, remove the old elements in steps first, and then start over.
     const removal = isResumed ? undefined : expiredKeyRemoval(context, named, request);
     if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
+    // A very long request, such as SADD with thousands of elements, runs as several short ones.
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
     if (splitting !== undefined) {
       // `executeInParts` checks the permissions, part by part.
@@ -64,6 +69,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
   } catch (error) {
     reply.truncate(before);
     if (named !== undefined) auditCommand(context, named, error);
+    // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
     if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.cancelTransaction();
     replyError(context, error);
     return undefined;
@@ -91,13 +97,17 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
       noteEnd();
     });
   }
+  // A blocking command such as BLPOP: attempt it once, and block the client only if that fails.
   const waiting = withObservedChanges(rest, context, named, request.copy());
   const outcome = attempt(context, waiting);
   if (outcome === false) return waiting;
   return outcome === true ? undefined : outcome;
 }
 
-/** Runs a command. Its steps have a limit for their memory, and a read with a long reply waits for room. */
+/**
+ * Runs a command under two memory limits. `withLimitedMemory` limits the memory that its steps hold. `runPaced` delays
+ * a read with a long reply while too many other long replies are in flight.
+ */
 function runWithinMemory(context: Context, { name, command }: NamedCommand, request: Request): Remainder {
   const { reply, server } = context;
   const before = reply.size;
@@ -108,15 +118,18 @@ function runWithinMemory(context: Context, { name, command }: NamedCommand, requ
   }
   const isLong = reply.size - before >= LONG_ANSWER_BYTES;
   if (!isLong || server.connectionMemory.readPace.hasRoom || !mayBePaced(context, command)) return rest ?? undefined;
+  // The read has completed, but there is no room for its long reply. Discard the reply, and retry later.
   reply.truncate(before);
   return runPaced(context, command, request);
 }
 
+/** Completes the removal of an expired key, and then executes the request. */
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
   yield* removal;
   const isResumed = true;
   const rest = execute(context, request, isResumed);
-  // Steps cannot block the connection, so a command that lacks rights is refused at once.
+  // Steps cannot block the connection, so a command that would block times out at once. This concerns bounded counters,
+  // where a command can wait for rights from other nodes.
   if (isSteps(rest)) yield* rest;
   else rest?.replyTimeout();
 }
@@ -199,12 +212,13 @@ function startTiming({ client, server }: Context, { name, command }: NamedComman
  */
 export function attempt(context: Context, command: Blocked): boolean | Steps<void> {
   const before = context.reply.size;
-  const { dot } = context.store;
+  const dotBefore = context.store.dot;
   try {
     const outcome = command.attempt();
     if (typeof outcome === 'boolean') return outcome;
-    // A command that has written must deliver its reply.
-    return replyInSteps(context, context.store.dot === dot ? withLimitedMemory(context, outcome) : outcome);
+    // A command that has written must deliver its reply, so it is exempt from the memory limit.
+    const hasWritten = context.store.dot !== dotBefore;
+    return replyInSteps(context, hasWritten ? outcome : withLimitedMemory(context, outcome));
   } catch (error) {
     context.reply.truncate(before);
     replyError(context, error);

@@ -19,11 +19,11 @@ import { checkPermissions } from './request-keys.js';
 interface Creation {
   /** The position of the key. */
   readonly at: number;
-  /** Absent if the command always creates the key. */
+  /** Whether this request would create the key. Absent if the command always does. */
   readonly applies?: (request: Request, context: Context) => boolean;
 }
 
-/** The options that decide about a creation end at this position, as in `XADD k MAXLEN ~ 5 LIMIT 9 NOMKSTREAM`. */
+/** The last position that `hasOption` examines. The longest case is `XADD k MAXLEN ~ 5 LIMIT 9 NOMKSTREAM`. */
 const LAST_OPTION = 7;
 
 function hasOption(request: Request, option: string): boolean {
@@ -40,7 +40,7 @@ const ALWAYS_CREATE = [
 const ADDS_MEMBER: Creation = { at: 1, applies: (request) => !hasOption(request, 'xx') };
 const MOVES_ELEMENT: Creation = { at: 2, applies: (request, { store }) => store.type(request.key(1)) === 'list' };
 
-/** By the name of the command. */
+/** The commands that can create a key, by name. */
 const CREATIONS: ReadonlyMap<string, Creation> = new Map<string, Creation>([
   ...ALWAYS_CREATE.map((name): [string, Creation] => [name, { at: 1 }]),
   ['bitfield', { at: 1, applies: (request) => hasOption(request, 'set') || hasOption(request, 'incrby') }],
@@ -63,10 +63,12 @@ export function expiredKeyRemoval(
   request: Request,
 ): Steps<void> | undefined {
   const { store, client } = context;
+  // Nothing to do if no expired key awaits its removal, or if the request is only being queued after MULTI.
   if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
   const creation = CREATIONS.get(name);
   const removal = creation && store.removeBeforeCreation([request.key(creation.at)]);
   if (removal === undefined) return undefined;
+  // The removal changes data before execution.ts checks the permissions, so check them here.
   checkPermissions(client.permissions, command, request);
   return creation?.applies?.(request, context) === false ? undefined : removal;
 }

@@ -48,7 +48,8 @@ export function expiryIn(request: Request, i: number, unit: TimeUnit, store: Eng
 function millisecondsIn(request: Request, i: number, unit: TimeUnit): number {
   const time = Number(request.bigint(i, NOT_INTEGER)) * unit.ms;
   const origin = unit.isAbsolute ? 0 : Date.now();
-  // Each integer of 64 bits is a valid Unix time in milliseconds, though the largest ones are rounded to the limit.
+  // A Unix time in milliseconds is exempt from the check. Every 64-bit integer is valid there, but `Number` rounds the
+  // largest ones up to `MAX_TIME_MS`.
   if (unit !== AT_MILLISECOND && origin + Math.abs(time) >= MAX_TIME_MS) throw invalidTime(request);
   return time;
 }

@@ -1,12 +1,14 @@
 /**
- * Keeps transactions and scripts from losing data while the node refuses writes for lack of memory. Removals are still
- * accepted then. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
+ * Keeps commands, transactions and scripts from losing data while memory is full. A full node refuses writes, but still
+ * accepts removals. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
  *
- * - A command that adds several items, such as `RPUSH list a b c`, is refused before the first one, or not at all.
- *   If it takes several steps, that holds while the node has any room (`completeWrites`).
+ * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withLastMemory` lets local
+ * writes use that headroom, so that work that has begun can complete.
+ *
+ * - A command that adds several items, such as `RPUSH list a b c`, is checked before its first item. If it takes
+ *   several steps, it continues in the headroom.
  * - A transaction is refused as a whole, unless it only reads and removes.
- * - The commands of a script are not known in advance. Once it has removed something, it may complete its writes in the
- *   room that the node keeps for the writes of other nodes.
+ * - The commands of a script are not known in advance. Once a script has removed something, it may use the headroom.
  *
  * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
  */
@@ -36,7 +38,10 @@ const METADATA_WRITES: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(' ')),
 );
 
-/** Calls `Command.run`. A request with items that needs no splitting is short enough to count as one write. */
+/**
+ * Calls `Command.run`. If the command adds items, memory is checked once for all of them, so that the command does not
+ * fail halfway. One check is enough, because long requests are split instead (long-requests.ts).
+ */
 export function runAsOneWrite(
   context: Context,
   name: string,
@@ -48,17 +53,18 @@ export function runAsOneWrite(
   return rest !== undefined && isSteps(rest) ? completeWrites(context.store, rest) : rest;
 }
 
+/** Whether a command writes a list of items, as RPUSH, SADD and HSET do. */
 export function addsItems(name: string, command: Command): boolean {
   return command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
 }
 
 /**
- * Runs the steps of a write that the node has admitted. They continue if memory becomes full, in the room for the
- * writes of other nodes. Errors: OUT_OF_MEMORY if that room is used up too. It says whether data has changed.
+ * Runs the steps of a write that has passed the memory check. If memory becomes full, they continue in the headroom.
+ * Errors: OUT_OF_MEMORY if the headroom is used up too; the message states if a part of the command has taken effect.
  */
 export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> {
   let hasWritten = false;
-  // Read anew after each pause, in which other clients write.
+  // `store.dot` advances with each local write. Read it again after each pause, to ignore the writes of other clients.
   let { dot } = store;
   try {
     for (;;) {
@@ -70,24 +76,31 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
     }
   } catch (error) {
     const isFull = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
-    if (!isFull || !(hasWritten || store.dot !== dot)) throw error;
+    const isHalfDone = isFull && (hasWritten || store.dot !== dot);
+    if (!isHalfDone) throw error;
     throw new MerganserError('OUT_OF_MEMORY', `a part of the command has taken effect, but ${error.message}`);
   } finally {
     steps.return();
   }
 }
 
-/** Runs steps that write again what a failed command has just replaced. The node had room for that before. */
+/**
+ * Runs steps that restore data which a failed command has overwritten. Skips the memory check: the data fitted before.
+ */
 export function restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
   return wrapEachStep(steps, (step) => store.withReservedMemory(step));
 }
 
-/** Errors: EXECABORT if memory is full, and the transaction may need some. */
+/**
+ * Refuses a transaction with EXECABORT if it may add data above `maxmemory`, or may write while the node is full. A
+ * script is assumed to do both.
+ */
 export function checkMemoryFor(context: Context, queue: readonly Request[]): void {
   const runsScript = (request: Request): boolean => ['eval', 'evalsha', 'fcall'].includes(request.word(0));
-  const has = (test: typeof writes): boolean => queue.some((request) => test(context, request) || runsScript(request));
-  const refusal = isAboveMaxMemory(context) && has(addsData) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
-  if (refusal !== undefined && (refusal === ABOVE_MAX_MEMORY || has(writes)))
+  const anyRequest = (test: typeof writes): boolean =>
+    queue.some((request) => test(context, request) || runsScript(request));
+  const refusal = isAboveMaxMemory(context) && anyRequest(addsData) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
+  if (refusal !== undefined && (refusal === ABOVE_MAX_MEMORY || anyRequest(writes)))
     throw new RedisError(`EXECABORT Transaction discarded because of: ${refusal}`);
 }
 
@@ -125,6 +138,7 @@ function writes({ commands }: Context, request: Request): boolean {
   return effects.includes('write') && !REMOVALS.has(name);
 }
 
+/** Whether a request may write more than removals and metadata, and so is refused above `maxmemory`. */
 function addsData(context: Context, request: Request): boolean {
   const name = request.word(0);
   if (name === 'function') return ['load', 'restore'].includes(request.word(1));
@@ -132,7 +146,7 @@ function addsData(context: Context, request: Request): boolean {
   return writes(context, request) && !METADATA_WRITES.has(fullName);
 }
 
-/** Runs the commands of one script. */
+/** Runs the commands of one script. After the first removal, all further commands may use the headroom. */
 export class ScriptWrites {
   readonly #store: Engine;
   #hasRemoved = false;

@@ -24,7 +24,7 @@ const EARTH_RADIUS_M = 6_372_797.560856;
 /** The digits of a geohash, which has the base 32. */
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
 const HASH_CHARACTERS = 11;
-/** A search covers its area with at most so many squares in each direction. */
+/** `scoresAround` covers the searched area with at most this many squares in each direction. */
 const MAX_SQUARES = 5;
 
 /** Metres per unit. */
@@ -65,21 +65,27 @@ function intervalOf(n: number, [from, to]: Range): number {
  * @param width in metres, like `height`
  */
 export function scoresAround({ longitude, latitude }: Position, width: number, height: number): Range[] {
+  // First compute how many degrees the box extends from its centre.
   const northSouth = degrees(height / 2 / EARTH_RADIUS_M);
   const [south, north] = [Math.max(LATITUDES[0], latitude - northSouth), Math.min(LATITUDES[1], latitude + northSouth)];
-  // The haversine formula for the latitude that is nearest to a pole, where a degree of longitude is shortest.
+  // For east and west, invert the haversine formula at the edge nearest to a pole, where the box spans the most
+  // degrees.
   const sine = Math.sin(Math.min(width / 4 / EARTH_RADIUS_M, Math.PI / 2)) / Math.cos(radians(Math.max(-south, north)));
   const eastWest = degrees(2 * Math.asin(Math.min(sine, 1)));
-  // One more interval at each side allows for rounding. Columns beyond the date line continue at the other edge.
-  const [x, columns] = [intervalOf(longitude, LONGITUDES), Math.ceil((eastWest / 360) * 2 ** BITS) + 1];
+  // Convert the degrees to intervals of the grid. One more interval at each side allows for rounding.
+  const x = intervalOf(longitude, LONGITUDES);
+  const halfWidth = Math.ceil((eastWest / 360) * 2 ** BITS) + 1;
   const [bottom, top] = [
     Math.max(0, intervalOf(south, LATITUDES) - 1),
     Math.min(2 ** BITS - 1, intervalOf(north, LATITUDES) + 1),
   ];
+  // Choose the smallest squares of which `MAX_SQUARES` span the box. Their side is a power of two.
   let side = 1;
-  while (Math.max(2 * columns, top - bottom) > (MAX_SQUARES - 1) * side) side *= 2;
+  while (Math.max(2 * halfWidth, top - bottom) > (MAX_SQUARES - 1) * side) side *= 2;
+  // Collect the lowest score of each square. `& -side` rounds down to a multiple of `side`, and the mask on `left`
+  // wraps around at the date line.
   const corners = new Set<number>();
-  for (let left = (x - columns) & -side; left <= x + columns; left += side)
+  for (let left = (x - halfWidth) & -side; left <= x + halfWidth; left += side)
     for (let y = bottom & -side; y <= top; y += side) corners.add(interleave(left & (2 ** BITS - 1), y));
   return [...corners].sort((a, b) => a - b).map((corner) => [corner, corner + side * side - 1]);
 }

@@ -1,13 +1,16 @@
 /**
- * The keys that a command such as RENAME is copying. Copying a large key takes many steps, and other clients are served
- * in between. Their writes to the source would miss the copy, and the copy would overwrite those to the target. So a
- * command of another Redis client that may write a held key neither begins nor continues until the hold ends
- * (`mayWriteHeldKey`). Reads do not wait. FLUSHALL and FLUSHDB hold the keys of their databases in the same way, and
- * commands such as SUNIONSTORE their target.
+ * A write lock on keys, called a *hold*, for commands that take many steps.
  *
- * Invariants: at most one client holds keys, because each command that does has `mayWriteAnyKey`, `holdsTarget`, or
- * no `keys` like SWAPDB, and so waits for every hold. The holder never waits for a client that waits for it, so there
- * is no deadlock.
+ * Example: RENAME copies a large key, and other clients are served between its steps. Their writes to the source would
+ * be missing from the copy, and their writes to the target would be overwritten. So RENAME holds both keys. A command
+ * of another Redis client that may write a held key neither begins nor continues until the hold ends (`mayWriteHeldKey`
+ * in request-keys.ts). Reads do not wait. FLUSHALL and FLUSHDB hold whole databases, and commands such as SUNIONSTORE
+ * hold their target.
+ *
+ * Invariants:
+ * - At most one client holds keys. A command that takes a hold first waits for any other hold, even on unrelated keys.
+ *   Its table entry ensures this with `mayWriteAnyKey` or `holdsTarget`, or by having no `keys`, like SWAPDB.
+ * - The holder never waits for one of its waiters, so there is no deadlock.
  */
 import { assert } from '../../base/assert.js';
 import type { Steps } from '../../base/steps.js';
@@ -16,12 +19,17 @@ import type { Client } from './client.js';
 type KeyTest = (key: string) => boolean;
 
 export class HeldKeys {
-  /** Undefined while no key is held. */
+  /** The holder, and the test for the keys that it holds. Undefined while no key is held. */
   current: { readonly client: Client; readonly includes: KeyTest } | undefined;
-  /** The clients that wait for the end of the hold, in order, and how each continues. */
+  /**
+   * The clients that wait for the hold to end, oldest first, each with a callback that wakes it. connection.ts adds
+   * them.
+   */
   readonly waiters: Map<Client, () => void> = new Map();
 
-  /** Runs steps while keys are held. A hold within another one must include no further keys. */
+  /**
+   * Holds the keys that `includes` selects while the steps run. A nested hold must stay within the outer hold's keys.
+   */
   *hold<T>(client: Client, includes: KeyTest, steps: Steps<T>): Steps<T> {
     if (this.current !== undefined) {
       assert(this.current.client === client, 'only one client holds keys');

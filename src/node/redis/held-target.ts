@@ -1,4 +1,6 @@
-/** Holds the target of a command that stores its result, such as SUNIONSTORE (held-keys.ts). */
+/**
+ * Holds (locks) the target key of a command such as SUNIONSTORE against writes of other Redis clients (held-keys.ts).
+ */
 import type { Steps } from '../../base/steps.js';
 import type { Context } from './command.js';
 
@@ -8,7 +10,7 @@ import type { Context } from './command.js';
  */
 export function* withHeldTarget(context: Context, key: string, steps: Steps<number>): Steps<void> {
   const { store, server, client, reply } = context;
-  // A DEL that has paused would later remove elements of the result.
+  // Complete any half-done DEL of the key first. It would otherwise resume later, and remove elements of the result.
   yield* store.completeDeletions([key]);
   reply.integer(yield* server.heldKeys.hold(client, (held) => held === key, steps));
 }

@@ -20,7 +20,7 @@ import type { Request } from './request.js';
 import { bytesOf } from './strings.js';
 import { redisTypeOf } from './types.js';
 
-/** The reserved name of the setting. */
+/** The reserved (hidden) key that stores the setting. It replicates to all nodes like other data. */
 const SETTING = 'redis/notify-keyspace-events';
 const VALID_SETTING = /^[KEg$lshzxetdmnA]*$/;
 /** The letters in the order in which Redis shows them. */
@@ -85,12 +85,13 @@ export class KeyEvents {
     this.#apply();
   }
 
+  /** Puts the stored setting into effect. Called at the start, and whenever any node changes the setting. */
   #apply(): void {
     this.#letters = this.setting.replace('A', ALL_CLASSES);
     this.#store.replica.expiryIndex.onExpired = this.#has(EXPIRED) ? (key) => this.#noteExpired(key) : undefined;
   }
 
-  /** Whether there may be messages. */
+  /** Whether the setting has any letters. If not, commands need not call `observe`. */
   get isEnabled(): boolean {
     return this.#letters !== '';
   }
@@ -105,7 +106,8 @@ export class KeyEvents {
    */
   observe(command: string, request: Request, keyPositions: readonly number[]): () => void {
     const store = this.#store;
-    // A write that changes nothing for readers, such as SADD of an existing element, has no event.
+    // `store.dot` counts all local writes. Subtract the writes that change nothing for readers, such as SADD of an
+    // existing element, because they have no event.
     const countWrites = (): number => store.dot - store.keyWatches.ignoredWrites;
     const writesBefore = countWrites();
     const expected = Array.from(eventsOf(store, command, request, keyPositions), ([key, events]) => ({
@@ -117,6 +119,7 @@ export class KeyEvents {
     return () => {
       if (countWrites() === writesBefore) return;
       for (const { key, events, typeBefore, consumersBefore } of expected)
+        // A command such as XREADGROUP has its event only if it has created a consumer.
         if (consumersBefore === undefined || this.#countConsumers(key) > consumersBefore)
           this.#noteWrite(events, key, typeBefore);
     };

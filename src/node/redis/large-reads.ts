@@ -1,22 +1,20 @@
 /**
- * Limits the memory of commands that read many elements, from the store or from a payload of RESTORE. Such a command
- * holds all its elements, and the parts of its reply, until it ends.
+ * Keeps commands that read many elements, such as LRANGE, SORT and RESTORE, from exhausting the memory of the node.
  *
- * Only one command at a time, that of the *large reader*, may hold much memory (`isLarge`); the others wait for its
- * end. The memory of all others counts towards the budget of connections (memory/connection-memory.ts). Example: twenty
- * clients send LRANGE for a list of 50 MB. The node holds the whole list once, and a small part of it 19 times.
+ * Such a command is a generator that runs in *steps*, and other clients are served between two steps. It holds its
+ * elements and its unfinished reply until it ends. `withLimitedMemory` estimates that memory after each step, and
+ * applies three limits:
  *
- * `client.commandBytes` is a low estimate of what a command holds. The store adds the size of each element that it lists
- * to the counter `replica.listedBytes`, and the writer that of each part to `reply.cutBytes`. All commands share these
- * counters, so they are reset before each step and read after it. Commands report other memory with `countMemory`.
+ * 1. A fixed maximum. The command fails if it has read more than `MAX_LISTED_BYTES` from the store.
+ * 2. Free memory. The command fails if the process is about to run out of memory (`checkRoom`).
+ * 3. One large command at a time. A command that grows large must take a lock, `server.largeReader`, and keeps the lock
+ *    until it ends. The client with the lock is the *large reader*.
  *
- * The estimate only shows which commands are large, because SORT, for example, takes several times as much. After each
- * step of a large command, the node measures its real memory, and refuses the command before that runs out, unless the
- * command has written. The fixed limit MAX_BYTES applies to such a command too.
+ * Example: twenty clients send LRANGE for a list of 50 MB. The first becomes the large reader and reads the whole list.
+ * The other 19 stop after a small part, and wait for the lock.
  *
- * A refusal can leave a script that has written, or a transaction that may change data, half done. Their commands
- * therefore get the *last room*: they are refused only when the process has exceeded its limit. The end of the process
- * would cost more, and a write of their result would fail by then as well.
+ * The commands without the lock count towards the *connection budget*, the memory that all connections may use
+ * together. The node closes connections when that budget is exceeded (memory/connection-memory.ts).
  */
 import { MerganserError } from '../../base/error.js';
 import { type Batches, finish, LATER, type Steps } from '../../base/steps.js';
@@ -24,14 +22,17 @@ import { heapLimit } from '../memory/heap-limit.js';
 import type { Client } from './client.js';
 import type { Context } from './command.js';
 
-/** The elements of the store that one command may hold, in bytes. */
-const MAX_BYTES = heapLimit() / 4;
-/** A command that holds more is large, however much memory is free. */
-const LARGE_BYTES = MAX_BYTES / 64;
-/** `countMemory` measures the memory again after this many bytes. */
-const UNCHECKED_BYTES = 256 << 10;
+/** The maximum size of the elements that one command may list, which means read from the store into memory. */
+const MAX_LISTED_BYTES = heapLimit() / 4;
+/** A command that holds more than this is always large. `isLarge` lowers the threshold while memory is short. */
+const LARGE_BYTES = MAX_LISTED_BYTES / 64;
+/** `countMemory` and `payloadCounter` check the free memory each time they have counted this many bytes. */
+const CHECK_INTERVAL_BYTES = 256 << 10;
 
-/** Runs the steps of a command. Errors: OUT_OF_MEMORY, and those of the steps. */
+/**
+ * Runs the steps of a command under the three limits, and keeps the estimate of its memory in `client.commandBytes`.
+ * Errors: OUT_OF_MEMORY, and any error of the steps.
+ */
 export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<void> {
   const { store, server, client, reply } = context;
   const { replica } = store;
@@ -39,28 +40,37 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
   let hasWritten = false;
   try {
     for (;;) {
-      const { dot } = store;
-      const replacements = replica.replacements.size;
+      const dotBefore = store.dot;
+      const replacementsBefore = replica.replacements.size;
       const bytesBefore = client.commandBytes;
+
+      // Measure one step with two counters: the store adds each listed element to `listedBytes`, and the reply writer
+      // adds each part of the reply that is set aside to `cutBytes`. All commands share the counters, so reset them.
       replica.listedBytes = reply.cutBytes = 0;
       const step = steps.next();
       if (step.done === true) return;
       listedBytes += replica.listedBytes;
       client.commandBytes += replica.listedBytes + reply.cutBytes;
-      // Otherwise a script that has called this command would count the same bytes again.
+      // Reset the counters again. If a script has called this command, the script would count the same bytes twice.
       replica.listedBytes = reply.cutBytes = 0;
-      if (listedBytes > MAX_BYTES) {
-        const remedy = 'read the key in parts, or give Node.js a larger heap';
-        throw new MerganserError('OUT_OF_MEMORY', `the command would keep more than ${MAX_BYTES} bytes; ${remedy}`);
-      }
-      // The replacement of a key is completed even if the command ends before its first write.
-      hasWritten ||= store.dot !== dot || replica.replacements.size > replacements;
+
+      // Limit 1: the fixed maximum.
+      if (listedBytes > MAX_LISTED_BYTES) throw tooMuchListed();
+
+      // Limit 2: free memory. A command that has written is exempt, because an error would not undo its writes.
+      // `store.dot` advances with each local write. Beginning to replace a key counts as a write too, because the store
+      // completes a replacement even if the command fails.
+      hasWritten ||= store.dot !== dotBefore || replica.replacements.size > replacementsBefore;
       if (!hasWritten) checkRoom(context, client.commandBytes + client.unbudgetedBytes);
-      if (client.commandBytes > bytesBefore && isLarge(context, client.commandBytes)) yield* becomeLargeReader(context);
+
+      // Limit 3: one large command at a time.
+      const hasGrown = client.commandBytes > bytesBefore;
+      if (hasGrown && isLarge(context, client.commandBytes)) yield* becomeLargeReader(context);
       yield step.value;
     }
   } finally {
     try {
+      // If the command was aborted, run its own `finally` blocks before the lock is released.
       steps.return();
     } finally {
       client.commandBytes = client.unbudgetedBytes = 0;
@@ -69,18 +79,29 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
   }
 }
 
-/** Like `finish`, for steps that list elements and must not pause. Errors: OUT_OF_MEMORY, unless they have written. */
+function tooMuchListed(): MerganserError {
+  const remedy = 'read the key in parts, or give Node.js a larger heap';
+  return new MerganserError('OUT_OF_MEMORY', `the command would keep more than ${MAX_LISTED_BYTES} bytes; ${remedy}`);
+}
+
+/**
+ * Runs all steps without a pause, and returns their result. For reads that no other client may interrupt, such as
+ * finding the elements to pop. Only the free memory is checked. Errors: OUT_OF_MEMORY, unless the steps have written.
+ */
 export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
   const { store } = context;
-  const { replica, dot } = store;
-  const { listedBytes } = replica;
+  const { replica } = store;
+  const dotBefore = store.dot;
+  const listedBefore = replica.listedBytes;
   let result: T | undefined;
-  function* run(): Steps<void> {
+  // A `for … of` loop discards the return value of a generator, so this wrapper saves it.
+  function* savingResult(): Steps<void> {
     result = yield* steps;
   }
   function* checked(): Steps<void> {
-    for (const step of run()) {
-      if (store.dot === dot) checkRoom(context, replica.listedBytes - listedBytes);
+    for (const step of savingResult()) {
+      const hasWritten = store.dot !== dotBefore;
+      if (!hasWritten) checkRoom(context, replica.listedBytes - listedBefore);
       yield step;
     }
   }
@@ -89,8 +110,16 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
 }
 
 /**
- * Errors: OUT_OF_MEMORY if the node has no room for a command that holds so many bytes.
- * @param neededBytes memory that the command will take later
+ * Refuses the current command with OUT_OF_MEMORY if the process is running out of memory. There are three cases:
+ *
+ * - Normally, the command is refused before the process reaches its memory limit.
+ * - If a refusal would leave a transaction or script half done, the command may use up that safety margin (the *last
+ *   room*). It is refused only when the process has exceeded its limit, because a crash would be worse.
+ * - Within `withoutRefusal`, the command is never refused.
+ *
+ * @param heldBytes a low estimate of the command's memory. It only serves to exempt small commands; the decision is
+ *   based on the measured memory of the process
+ * @param neededBytes further memory that the command will allocate later
  */
 export function checkRoom(context: Context, heldBytes: number, neededBytes?: number): void {
   const { replica } = context.store;
@@ -98,12 +127,15 @@ export function checkRoom(context: Context, heldBytes: number, neededBytes?: num
   else if (!context.client.ignoresFreeMemory) replica.checkLastRoomForCommand(heldBytes, neededBytes);
 }
 
-/** Whether the present command may be refused before the last room is used, because that leaves no work half done. */
+/**
+ * Whether refusing the current command is harmless. False within `withoutRefusal`, in a transaction that may write, and
+ * in a script that has written: there is no rollback, so the work would stay half done.
+ */
 export function mayRefuse({ client, server }: Context): boolean {
   return !client.ignoresFreeMemory && !client.isInWritingTransaction && !server.scripts.hasWritten;
 }
 
-/** Runs steps whose commands `checkRoom` does not refuse. */
+/** Runs steps with `checkRoom` disabled, for work that must complete, such as the exchange of two keys in SWAPDB. */
 export function* withoutRefusal<T>({ client }: Context, steps: Steps<T>): Steps<T> {
   const before = client.ignoresFreeMemory;
   client.ignoresFreeMemory = true;
@@ -114,7 +146,10 @@ export function* withoutRefusal<T>({ client }: Context, steps: Steps<T>): Steps<
   }
 }
 
-/** The same batches, for a command that holds only one at a time. They do not count as its memory. */
+/**
+ * Passes on batches of listed elements without counting them as memory of the command. For commands that drop each
+ * batch before they read the next one.
+ */
 export function* uncounted<T>({ store }: Context, batches: Batches<T>): Batches<T> {
   for (const batch of batches) {
     store.replica.listedBytes = 0;
@@ -123,50 +158,67 @@ export function* uncounted<T>({ store }: Context, batches: Batches<T>): Batches<
 }
 
 /**
- * Whether only the large reader may hold so many bytes. While memory is short, a command would otherwise exceed the
- * budget of connections, and lose its connection, before it is large.
+ * Whether a command of this size needs the lock. The threshold is at most half of the connection budget, which shrinks
+ * while memory is short. Otherwise a command could exceed the budget, and be disconnected, before it counts as large.
  */
 export function isLarge({ server }: Context, bytes: number): boolean {
   return bytes > Math.min(LARGE_BYTES, server.connectionMemory.budgetBytes / 2);
 }
 
-/** Whether the large reader waits for keys that a client holds. That client cannot wait for it, and may be large too. */
+/**
+ * Whether the large reader is waiting for keys that `client` has locked, as RENAME does while it copies (held-keys.ts).
+ * If `client` in turn waited for the large reader, the two would deadlock. So `client` may be large at the same time.
+ */
 export function isAwaitedByLargeReader({ heldKeys, largeReader }: Context['server'], client: Client): boolean {
   return heldKeys.current?.client === client && heldKeys.waiters.has(largeReader as Client);
 }
 
-/** Waits for the end of the present large reader, if the client can wait. Must run within `withLimitedMemory`. */
+/**
+ * Takes the lock of the large reader. If another client has the lock, waits for it, or continues without it if waiting
+ * is impossible. Must run within `withLimitedMemory`, which releases the lock.
+ */
 export function* becomeLargeReader({ server, client }: Context): Steps<void> {
   // Transactions and scripts cannot wait.
   const canWait = !client.mustFinishCommand && !client.isInScript;
-  const tryToBecomeLargeReader = (): boolean => (server.largeReader ??= client) === client;
-  if (canWait) while (!tryToBecomeLargeReader() && !isAwaitedByLargeReader(server, client)) yield LATER;
-  else tryToBecomeLargeReader();
+  while (server.largeReader !== undefined && server.largeReader !== client) {
+    if (!canWait || isAwaitedByLargeReader(server, client)) return;
+    // Retry after the other clients have been served.
+    yield LATER;
+  }
+  server.largeReader = client;
 }
 
 /**
- * Counts memory that a command holds besides listed elements and its reply. Must be called within `withLimitedMemory`,
- * and before the command writes. Errors: OUT_OF_MEMORY.
+ * Adds memory to the estimate that `withLimitedMemory` cannot see by itself, such as the values that MGET has read.
+ * Must be called within `withLimitedMemory`, and before the command writes. Errors: OUT_OF_MEMORY.
  */
 export function countMemory(context: Context, bytes: number): void {
   const { client } = context;
   const heldBefore = client.commandBytes + client.unbudgetedBytes;
+  // If the command should not fail, keep its bytes out of the connection budget. Exceeding the budget would close the
+  // connection, and the client would lose the replies of its transaction.
   if (mayRefuse(context)) client.commandBytes += bytes;
-  // The budget of connections could otherwise close the connection, which loses the replies of a transaction.
   else client.unbudgetedBytes += bytes;
-  if ((heldBefore % UNCHECKED_BYTES) + bytes >= UNCHECKED_BYTES) checkRoom(context, heldBefore + bytes);
+  const isCheckDue = (heldBefore % CHECK_INTERVAL_BYTES) + bytes >= CHECK_INTERVAL_BYTES;
+  if (isCheckDue) checkRoom(context, heldBefore + bytes);
 }
 
 /**
- * Like `countMemory`, for the content of a payload, which can unpack to a hundred times its length. In a transaction it
- * does not get the last room, because the client has the payload. A script may have the only copy.
+ * Returns the callback with which RESTORE counts memory while it unpacks its payload, which can grow a hundredfold.
+ *
+ * The callback is `countMemory`, with one exception: in a transaction, RESTORE does not get the last room (see
+ * `checkRoom`). An early refusal loses no data there, because the client still has the payload. A script that has
+ * written does get the last room, because it may have the only copy, as after DUMP and DEL.
  */
 export function payloadCounter(context: Context): (bytes: number) => void {
-  let [heldBytes, checkedBytes] = [0, 0];
+  let heldBytes = 0;
+  let heldAtLastCheck = 0;
   return (bytes) => {
     if (mayRefuse(context) || context.server.scripts.hasWritten) return countMemory(context, bytes);
+    // In a transaction: bypass `checkRoom`, which would grant the last room.
     heldBytes += bytes;
-    if (heldBytes - checkedBytes >= UNCHECKED_BYTES)
-      context.store.replica.checkRoomForCommand((checkedBytes = heldBytes));
+    if (heldBytes - heldAtLastCheck < CHECK_INTERVAL_BYTES) return;
+    heldAtLastCheck = heldBytes;
+    context.store.replica.checkRoomForCommand(heldBytes);
   };
 }

@@ -11,9 +11,9 @@ import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { bytesOf } from '../../protocol/pieces.js';
 import type { ReplyWriter } from './reply-writer.js';
 
-/** Items that are written or removed at once, which takes less than a millisecond. */
+/** The number of items that one step writes or removes, which takes less than a millisecond. */
 export const ITEMS_AT_ONCE = 500;
-/** Bytes that are written at once. Items such as the entries of a stream can consist of many short texts. */
+/** A step also ends after this many bytes, because one item, such as a stream entry, can consist of many texts. */
 export const BYTES_AT_ONCE: number = 64 << 10;
 
 /** An upper bound for the bytes of an item besides its text: its header, and a score. */
@@ -21,7 +21,7 @@ const ITEM_BYTES = 50;
 /** A pop leaves this much room for the replies that follow it in a transaction. */
 const SPARE_BYTES: number = 3 * MAX_VALUE_BYTES;
 
-/** A reply that is written in parts, or a piece of one. */
+/** Collects a reply, or a section of one, outside the shared writer, which other clients use during the pauses. */
 export class ReplyParts {
   readonly #reply: ReplyWriter;
   readonly #parts: Buffer[] = [];
@@ -76,12 +76,13 @@ export class ReplyParts {
     for (const part of piece.#parts) this.keep(part);
   }
 
+  /** Appends bytes that are already encoded. */
   keep(part: Buffer): void {
     this.#parts.push(part);
     this.#bytes += part.length;
   }
 
-  /** Completes the reply, with pauses if it is long. */
+  /** Puts the collected parts back into the shared writer, to be sent. Joins them in steps if they are long. */
   *endInSteps(): Steps<void> {
     if (this.#bytes <= MAX_VALUE_BYTES) return this.#reply.appendAll(this.#parts);
     const { buffer } = yield* joinInSteps(this.#parts.splice(0));
@@ -106,7 +107,7 @@ export function* writeInParts(reply: ReplyWriter, writing: Steps<void>): Steps<v
   yield* parts.endInSteps();
 }
 
-/** The same steps, whose reply is never too long (`ReplyWriter.withoutLimit`). */
+/** Runs each step of `writing` with the size limit for replies disabled. */
 export function withoutLimit(reply: ReplyWriter, writing: Steps<void>): Steps<void> {
   return wrapEachStep(writing, (step) => reply.withoutLimit(step));
 }
@@ -150,6 +151,7 @@ export function* writeItems<T>(
     itemsInStep++;
     if (steps === undefined || !isSteps(steps)) continue;
     yield* steps;
+    // A long item counts as a full step, so pause before the next item.
     itemsInStep = ITEMS_AT_ONCE;
   }
   // Another long list may follow in the same reply. Its first items get a step of their own.
@@ -180,7 +182,7 @@ export function replyTexts<T>(
 /** Items that a command removes and replies with. */
 export interface Popped<T> {
   readonly items: readonly T[];
-  /** Whether there was a pause since the items were read, although they may be few. */
+  /** Whether the command has paused since it read the items. If so, other clients may have changed them. */
   readonly hasPaused?: boolean;
   /** Writes the header of the reply. */
   begin(this: void, count: number): void;
@@ -200,6 +202,7 @@ export interface Popped<T> {
 export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boolean> {
   const { items, begin, write, remove, isThere, sizeOf } = popped;
   if (items.length === 0) return false;
+  // Fast path: without a pause, no item can have changed.
   if (items.length <= ITEMS_AT_ONCE && popped.hasPaused !== true) {
     begin(items.length);
     items.forEach(write);
@@ -216,13 +219,15 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
     const end = Math.min(items.length, from + ITEMS_AT_ONCE);
     for (let size = 0; to < end && size < BYTES_AT_ONCE; to++) size += sizeOf(items[to] as T);
     const part = remaining(items.slice(from, to), isThere);
-    // The writer would ask for three bytes per character, however many it uses.
+    // The size was checked above. Disable the writer's own check, which assumes three bytes per character and so could
+    // still fail.
     parts.add(() => reply.withoutLimit(() => part.forEach(write)));
     part.forEach(remove);
     count += part.length;
     yield;
   }
   if (count === 0) return false;
+  // The header contains the number of popped items, so it can only be written now.
   const whole = new ReplyParts(reply);
   whole.add(() => begin(count));
   whole.append(parts);
@@ -230,7 +235,10 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   return true;
 }
 
-/** The items that are still there: none if the key has another type now. An error would lose the items popped so far. */
+/**
+ * The items that are still there. Returns none if another client has given the key another type, because throwing
+ * TYPE_CONFLICT would lose the items popped so far.
+ */
 function remaining<T>(items: readonly T[], isThere: (item: T) => boolean): T[] {
   try {
     return items.filter(isThere);

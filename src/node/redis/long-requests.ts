@@ -53,7 +53,7 @@ export function checkKeyCount(command: string, keys: number, maxKeys: number = M
   if (keys > maxKeys) throw new RedisError(`ERR ${command} can have at most ${maxKeys} keys`);
 }
 
-/** Limits the keys of a request that opens all of them in one step. Errors: ERR. */
+/** Limits the keys of a request that opens (looks up) all of them in one step, such as BLPOP. Errors: ERR. */
 export function checkOpenedKeys(keys: readonly string[]): void {
   checkKeyCount('this command', keys.length, MAX_OPENED_KEYS);
   if (keys.reduce((sum, key) => sum + key.length, 0) <= MAX_OPENED_CHARACTERS) return;
@@ -76,7 +76,7 @@ export function checkLength({ splitting }: Command, request: Request): void {
  * @param step the distance between two names in the request
  */
 export function checkNames(request: Request, first: number, step = 1): void {
-  // An escaped byte takes four bytes in the store (names.ts).
+  // A byte takes at most four bytes in the store (if names.ts escapes it), so short names need no check.
   for (let i = first; i < request.count; i += step)
     if (request.length(i) > MAX_ELEMENT_BYTES / 4) checkElement(request.name(i));
 }
@@ -92,7 +92,11 @@ export function splittingIfLong({ splitting }: Command, request: Request): Split
   return Number.isInteger(countItems(request, splitting)) ? splitting : undefined;
 }
 
-/** Errors: those of the command. Permissions, memory and `Splitting.check` are checked before anything changes. */
+/**
+ * Executes a long request in two passes. The first checks the permissions and arguments of all parts, so that an
+ * invalid request changes nothing. After a check of the memory, the second executes the parts. Errors: those of the
+ * command.
+ */
 export function* executeInParts(
   context: Context,
   command: Command,
@@ -112,7 +116,8 @@ export function* executeInParts(
   store.checkMemory();
   // A HyperLogLog does not keep its elements.
   const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
-  // The estimate can be far too high, so it must not end a transaction or script that may have removed data.
+  // Refuse the request if its items would not fit. Skip this check in a transaction or script that may already have
+  // removed data, because the estimate can be far too high.
   if (mayRefuse(context)) checkRoom(context, bytes, bytes);
   return yield* completeWrites(store, steps);
 }
@@ -142,6 +147,7 @@ function countItems(request: Request, splitting: Splitting): number {
   return (request.count - firstItemIn(request, splitting)) / (splitting.itemLength ?? 1);
 }
 
+/** Yields the short requests. Each repeats the arguments before the first item, followed by its share of the items. */
 function* partsOf(request: Request, splitting: Splitting): Generator<Request> {
   const first = firstItemIn(request, splitting);
   const { itemLength = 1 } = splitting;
@@ -169,6 +175,7 @@ function* executePart(context: Context, command: Command, part: Request, keptByt
   if (isSteps(rest))
     for (const step of rest) {
       yield step;
+      // Other clients have used the shared writer during the pause.
       before = reply.size;
     }
   return reply.cut(before);

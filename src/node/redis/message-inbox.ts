@@ -1,9 +1,10 @@
 /**
- * Receives the messages of other nodes while this node has subscribers: reads the new entries of their logs
- * (message-logs.ts), delivers them in the order of their times, and reports receipts.
+ * Receives the messages of PUBLISH from other nodes, while this node has subscribers. Each node appends its messages to
+ * its own replicated log (message-logs.ts). The inbox reads the new entries of these logs, and delivers them in
+ * timestamp order. It acknowledges them with a *receipt*: the position of the last delivered entry.
  *
- * The inbox reads further entries only after it has delivered the earlier ones. So slow deliveries need no queue here;
- * they delay the receipts, and the publishers wait (message-outbox.ts).
+ * The inbox reads further entries only after it has delivered the earlier ones, so it needs no queue. Slow deliveries
+ * delay the receipts instead, which makes the publishers wait (message-outbox.ts).
  */
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
@@ -14,13 +15,16 @@ import { bytesOfMessage, type Message, MESSAGE_BYTES, type MessageLogs, RECEIPT_
 /** The progress in the log of one node. */
 interface Reader {
   readonly node: string;
+  /** Where the next read continues; undefined: at the beginning of the log. */
   cursor: string | undefined;
   /** The size of the messages that were delivered since the last receipt. */
   unreportedBytes: number;
 }
 
+/** A log entry that was read, but is not delivered yet. */
 interface Arrival {
   readonly reader: Reader;
+  /** The time at which the entry was appended. */
   readonly at: number;
   readonly position: number;
   readonly value: unknown;
@@ -30,12 +34,15 @@ export class MessageInbox {
   readonly #logs: MessageLogs;
   readonly #turns: TurnQueue;
   readonly #deliver: (message: Message) => Steps<unknown>;
-  /** By the node; undefined while the inbox is closed. */
+  /** The reader of each publishing node; undefined while the inbox is closed. Each `open` creates a new map. */
   #readers: Map<string, Reader> | undefined;
   /** The nodes whose logs have changed since they were read. */
   readonly #changed = new Set<string>();
+  /** Whether `#receive` is scheduled or running. */
   #isReceiving = false;
-  /** Whether the inbox is closed, but the node is still among the subscribers. */
+  /**
+   * Whether the inbox is closed, but `#leave` has not yet removed this node from the replicated list of subscribers.
+   */
   #mustLeave = false;
 
   constructor(logs: MessageLogs, turns: TurnQueue, deliver: (message: Message) => Steps<unknown>) {
@@ -46,8 +53,9 @@ export class MessageInbox {
   }
 
   /**
-   * Begins to receive the messages that arrive from now on, unless it does already. Large frames must be merged before,
-   * or their old messages count as new. Errors: those of writes.
+   * Begins to receive the messages that arrive from now on; does nothing if the inbox is open. The store must have
+   * finished merging any large frames (big batches of changes from peers), or their old messages would count as new.
+   * Errors: those of a write to the store.
    */
   open(): void {
     if (this.#readers !== undefined) return;
@@ -58,10 +66,11 @@ export class MessageInbox {
     for (const node of logs.publishers()) {
       if (node === store.replica.node) continue;
       const log = logs.logOf(node);
+      // Start at the end of the log.
       const reader = { node, cursor: finish(log.sinceInSteps(undefined, Infinity)).cursor, unreportedBytes: 0 };
       readers.set(node, reader);
-      // The publisher must not wait for the delivery of the earlier entries.
-      this.#report(reader, log.lastPosition());
+      // Acknowledge the skipped entries, so that the publisher does not wait for their delivery.
+      this.#sendReceipt(reader, log.lastPosition());
       logs.clearWhenIdle(node);
     }
     this.#readers = readers;
@@ -75,7 +84,10 @@ export class MessageInbox {
     this.#leave();
   }
 
-  /** A fenced store refuses the write. The fence may be temporary, so each later message causes another attempt. */
+  /**
+   * Removes this node from the list of subscribers. That is impossible while the store is fenced (refuses all writes).
+   * The fence may be temporary, so `#noteChange` retries with each later message.
+   */
   #leave(): void {
     const { store, subscribers } = this.#logs;
     if (!this.#mustLeave || store.isFenced) return;
@@ -83,6 +95,9 @@ export class MessageInbox {
     subscribers.leave(store.replica.node);
   }
 
+  /**
+   * Called when the log of a node changes. The store must not be used within this callback, so all work is deferred.
+   */
   #noteChange(node: string): void {
     if (this.#mustLeave) this.#turns.add(() => this.#leave());
     if (this.#readers === undefined || node === this.#logs.store.replica.node) return;
@@ -92,6 +107,7 @@ export class MessageInbox {
     runInTurns(this.#turns, this.#receive());
   }
 
+  /** Reads and delivers new entries, until no changed log is left or the inbox is closed. */
   *#receive(): Steps<void> {
     try {
       for (let readers = this.#readers; readers !== undefined && this.#changed.size > 0; readers = this.#readers)
@@ -109,7 +125,10 @@ export class MessageInbox {
     }
   }
 
-  /** The new entries of the changed logs. They are sorted, so that an answer follows its question. */
+  /**
+   * Reads the new entries of the changed logs. Sorts them by time, so that a response follows the message that caused
+   * it.
+   */
   *#readChanged(readers: Map<string, Reader>): Steps<Arrival[]> {
     const arrivals: Arrival[] = [];
     const nodes = [...this.#changed];
@@ -130,17 +149,17 @@ export class MessageInbox {
     const message: unknown = EncodedValue.is(value) ? value.decode() : value;
     if (isMessage(message)) yield* this.#deliver(message);
     reader.unreportedBytes += isMessage(message) ? bytesOfMessage(message) : MESSAGE_BYTES;
-    if (reader.unreportedBytes >= RECEIPT_BYTES) this.#report(reader, position);
+    if (reader.unreportedBytes >= RECEIPT_BYTES) this.#sendReceipt(reader, position);
   }
 
   /** Reports that the entries of a log up to this position are delivered. */
-  #report(reader: Reader, position: number): void {
+  #sendReceipt(reader: Reader, position: number): void {
     const { store } = this.#logs;
     try {
       store.withLastMemory(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, position));
       reader.unreportedBytes = 0;
     } catch (error) {
-      // The store refuses writes. The next message causes another attempt; publishers wait for it only for a while.
+      // The store refuses writes. The next message retries the receipt, and publishers stop waiting after a timeout.
       if (!(error instanceof MerganserError)) throw error;
     }
   }

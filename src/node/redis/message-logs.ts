@@ -18,7 +18,7 @@ import type { Text } from './strings.js';
 const SUBSCRIBERS = 'redis/subscribers';
 const LOGS = 'redis/messages/';
 const RECEIPTS = 'redis/receipts/';
-/** The largest cap of a log. The outbox limits its log by bytes instead. */
+/** The largest capacity that a log can have. It is not meant to be reached: the outbox trims its log by bytes. */
 const MAX_MESSAGES = 1_000_000;
 const IDLE_MS = 60_000;
 /** Memory for a message, besides its channel and content. */
@@ -56,6 +56,7 @@ export class MessageLogs {
 
   /** Calls `changed` with the node of each log that changes. The store must not be used within the call. */
   watch(changed: (node: string) => void): void {
+    // The store filters by exactly three leading characters, so the callback checks the whole prefix.
     this.store.watchReservedNames(LOGS.slice(0, 3), (name) => {
       if (name.startsWith(LOGS)) changed(name.slice(LOGS.length));
     });
@@ -69,7 +70,8 @@ export class MessageLogs {
     const check = (): void => {
       // A node that refuses writes leaves the log to the other nodes.
       const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
-      // The age of the message is not used, because the clock of either node may be wrong.
+      // Compare with the previous check instead of computing the message's age, because either node's clock may be
+      // wrong.
       const isActive = newest !== undefined && newest.at !== previousAt;
       previousAt = newest?.at;
       if (isActive) return void this.#timers.after(IDLE_MS, check);

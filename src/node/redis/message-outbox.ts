@@ -1,13 +1,15 @@
 /**
- * Sends messages to the subscribers at other nodes, by appending them to the log of this node (message-logs.ts).
+ * Sends messages to the subscribers at other nodes, by appending them to this node's replicated log (message-logs.ts).
+ * The *receivers* are the other nodes that are up and have subscribers. Each acknowledges messages with a *receipt*:
+ * the position of the last log entry that it has delivered.
  *
- * The log is a sliding window. It is divided into *batches*, and a batch is removed after all subscribed nodes that are
- * up have reported its delivery. While more than `WINDOW_BYTES` remain, the outbox `isFull`, and clients that publish
- * wait. Scripts, transactions and keyspace notifications cannot wait, so the log can grow further. At the size limit of
- * a key, the oldest messages are lost.
+ * The log is a sliding window. It is divided into *batches*, and a batch is removed after all receivers have
+ * acknowledged it. While more than `WINDOW_BYTES` remain, the outbox `isFull`, and clients that publish wait. Scripts,
+ * transactions and keyspace notifications cannot wait, so the log can grow further. If it reaches the size limit of a
+ * key, the oldest messages are lost.
  *
- * A node that keeps the outbox full for `MAX_STALL_MS` without a new receipt is ignored until it sends one, or the log
- * is cleared.
+ * A receiver that keeps the outbox full for `MAX_STALL_MS` is ignored until it sends a new receipt, or the log is
+ * cleared.
  *
  * Cost: an append to a log.
  */
@@ -17,11 +19,14 @@ import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from '.
 
 /** With round trips of 100 ms, this allows about 150,000 short messages per second. */
 const WINDOW_BYTES = 4 << 20;
-/** This much stays after its delivery, for nodes that were down for a moment. */
+/** The log is not trimmed while it is this small, so that a node that was down for a moment can catch up. */
 const KEPT_BYTES = 1 << 20;
 const MAX_STALL_MS = 60_000;
 
-/** A receiver whose last receipt has kept the outbox full since a value of `performance.now()`. */
+/**
+ * Records that a receiver keeps the outbox full: the receipt at which it is stuck, and since when
+ * (`performance.now()`).
+ */
 interface Stall {
   readonly receipt: number;
   readonly since: number;
@@ -38,12 +43,16 @@ export class MessageOutbox {
   readonly #logs: MessageLogs;
   readonly #node: string;
   readonly #log: ReservedLog;
-  /** Oldest first. Entries of an earlier process belong to no batch, and are removed with the first one. */
+  /** Oldest first. Log entries from before a restart belong to no batch, and are removed with the first batch. */
   readonly #batches: Batch[] = [];
+  /** The total size of `#batches`. */
   #bytes = 0;
-  /** By the node. */
+  /** The stalled receivers, by node name. */
   readonly #stalls = new Map<string, Stall>();
-  /** By the node: a receipt from before a clear. It must not count when the new positions have passed it. */
+  /**
+   * For each receiver, a receipt that is known to predate the last clearing of the log. It is remembered because it
+   * would look valid again once the log has grown past its position.
+   */
   readonly #staleReceipts = new Map<string, number>();
 
   constructor(logs: MessageLogs) {
@@ -59,7 +68,7 @@ export class MessageOutbox {
     return this.#bytes > WINDOW_BYTES;
   }
 
-  /** Does nothing if no other node has subscribers. Errors: those of writes. */
+  /** Appends a message to the log, unless there are no receivers. Errors: those of a write to the store. */
   send(message: Message): void {
     if (!this.#hasReceivers) return;
     const log = this.#log;
@@ -67,14 +76,17 @@ export class MessageOutbox {
       log.append(message);
     } catch (error) {
       if ((error as MerganserError).code !== 'VALUE_TOO_LARGE') throw error;
+      // The log has reached the size limit of a key. Drop the old messages to make room.
       log.clear();
       log.append(message);
     }
     this.#logs.clearWhenIdle(this.#node);
+    // If this message is the only entry, the log is new or was cleared, possibly by another node.
     if (log.size() === 1) this.#forgetBatches();
     this.#addToBatch(bytesOfMessage(message));
   }
 
+  /** Counts a message in the open batch, and closes the batch when it reaches `RECEIPT_BYTES`. */
   #addToBatch(bytes: number): void {
     const isOpen = this.#batches.at(-1)?.endsAt === Number.POSITIVE_INFINITY;
     if (!isOpen) this.#batches.push({ count: 0, bytes: 0, endsAt: Number.POSITIVE_INFINITY });
@@ -87,6 +99,7 @@ export class MessageOutbox {
     this.#removeDelivered();
   }
 
+  /** Trims the acknowledged batches from the log. Above the size limit of a key, trims unacknowledged batches too. */
   #removeDelivered(): void {
     if (this.#log.size() === 0) return this.#forgetBatches();
     const deliveredUpTo = this.#deliveredUpTo();
@@ -108,7 +121,9 @@ export class MessageOutbox {
     this.#bytes = 0;
   }
 
-  /** The position up to which all receivers have delivered the entries, except those that have stalled for too long. */
+  /**
+   * The lowest receipt of all receivers. Ignores receivers that have stalled for too long; infinite if none is left.
+   */
   #deliveredUpTo(): number {
     const receipts = this.#logs.receiptsOf(this.#node).members();
     const receivers = this.#receivers();
@@ -124,7 +139,7 @@ export class MessageOutbox {
     return Math.min(...receivers.map(positionOf));
   }
 
-  /** The time since a receiver first kept the outbox full with its present receipt; 0 if it never has. */
+  /** Returns how long a receiver has been stalled at this receipt, or 0. Also records the start or end of its stall. */
   #stalledMs(node: string, receipt: number): number {
     const stall = this.#stalls.get(node);
     if (stall?.receipt === receipt) return performance.now() - stall.since;
@@ -134,7 +149,7 @@ export class MessageOutbox {
     return 0;
   }
 
-  /** Each message needs this, so it does not list the `#receivers`. */
+  /** Whether `#receivers` would return any node. Avoids building that list, because it runs for every message. */
   get #hasReceivers(): boolean {
     const { subscribers } = this.#logs;
     const count = subscribers.count();

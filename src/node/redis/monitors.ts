@@ -62,7 +62,7 @@ export class Monitors {
   }
 }
 
-/** Bytes as a text in quotes. Those that are no printable ASCII are written as in `\x0f`. */
+/** Formats bytes as a quoted string. Bytes outside printable ASCII are escaped, as in `\x0f`. */
 function quoted(bytes: Buffer): string {
   const text = bytes.toString('latin1').replaceAll(/[\\"]|[^ -~]/g, (character) => {
     return ESCAPES[character] ?? `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;

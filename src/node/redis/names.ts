@@ -42,7 +42,7 @@ export function nameOf(bytes: Buffer, start: number, end: number): string {
   return isReserved ? escapeOf(bytes[start] as number) + text.slice(1) : text;
 }
 
-/** Whether the store uses the same bytes as the name. False also for some names that need no conversion. */
+/** A quick test that these bytes need no conversion. It is conservative: false for all non-ASCII names, for example. */
 export function isPlainName(bytes: Uint8Array, start: number, end: number): boolean {
   const first = bytes[start];
   let allBits = 0;
@@ -79,6 +79,7 @@ function validText(bytes: Uint8Array): string | undefined {
   return text.includes(PRIVATE_SURROGATE) && PRIVATE_CHARACTER.test(text) ? undefined : text;
 }
 
+/** The slow path of `nameOf`: keeps each valid character, and escapes all other bytes one by one. */
 function escapedName(bytes: Uint8Array): string {
   let name = '';
   for (let at = 0; at < bytes.length;) {

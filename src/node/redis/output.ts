@@ -17,16 +17,20 @@ const MAX_COLLECTED_BYTES = 1 << 20;
 /** The state that the outputs of all connections share. */
 export class Outputs {
   collectedBytes = 0;
-  /** Spreads the writes to thousands of clients over several turns. They do not wait behind the busy clients. */
+  /**
+   * Spreads the flushes of thousands of clients over several turns. A separate queue, so that busy clients do not delay
+   * them.
+   */
   readonly turns: TurnQueue = new TurnQueue();
 }
 
+/** The output buffer of one connection. */
 export class Output {
   readonly #all: Outputs;
   readonly #write: (bytes: Buffer) => boolean;
   #parts: Buffer[] = [];
   #collectedBytes = 0;
-  #isScheduled = false;
+  #isFlushScheduled = false;
 
   /** @param write sends bytes, and returns whether their memory can be reused */
   constructor(all: Outputs, write: (bytes: Buffer) => boolean) {
@@ -38,7 +42,9 @@ export class Output {
     return this.#collectedBytes;
   }
 
-  /** Sends bytes with the next ones, or after the present turn. The caller must not overwrite them. */
+  /**
+   * Collects `bytes` until the next flush, at the latest after the current turn. The caller must not overwrite them.
+   */
   sendSoon(bytes: Buffer): void {
     if (bytes.length === 0) return;
     const isTooMuch =
@@ -46,18 +52,18 @@ export class Output {
       this.#all.collectedBytes + bytes.length >= MAX_COLLECTED_BYTES;
     if (isTooMuch) return void this.send(bytes);
     this.#collect(bytes);
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#all.turns.add(() => {
-      this.#isScheduled = false;
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }
 
-  /** Sends the collected bytes and then these. Returns whether the memory of these can be reused. */
+  /** Sends the collected bytes, followed by `bytes`. Returns whether the caller may reuse the memory of `bytes`. */
   send(bytes: Buffer): boolean {
     if (this.#collectedBytes === 0) return this.#write(bytes);
-    // Joining copies the bytes, which takes longer than another write if they are many.
+    // Join short output with the collected bytes, to save a system call. For long output, the copy would cost more.
     const isJoined = bytes.length < BATCH_BYTES;
     if (isJoined) this.#collect(bytes);
     this.flush();

@@ -9,12 +9,13 @@ import type { Engine } from '../../store/engine.js';
 import { RedisError } from './redis-error.js';
 
 /**
- * Runs steps until they end or are refused. Errors: a refusal before the first write.
+ * Runs steps until they end or throw a refusal: an expected error such as OUT_OF_MEMORY. The refusal is swallowed if
+ * the command has already written, and rethrown otherwise.
  * @param hasWrittenBefore whether the command has written before these steps
  */
 export function* untilRefused(store: Engine, steps: Steps<void>, hasWrittenBefore = false): Steps<void> {
   let hasWritten = hasWrittenBefore;
-  // Read anew after each pause, in which other clients write.
+  // `store.dot` advances with each local write. Read it again after each pause, to ignore the writes of other clients.
   let { dot } = store;
   try {
     for (const step of steps) {
@@ -24,6 +25,7 @@ export function* untilRefused(store: Engine, steps: Steps<void>, hasWrittenBefor
     }
   } catch (error) {
     const isRefusal = error instanceof MerganserError || error instanceof RedisError;
-    if (!isRefusal || !(hasWritten || store.dot !== dot)) throw error;
+    const endsEarly = isRefusal && (hasWritten || store.dot !== dot);
+    if (!endsEarly) throw error;
   }
 }

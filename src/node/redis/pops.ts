@@ -13,19 +13,19 @@ import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
 
-/** Steps of the removal of an expired key in one attempt of a blocked command: about a millisecond. */
+/** How many steps one attempt of a blocked move spends on removing an expired target: about a millisecond. */
 const REMOVAL_STEPS = 8;
 
 /** How elements of a type are popped. `End` names the two ends: left and right, or min and max. */
 export interface Popping<End extends string> {
   readonly type: BuiltIn;
-  /** As `Command.mergeNote`. */
+  /** The text for docs/redis.md about concurrent use in two regions (`Command.mergeNote`). */
   readonly mergeNote: string;
   /** The two ends, as requests name them. */
   readonly ends: readonly End[];
   /** Replies with the key and its element at one end, and removes the element. Returns false if there is none. */
   popOne(this: void, context: Context, key: string, end: End): boolean;
-  /** Removes up to `count` elements, and replies with the key and these. Returns false if there are none. */
+  /** Removes up to `count` elements, and replies with the key and the elements. Returns false if there are none. */
   popMany(this: void, context: Context, key: string, end: End, count: number): Steps<boolean>;
   /** How many of `count` elements fit into one step, if their values can be long. */
   countAtOnce?(this: void, context: Context, key: string, end: End, count: number): number;
@@ -150,8 +150,10 @@ export function blockOnKeys(
 }
 
 /**
- * Makes a blocked move remove a large expired target in portions, once the source has an element. The move itself would
- * remove the target in one step. The target can expire at any time during the wait, so each attempt looks at it.
+ * Wraps a blocking move such as BLMOVE, for the case that its target is a large expired key. The move itself would
+ * remove all old elements in one long step. Instead, once the source has an element, each attempt removes a portion and
+ * schedules a retry. The move follows when the target is gone. Every attempt checks the target, because it can expire
+ * at any time during the wait.
  */
 export function afterExpiryOf(
   source: string,
@@ -163,6 +165,7 @@ export function afterExpiryOf(
     store.type(source) === 'list' ? store.removeBeforeCreation([target]) : undefined;
   if (client.mustFinishCommand || client.isInScript) return attemptOnce(beginRemoval(), blocked, reply);
   let removal: Steps<void> | undefined;
+  /** Schedules another attempt. Set by `watch`, which the connection calls after the first attempt has failed. */
   let retry: (() => void) | undefined;
   return {
     ...blocked,
@@ -176,13 +179,14 @@ export function afterExpiryOf(
     },
     watch(changed) {
       retry = changed;
+      // If the first attempt has begun a removal, it could not schedule its retry yet.
       if (removal !== undefined) changed();
       return () => removal?.return();
     },
   };
 }
 
-/** For transactions and scripts, which do not wait for elements. The reply is that of LMOVE. */
+/** Completes the removal, and attempts the move once, like LMOVE. For transactions and scripts, which cannot block. */
 function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked, reply: ReplyWriter): Steps<void> {
   yield* removal ?? [];
   const outcome = blocked.attempt();

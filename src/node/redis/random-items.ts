@@ -14,7 +14,7 @@ const MAX_REPEATED_ITEMS = 1 << 20;
 /** The option that adds values to the reply: WITHVALUES or WITHSCORES. */
 interface ValueOption {
   readonly option: string;
-  /** A number is a score. */
+  /** Returns the value of a hash field as a text, or the score of a member as a number. */
   of(name: string): Text | number;
 }
 

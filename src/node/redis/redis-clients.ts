@@ -33,13 +33,14 @@ export class RedisClients {
   accept(socket: Socket): void {
     const server = this.#server;
     const { refusal } = this.#memory;
-    // Lost connections are no errors of the node.
+    // A lost connection is normal, so it is not reported as an error of the node.
     socket.on('error', () => socket.destroy());
     if (refusal !== undefined) {
       socket.end(`-${textOfError(refusal)}\r\n`);
       server.gateway.access.timers.after(REFUSED_MS, () => socket.destroy());
       return;
     }
+    // Raise V8's inlining limit for speed. Only the first call has an effect.
     inlineMoreCalls();
     const host = {
       server,
@@ -52,6 +53,7 @@ export class RedisClients {
     server.connectionCount++;
     const connection = new RedisConnection(host, socket, ++server.lastClientId);
     const { client } = connection;
+    // Register with the memory budget for connections, which calls `release` if it must free this client's memory.
     const consumer: Consumer = {
       purpose: 'clients',
       name: `Redis client ${connection.address}`,

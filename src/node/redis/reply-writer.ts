@@ -16,7 +16,7 @@ import { LongReplyError } from './redis-error.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
-/** A larger buffer is released with its replies, because it counts as used memory until other replies have filled it. */
+/** `take` replaces a block larger than this. It would otherwise occupy memory until later replies have filled it. */
 const MAX_KEPT_BLOCK_BYTES = 8 << 20;
 /**
  * The limit for one reply, or for all replies of a transaction. A short request can ask for a large value many times.
@@ -39,7 +39,7 @@ export class ReplyWriter {
   errorCounts: ErrorCounts | undefined;
   /** Bytes of the current reply that a long command has cut out before a pause. They count towards its limit. */
   keptBytes = 0;
-  /** Bytes that were cut out since the last reset of this counter (large-reads.ts). */
+  /** The bytes that `cut` has returned. large-reads.ts resets and reads this counter to measure a command's memory. */
   cutBytes = 0;
   #hasLimit = true;
   #maxBytes = MAX_REPLY_BYTES;
@@ -53,7 +53,7 @@ export class ReplyWriter {
     return this.#end - this.#start;
   }
 
-  /** The replies since the last call. */
+  /** Removes all written replies from the writer, and returns them without a copy. */
   take(): Buffer {
     const replies = this.#block.subarray(this.#start, this.#end);
     this.#start = this.#end;
@@ -62,7 +62,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Lets the next replies overwrite the `size` bytes that were just taken, which are still in the processor's cache.
+   * Lets the next replies overwrite the `size` bytes that `take` has just returned. Call it only if they have been
+   * sent. Reuse is faster, because this memory is still in the CPU cache.
    */
   reuse(size: number): void {
     // An oversized block is not reused, so that it fills up and is released. `take` may have released it already.
@@ -81,6 +82,8 @@ export class ReplyWriter {
     const removed = this.#block.subarray(this.#start + size, this.#end);
     this.truncate(size);
     this.cutBytes += removed.length;
+    // Usually, copy the removed bytes. If they are huge, leave the block to them and copy the remaining replies
+    // instead.
     if (removed.length <= Math.max(size, MAX_KEPT_BLOCK_BYTES)) return Buffer.from(removed);
     this.#moveToNewBlock(0);
     return removed;
@@ -161,7 +164,9 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /** A number or an ID as a bulk string, in ASCII. Like an integer it always fits, so it may follow a write. */
+  /**
+   * A number or an ID as a bulk string, in ASCII. Skips the size limit, so it cannot fail after a command has written.
+   */
   shortBulk(text: string): void {
     this.#number(BULK, text.length);
     this.#reserve(text.length + NUMBER_BYTES);
@@ -224,7 +229,7 @@ export class ReplyWriter {
     this.#number(this.respVersion === 3 ? SET : ARRAY, count);
   }
 
-  /** Begins a message that is no reply. Its items must follow. */
+  /** Begins a pushed message, such as one for a subscriber. Its items must follow. */
   push(count: number): void {
     this.#number(this.respVersion === 3 ? PUSH : ARRAY, count);
   }
@@ -303,7 +308,10 @@ export class ReplyWriter {
     }
   }
 
-  /** Calls `write`, which may exceed the limit. For data that a command has already taken, in an amount that it limits. */
+  /**
+   * Calls `write` with the size limit disabled. For replies that must not fail, such as elements that are already
+   * popped. The caller must bound the size itself.
+   */
   withoutLimit<T>(write: () => T): T {
     this.#hasLimit = false;
     try {

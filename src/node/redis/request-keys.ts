@@ -31,19 +31,21 @@ export function checkPermissions(permissions: Permissions, command: Command, req
  * @param step the distance between two keys, the first of which is argument 1
  */
 export function checkKeys(request: Request, step = 1): void {
-  // An escaped byte takes four bytes in the store (names.ts), and so does the prefix of a database.
+  // Short keys need no check: a byte takes at most four bytes in the store (names.ts), and the database prefix adds
+  // four.
   for (let i = 1; i < request.count; i += step) if (request.length(i) >= MAX_KEY_BYTES / 4) checkKey(request.key(i));
 }
 
-/** Whether a request must neither begin nor continue, because another client holds keys (held-keys.ts). */
+/** Whether a request must wait, because another client holds (has locked) keys that it may write (held-keys.ts). */
 export function mayWriteHeldKey(context: Context, request: Request): boolean {
   const hold = context.server.heldKeys.current;
   if (hold === undefined || hold.client === context.client) return false;
+  // Only one client can hold keys at a time, so a command that needs its own hold waits even for unrelated keys.
   const needsHold = context.client.queue === undefined && commandFor(context, request)?.holdsTarget === true;
   return needsHold || mayWrite(context, request, hold.includes);
 }
 
-/** Whether a request may change one of some keys, if it is executed now. */
+/** Whether executing a request now may change a key that `includes` selects. False if MULTI only queues the request. */
 export function mayWrite(context: Context, request: Request, includes: (key: string) => boolean): boolean {
   const command = commandFor(context, request);
   if (command === undefined || (context.client.queue !== undefined && command.isNeverQueued !== true)) return false;
@@ -51,7 +53,7 @@ export function mayWrite(context: Context, request: Request, includes: (key: str
   return keysOf(context, request)?.some(includes) ?? true;
 }
 
-/** The keys that a request uses; undefined if it may use any, or has very many. None for a malformed request. */
+/** The keys that a request uses; empty if it is malformed. Undefined means that the caller must assume any key. */
 export function keysOf(context: Context, request: Request): readonly string[] | undefined {
   const command = commandFor(context, request);
   if (command === undefined) return [];
@@ -59,7 +61,7 @@ export function keysOf(context: Context, request: Request): readonly string[] | 
   request.keyPrefix = context.client.keyPrefix;
   try {
     const positions = keyPositionsIn(request, command.keys);
-    // A long command is examined after each pause, which would take too long for very many keys.
+    // Do not decode very many keys, because this function runs again after each pause of a long command.
     return positions.length > ITEMS_AT_ONCE ? undefined : positions.map((i) => request.key(i));
   } catch (error) {
     if (error instanceof RedisError) return [];
@@ -67,7 +69,7 @@ export function keysOf(context: Context, request: Request): readonly string[] | 
   }
 }
 
-/** Undefined for a malformed request, whose execution reports the error. */
+/** The command or subcommand of a request. Undefined for a malformed request; executing it reports the error. */
 function commandFor({ commands }: Context, request: Request): Command | undefined {
   const parent = commands.get(request.word(0));
   const command = parent?.subcommands?.()[request.word(1)] ?? parent;

@@ -18,7 +18,7 @@ import { RedisError } from './redis-error.js';
 
 /** The limit for one argument, except the payload of RESTORE. The store has lower limits, and reports those itself. */
 const MAX_ARGUMENT_BYTES = 16 << 20;
-/** Has room for RESTORE with the longest reply of DUMP, a key and options. */
+/** The limit for one request. Large enough for RESTORE with the longest reply of DUMP, a key and options. */
 const MAX_REQUEST_BYTES = (64 << 20) + 4096;
 const MAX_ARGUMENTS = 1 << 20;
 const MAX_LINE_BYTES = 64 << 10;
@@ -50,7 +50,7 @@ const NOTHING = Buffer.alloc(0);
 const WORDS = /\s*(?:"(?<escaped>(?:\\.|[^"\\])*)"(?=\s|$)|'(?<literal>(?:\\'|[^'])*)'(?=\s|$)|(?<plain>[^\s"']+))/gsy;
 /** Lines of HTTP requests: the first one, which has a method and a path, and the header that every browser sends. */
 const HTTP_LINE = /^\s*(?:\S+ \/\S* HTTP\/\d|post\s|host:)/i;
-/** No text contains a lower byte. The headers of TLS and STUN do, before any bytes that a web page can choose. */
+/** A byte below TAB marks a line as binary data. The headers of TLS and STUN contain such bytes (see `#readLine`). */
 const TAB = 9;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
@@ -83,7 +83,10 @@ export class RequestReader {
     return this.#bytes.length + this.#pieceBytes + POSITION_BYTES * this.request.starts.length;
   }
 
-  /** After `next` has returned false: whether another call can continue without further bytes. */
+  /**
+   * Whether `next` has returned false only because it reached `JOINED_AT_ONCE`. The caller must then call `next` again,
+   * without waiting for further bytes.
+   */
   get isJoining(): boolean {
     return this.#pieceBytes > 0 && this.usedBytes >= this.#neededBytes;
   }
@@ -97,7 +100,8 @@ export class RequestReader {
       this.#at -= this.#start;
       this.#start = 0;
     } else {
-      // The first piece usually completes the request, and is not kept.
+      // A small buffer keeps its whole Node.js buffer pool alive, so copy waiting pieces out of their pools. Skip the
+      // copy for the first piece, which usually completes the request and is joined at once.
       this.#pieces.push(this.#pieceBytes === 0 ? bytes : unpooled(bytes));
       this.#pieceBytes += bytes.length;
       if (this.#pieces.length > FREE_PIECES + this.#pieceBytes / BYTES_PER_PIECE)
@@ -226,6 +230,10 @@ export class RequestReader {
     return true;
   }
 
+  /**
+   * Reads one byte string, and adds its position to `request`. Returns false, and consumes nothing, if it is
+   * incomplete.
+   */
   #readArgument(): boolean {
     const { request } = this;
     const before = this.#at;
@@ -286,12 +294,12 @@ export class RequestReader {
     const lengthSoFar = (end < 0 ? this.#bytes.length : end) - this.#start;
     if (lengthSoFar > MAX_LINE_BYTES) throw protocolError('too big inline request');
     if (end < 0) return false;
-    // A web page can make a browser send binary messages that contain lines of commands: in the session ID of a TLS
-    // handshake, or in the user name of a STUN request (WebRTC).
+    // Refuse binary data, to prevent cross-protocol attacks. A web page can make a browser send lines of commands in
+    // the session ID of a TLS handshake, or in the user name of a STUN request (WebRTC).
     if (this.#bytes.subarray(this.#at, end).some((byte) => byte < TAB))
       throw protocolError('binary data in inline request; use RESP, and TLS only if the node has a certificate');
     const line = this.#bytes.toString('latin1', this.#at, end);
-    // A web page could otherwise send an HTTP request to this port, with commands in its body.
+    // Refuse HTTP too, because a web page could send a request to this port with commands in its body.
     if (HTTP_LINE.test(line))
       throw new RedisError('ERR this port serves only Redis clients; send HTTP requests to the port of --listen');
     const words = wordsOf(line);

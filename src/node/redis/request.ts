@@ -72,7 +72,9 @@ export class Request {
     return false;
   }
 
-  /** Whether the request ends before argument `i`, or with it and it is one of these words. */
+  /**
+   * Checks an optional last argument at position `i`: it must be absent or one of `words`, and nothing may follow it.
+   */
   endsWithOptional(i: number, ...words: readonly string[]): boolean {
     return this.count === i || (this.count === i + 1 && words.includes(this.word(i)));
   }
@@ -120,8 +122,8 @@ export class Request {
   }
 
   /**
-   * An index or a count. Clients send the largest integer of 64 bits for "all", and beyond ±2^53 every such number has
-   * the same effect. Errors: as `bigint`.
+   * A 64-bit index or count, clamped to the safe integers of JavaScript. Clients send the largest 64-bit integer to
+   * mean "all", and clamping keeps that meaning. Errors: as `bigint`.
    */
   clamped(i: number, error: string = NOT_INTEGER): number {
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(this.bigint(i, error)), Number.MAX_SAFE_INTEGER));

@@ -24,16 +24,16 @@ import { type Text, textInSteps } from './strings.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_ELEMENTS = 10_000;
-/** Fewer than elements, because each key is a cache miss. */
+/** A page visits fewer keys than elements, because each key is a cache miss. */
 const MAX_VISITED_KEYS = 4000;
-/** A page of keys reads so many cells of the hash index at a time; it takes larger ranges if it needs more keys. */
+/** `scanKeys` reads the hash index in ranges. Their size doubles from `FIRST_RANGE` up to `LARGEST_RANGE` cells. */
 const FIRST_RANGE = 16;
 const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
- * The lower limit for the COUNT of elements. A key with at most this many is listed in one page. Only in larger keys
- * are the cells in ascending order, as the cursor requires.
+ * A smaller COUNT of elements is raised to this, so that a small key is always listed in one page. A cursor would not
+ * work there, because only larger keys keep their cells in ascending order.
  */
 const SMALL_KEY_ELEMENTS = 64;
 /** Cell numbers begin with 1. In a lookup, this means no cell, or no parent. */
@@ -107,7 +107,7 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
   replica.resolveTree(container);
   const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
   const visited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
-  // One cell more than is visited: the next page begins with it.
+  // Fetch one extra cell, which becomes the cursor of the next page.
   const page = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, visited + 1);
   const found: Found[] = [];
   for (const cell of page.slice(0, visited))
@@ -155,7 +155,8 @@ export function* replyPage(
     // Another client may have removed the element during a pause.
     else if (value !== undefined) texts.push(bytesOfName(name), value);
     const length = value?.length ?? 0;
-    reply.checkRoom((bytes += length));
+    bytes += length;
+    reply.checkRoom(bytes);
     if (length > LARGE_BYTES || (i + 1) % ITEMS_AT_ONCE === 0) yield;
   }
   const begin = (): void => {
@@ -173,14 +174,15 @@ interface Found {
 }
 
 /**
- * Lists the first `count` names that match the pattern, and further ones with the same position as the last.
- * @param next the cursor after all of `found`
+ * Lists the first `count` names that match the pattern. Keys with the same hash share a position, and a cursor cannot
+ * point between them, so the page includes all of them even beyond `count`.
+ * @param next the cursor to return if the page uses up `found`
  */
 function* pageOf(found: readonly Found[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
   const names: string[] = [];
   let last = NO_CURSOR;
   for (const { position, name } of found) {
-    // Not `position` itself: that would reveal the hash of a key which the client may have no permission to read.
+    // Continue at `last + 1`. Returning `position` would reveal the hash of a key that the client may not read.
     if (names.length >= count && position !== last) return { next: last + 1, names };
     if (pattern === undefined || pattern.matches(name)) {
       names.push(name);

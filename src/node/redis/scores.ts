@@ -26,8 +26,9 @@ export function setScore(sorted: Sorted, member: string, score: number): void {
 }
 
 /**
- * Like `setScore`. A score that the member has already is written too, so that it wins over an earlier change or removal
- * that has not arrived from another region. As in Redis, that is no change for WATCH.
+ * Like `setScore`, but an unchanged score does not count as a change for WATCH, as in Redis. The score is still
+ * written, so that it wins over an earlier change or removal that is in flight from another region.
+ * @param before the current score of the member
  */
 export function setScoreAgainIfSame(
   store: Engine,

@@ -16,6 +16,7 @@ import { Scripts } from './scripts/scripts.js';
 import { Settings } from './settings.js';
 
 export class Server {
+  /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
   readonly gateway: Gateway;
   readonly connectionMemory: ConnectionMemory;
   readonly channels: Channels;
@@ -32,11 +33,13 @@ export class Server {
    * Whether a SET in the current batch of requests has read the wall clock. Later ones in the batch reuse that time.
    */
   hasReadClock = false;
-  /** The client whose command may hold much memory now (large-reads.ts). */
+  /** A lock that lets one command at a time hold much memory: the client that has it, if any (large-reads.ts). */
   largeReader: Client | undefined;
   /** Clients whose connection has closed while their command, which changes data, is still running. */
   readonly departed: Set<Client> = new Set();
+  /** The clients that are blocked in commands such as BLPOP. */
   readonly waiting: WaitingClients;
+  /** The write lock of long commands such as RENAME. */
   readonly heldKeys: HeldKeys = new HeldKeys();
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */

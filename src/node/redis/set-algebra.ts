@@ -61,11 +61,12 @@ export function zeroIfNaN(n: number): number {
   return Number.isNaN(n) ? 0 : n;
 }
 
-/** @param limit the search ends with so many members */
+/** The members that all inputs have, with their aggregated scores. Stops after `limit` members. */
 export function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit: number = Infinity): Steps<Scores> {
   const [smallest, ...others] = inputs.toSorted((a, b) => a.size - b.size);
   const common = new Map<string, number>();
   let lookups = 0;
+  /** The aggregated score of a member; undefined if one of the other inputs lacks the member. */
   function* totalOf({ member, score }: Scored): Steps<number | undefined> {
     let total = score;
     for (const other of others) {
@@ -77,6 +78,7 @@ export function* intersection(inputs: readonly Input[], aggregate: Aggregate, li
     return total;
   }
   for (const batch of smallest?.members() ?? []) {
+    // `members` yields either an array of members, or a request to pause, which is passed on below.
     for (const item of typeof batch === 'object' ? batch : []) {
       const total = yield* totalOf(item);
       if (total !== undefined) common.set(item.member, total);
@@ -87,13 +89,18 @@ export function* intersection(inputs: readonly Input[], aggregate: Aggregate, li
   return common;
 }
 
+/** The members of the first input that no other input has, with their scores. */
 export function* difference([first, ...others]: readonly Input[]): Steps<Scores> {
   const rest = new Map<string, number>();
   if (first !== undefined) yield* mapInSteps(first.members(), ({ member, score }) => void rest.set(member, score));
   for (const other of others) {
     if (rest.size === 0) break;
+    // Iterate over the smaller of the two sides.
     if (other.size < rest.size) yield* mapInSteps(other.members(), ({ member }) => void rest.delete(member));
-    else yield* forEachInSteps(rest.keys(), (member) => other.scoreOf(member) === undefined || rest.delete(member));
+    else
+      yield* forEachInSteps(rest.keys(), (member) => {
+        if (other.scoreOf(member) !== undefined) rest.delete(member);
+      });
     yield;
   }
   return rest;

@@ -17,24 +17,31 @@ export function* replyValues(context: Context, names: readonly string[], read: (
   const values: unknown[] = [];
   let bytes = 0;
   let mayBeLarge = false;
+  // First read all values without a pause. Only long values are still encoded, and only their size is counted.
   while (values.length < names.length) {
     const value = read(names[values.length] as string);
     values.push(value);
     if (!EncodedValue.is(value)) continue;
-    reply.checkRoom((bytes += value.encoded.length));
+    bytes += value.encoded.length;
+    reply.checkRoom(bytes);
     if (mayBeLarge) countMemory(context, value.encoded.length);
     else if (isLarge(context, bytes)) {
-      // The values are read anew after the wait, so that waiting clients hold none of them.
+      // Only one command at a time may hold this much memory (large-reads.ts), so wait for that permission. Drop the
+      // values and start over afterwards, so that a waiting client holds none of them.
       values.length = bytes = 0;
       yield* becomeLargeReader(context);
       mayBeLarge = true;
     }
   }
+  // Then convert the values that take long, with pauses. In `bytes`, the length of each text replaces the encoded
+  // length.
   for (const [i, value] of values.entries()) {
     if (!needsSteps(value)) continue;
     if (EncodedValue.is(value)) bytes -= value.encoded.length;
-    const text = (values[i] = yield* textInSteps(value));
-    reply.checkRoom((bytes += text?.length ?? 0));
+    const text = yield* textInSteps(value);
+    values[i] = text;
+    bytes += text?.length ?? 0;
+    reply.checkRoom(bytes);
   }
   yield* replyTexts(reply, values, textOf);
 }

@@ -61,7 +61,7 @@ function scoreBound(text: string): { readonly score: number; readonly isExclusiv
   return { score: storedScore(score), isExclusive };
 }
 
-/** Valid if all members have the same score, as in Redis. */
+/** The ranks between two names. As in Redis, the result is meaningful only if all members have the same score. */
 function ranksByName(sorted: Sorted, min: Buffer, max: Buffer): Ranks {
   const size = sorted.size();
   return [rankOfBound(sorted, size, min, 'min'), rankOfBound(sorted, size, max, 'max')];

@@ -64,14 +64,14 @@ export interface Bound {
   readonly isExcluded: boolean;
 }
 
-/** A time without a sequence number stands for its first ID. Errors: ERR. */
+/** Parses the start of a range. A time without a sequence number stands for the first ID of that time. Errors: ERR. */
 export function lowerBound(text: string): Bound {
   const bound = parseBound(text, '0');
   if (bound.isExcluded && bound.id === LAST_ID) throw new RedisError('ERR invalid start ID for the interval');
   return bound;
 }
 
-/** A time without a sequence number stands for its last ID. Errors: ERR. */
+/** Parses the end of a range. A time without a sequence number stands for the last ID of that time. Errors: ERR. */
 export function upperBound(text: string): Bound {
   const bound = parseBound(text, LAST_SEQUENCE);
   if (bound.isExcluded && bound.id === FIRST_ID) throw new RedisError('ERR invalid end ID for the interval');
@@ -133,6 +133,9 @@ export function textsOf(value: unknown): (Text | undefined)[] {
   return texts;
 }
 
+/**
+ * The fields of a stored entry: the inverse of `valueOfFields`. Any other value becomes the single field `VALUE_FIELD`.
+ */
 function pairsOf(value: unknown): Iterable<Field> {
   // The contents of the fields stay encoded, which is faster to convert.
   if (EncodedValue.is(value)) return fieldsOf(value) ?? pairsOf(value.decode());
@@ -169,7 +172,7 @@ function* writeLongFields(reply: ReplyWriter, value: EncodedValue): Steps<void> 
   );
 }
 
-/** Like `pairsOf`, for a value that is no object. The contents of the fields stay encoded. */
+/** Like `pairsOf`, in steps, for a value that is not an object. The contents of the fields stay encoded. */
 function* listedPairs(value: EncodedValue): Steps<Field[]> {
   const pairs: Field[] = [];
   const items = itemsOf(value);
@@ -178,7 +181,8 @@ function* listedPairs(value: EncodedValue): Steps<Field[]> {
     const parts = EncodedValue.is(item) ? itemsOf(item) : undefined;
     const [first, content, third] = parts ?? [];
     const name = EncodedValue.is(first) && !first.isNested ? first.decode() : first;
-    if (typeof name !== 'string' || content === undefined || third !== undefined) return [[VALUE_FIELD, value]];
+    const isPair = content !== undefined && third === undefined;
+    if (typeof name !== 'string' || !isPair) return [[VALUE_FIELD, value]];
     pairs.push([name, content]);
     if (pairs.length % ITEMS_PER_STEP === 0) yield;
   }
@@ -269,12 +273,16 @@ export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void>
   yield* sendFound(context, yield* read);
 }
 
-/** One attempt of a blocking read (`Blocked.attempt`). It finds the entries without a pause, as others may want them. */
+/**
+ * One attempt of a blocking read. It finds the entries without a pause, because other clients may compete for them.
+ * Returns false if there are none, true if the reply is complete, or else the steps that write the rest of the reply.
+ */
 export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | Steps<void> {
   const found = finishWithinMemory(context, read);
   if (found.length === 0) return false;
   const steps = sendFound(context, found);
-  return steps.next().done === true || steps;
+  const isComplete = steps.next().done === true;
+  return isComplete || steps;
 }
 
 function* sendFound(context: Context, found: readonly Found[]): Steps<void> {

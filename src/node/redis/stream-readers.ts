@@ -29,17 +29,20 @@ export class StreamReaders {
     return this.#readers.size;
   }
 
-  /** The reader that continues after this ID. */
+  /**
+   * Returns a reader for the entries after `id`: the client's previous reader if it stopped at `id`, or else a new one.
+   */
   open(stream: Stream, id: string): StreamReader {
     const known = this.#readers.get(stream.key);
-    // If the last reply has failed, for example for lack of memory, the client has not received its entries.
+    // `rewind` is still set if the last reply has failed, for example for lack of memory. The client has not received
+    // those entries, so read them again.
     if (known?.last === id) known.rewind?.();
     const reader = known?.last === id ? known.reader : stream.readAfter(id);
     this.#set({ reader, last: id, rewind: reader.markPosition() });
     return reader;
   }
 
-  /** @param last the last ID that the client now receives */
+  /** Records that a reply up to the ID `last` is complete, so that the next `open` does not rewind the reader. */
   noteSent(reader: StreamReader, last: string): void {
     this.#set({ reader, last });
   }

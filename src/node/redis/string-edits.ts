@@ -38,7 +38,10 @@ export function editableCopy(bytes: Uint8Array, minLength: number): Buffer {
   return copy.fill(0, bytes.length);
 }
 
-/** Like `storedValueOf` (strings.ts), but encoded, for up to MAX_VALUE_BYTES. Valid as long as an `editableCopy`. */
+/**
+ * Encodes an edited string of up to MAX_VALUE_BYTES for the store: as a text if it is valid UTF-8, or else as bytes.
+ * The result is in the shared buffer, so it is valid only until the next call of this function or of `editableCopy`.
+ */
 export function encodedEdit(bytes: Uint8Array): EncodedValue {
   const buffer = sharedBuffer();
   header.restart();

@@ -118,13 +118,14 @@ export class Strings {
   }
 
   *#replaceInSteps(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> {
-    // These two checks throw if the store would refuse the write. The old elements must then stay.
+    // Check the size of the values and the free memory first, so that a refused write leaves the old elements in place.
     for (const value of values) toStorable(storedValueOf(value));
     if (values.length > 0) this.#store.checkMemory();
     for (const key of keys) {
       if (!isString(this.#store.type(key))) yield* this.deleteInSteps(key);
       yield;
     }
+    // The old content is gone, so let the write use the node's memory reserve if memory has become full meanwhile.
     this.#store.withLastMemory(write);
   }
 
@@ -140,14 +141,15 @@ export class Strings {
 
   /**
    * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
-   * @param move as in `Engine.deleteInSteps`; it does not protect a counter that a register hides
+   * @param move given if the key was just copied, as by RENAME. Writes that are newer than the copy are then preserved,
+   *   except those to a counter that a register hides
    */
   *deleteInSteps(key: string, move?: Move): Steps<void> {
     const store = this.#store;
     yield* store.removeExpiredInSteps(key) ?? [];
     const type = store.type(key);
-    // The deletion of a register is a later write itself, so a hidden counter is deleted without `move`.
     yield* store.deleteInSteps(key, move);
+    // Delete a hidden counter without `move`, because deleting the register has itself been a write after the copy.
     if (type === 'register' && store.type(key) === 'counter') store.delete(key);
   }
 
@@ -160,7 +162,10 @@ export class Strings {
     yield* this.deleteInSteps(key);
   }
 
-  /** For an edited string. A long one is stored encoded, so that the next edit need not convert it. */
+  /**
+   * Stores an edited string, and keeps the key's expiry. A long string stays encoded, so the next edit need not convert
+   * it.
+   */
   setKeepingExpiry(key: string, value: Uint8Array): void {
     const isLong = value.length >= LARGE_BYTES && value.length <= MAX_VALUE_BYTES;
     if (isLong && !this.#hasOtherType(key)) this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
@@ -253,14 +258,14 @@ export function checkValues(request: Request, first: number, step = 1): void {
     if (request.length(i) > MAX_VALUE_BYTES / 2) toStorable(storedValueOf(request.bytesAt(i)));
 }
 
-/** What Redis clients receive for the value of a register, or of a field. */
+/** Converts the value of a register or field to the string that Redis clients receive. */
 export function textOf(value: unknown): Text | undefined {
   if (EncodedValue.is(value)) return value.isNested ? finish(textInSteps(value)) : textOf(value.decode());
   if (value === undefined || typeof value === 'string' || value instanceof Uint8Array) return value;
   return JSON.stringify(toJson(value));
 }
 
-/** Like `textOf`, with pauses. @param value may still be encoded, or the steps that list a set */
+/** Like `textOf`, with pauses. `value` can also be a generator that lists the elements of a set. */
 export function* textInSteps(value: unknown): Steps<Text | undefined> {
   if (!needsSteps(value)) return textOf(value);
   if (!EncodedValue.is(value)) return textOf(yield* value as Steps<unknown>);
@@ -288,7 +293,7 @@ export function needsSteps(value: unknown): boolean {
   return typeof value === 'object' && (EncodedValue.is(value) ? value.isNested : isSteps(value));
 }
 
-/** Replies with one value, in steps if it is long. @param value as for `textInSteps` */
+/** Replies with one value, in steps if it is long. Accepts the same values as `textInSteps`. */
 export function replyValue(reply: ReplyWriter, value: unknown): Steps<void> | void {
   return needsSteps(value) ? replyInSteps(reply, value) : reply.bulk(textOf(value));
 }

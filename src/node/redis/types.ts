@@ -21,7 +21,7 @@ export function redisTypeOf(type: string | undefined): string {
   return type === undefined ? 'none' : (NAMES[type] ?? type);
 }
 
-/** Any read of a handle checks the type of its key. Errors: TYPE_CONFLICT (WRONGTYPE) if the key has another type. */
+/** Throws TYPE_CONFLICT (WRONGTYPE) if the handle's key has another type. Any read checks that, so `size` will do. */
 export function checkType(handle: { size(): number }): void {
   handle.size();
 }

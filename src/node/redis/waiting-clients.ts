@@ -1,11 +1,16 @@
 /**
- * Clients whose commands wait for elements, such as BLPOP. The clients of a key are served in the order in which they
- * began to wait. When a Redis client of this node adds elements, that happens before the next command of any client.
- * Changes by other regions, by SDK clients and over HTTP reach them in a later turn, through a watcher of the key. That
- * also holds for the remaining clients if very many wait, because an attempt takes time for each key of its command.
+ * Wakes the clients that are blocked in a command such as BLPOP or XREAD. Each key has a FIFO queue of *waiters*. When
+ * the key changes, its queue is *served*: one waiter after the other attempts its command again.
  *
- * Cost: nothing while no client waits; then a lookup for each key that a command changes. A pushed element costs one
- * attempt, however many clients wait for it. A stream stays when it is read, so each of its clients makes an attempt.
+ * A change reaches the queue on two paths:
+ *
+ * - Immediate: after a command of a Redis client of this node, execution.ts calls `noteChange` for each key, and
+ *   connection.ts calls `serve`. The waiters thus get a pushed element before any later command can take it.
+ * - Deferred: the store has a watcher on each key with a queue. The watcher fires for every change, including changes
+ *   by other regions, SDK clients and HTTP requests. The queue is then served in a later turn of the event loop.
+ *
+ * Cost: nothing while no client waits; otherwise a lookup for each key that a command changes. A pushed element costs
+ * one attempt, however many clients wait for it. Reading a stream removes nothing, so all its waiters make an attempt.
  */
 import { MerganserError } from '../../base/error.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
@@ -14,16 +19,19 @@ import { type Cleanup, CleanupQueue } from '../clients/cleanup-queue.js';
 import { runInTurns, type TurnQueue } from '../clients/turn-queue.js';
 import type { InternalErrors } from '../internal-errors.js';
 
-/** No further client is served at once if those before it wait for so many keys together. */
-const KEYS_AT_ONCE = 5000;
-/** Measured memory of the queue and the watcher of a key, besides its name. */
+/**
+ * Limits how long one call of `serve` blocks the event loop. The *cost* of a waiter is the number of keys in its
+ * command, because an attempt examines all of them.
+ */
+const MAX_SERVE_COST = 5000;
+/** The memory of one key's queue and watcher, as measured, without the name of the key. */
 const KEY_BYTES = 1000;
 
-/** A command waits until one of the keys has elements of the type. */
+/** The condition for which a command waits: one of `keys` has the type `type`, and has elements. */
 export interface Wait {
   readonly type: BuiltIn;
   readonly keys: readonly string[];
-  /** Whether the wait ends with an error if one of the keys is removed. */
+  /** True for XREADGROUP, which needs its keys to exist: it must also wake up if one is removed, to report an error. */
   readonly endsWithKey?: boolean;
 }
 
@@ -38,30 +46,37 @@ function keyBytes(key: string): number {
 
 interface Waiter {
   readonly wait: Wait;
-  /** Tries to complete the waiting command. Undefined after the end of the wait, while it leaves its queues. */
+  /**
+   * Retries the blocked command. Set to undefined when the wait ends. A waiter with many keys leaves its queues only
+   * gradually, and must be skipped meanwhile.
+   */
   attempt: (() => void) | undefined;
 }
 
 /** The clients that wait for one key. */
 interface Queue {
+  /** Oldest first. */
   readonly waiters: Set<Waiter>;
-  /** For each type that they expect, the function that removes the watcher of the key. */
+  /** The functions that remove the watchers of the key. There is one watcher for each type that waiters expect. */
   readonly unwatchers: Map<BuiltIn, () => void>;
 }
 
 export class WaitingClients {
   readonly #store: Engine;
+  /** Runs work in later turns of the event loop. */
   readonly #turns: TurnQueue;
+  /** Removes ended waiters from their queues, spread over several turns if they have many keys. */
   readonly #cleanups: CleanupQueue;
-  /** By key. */
+  /** The queue of each key that has waiters. */
   readonly #queues = new Map<string, Queue>();
-  /** By key, the number of waits that end if it is removed. */
+  /** For each key, the number of waiters that need it to exist (`Wait.endsWithKey`). Has no entries with 0. */
   readonly #neededKeys = new Map<string, number>();
-  /** The keys with clients that commands have changed since the last `serve`. */
-  readonly #changed = new Set<string>();
-  /** The keys whose watchers were called, and whose clients are served in later turns. */
-  readonly #reported = new Set<string>();
-  #isServingReported = false;
+  /** Immediate path: the changed keys that the next call of `serve` handles. */
+  readonly #readyKeys = new Set<string>();
+  /** Deferred path: the changed keys that `#serveDeferred` handles. */
+  readonly #deferredKeys = new Set<string>();
+  /** Whether `#serveDeferred` is scheduled or running. */
+  #isDeferredScheduled = false;
   /** Number of waiting clients. */
   count = 0;
 
@@ -71,9 +86,9 @@ export class WaitingClients {
     this.#cleanups = new CleanupQueue(turns, internalErrors);
   }
 
-  /** Whether a changed key may complete a command. */
+  /** Whether `serve` has work to do. */
   get isAnyReady(): boolean {
-    return this.#changed.size > 0;
+    return this.#readyKeys.size > 0;
   }
 
   /** Number of keys for which clients wait. */
@@ -87,8 +102,10 @@ export class WaitingClients {
   }
 
   /**
-   * Adds a waiting client. Returns a function that ends the wait. Errors: those of `watch`; then nothing has changed.
-   * @param wait undefined if the client waits for no key, and only counts
+   * Adds a waiting client. Returns a function that ends the wait; the caller must call it exactly once, also after a
+   * successful attempt. Errors: as `Engine.watch`; the client is then not added.
+   * @param wait undefined for a command that waits for no key, such as WAIT. The client is then only added to `count`
+   * @param attempt retries the command; called when one of its keys has changed
    */
   add(wait: Wait | undefined, attempt: () => void): () => void {
     const waiter: Waiter | undefined = wait && { wait, attempt };
@@ -98,6 +115,7 @@ export class WaitingClients {
       waiter.attempt = undefined;
       this.#cleanups.add(this.#dequeue(waiter));
     };
+    // Free as much memory of ended waits as the new wait takes, so that the cleanup backlog stays bounded.
     this.#cleanups.free(waitBytes(wait));
     this.count++;
     try {
@@ -109,18 +127,22 @@ export class WaitingClients {
     return remove;
   }
 
+  /** Appends a waiter to the queue of each of its keys. Creates missing queues and watchers. */
   #enqueue(waiter: Waiter): void {
     const { type, keys, endsWithKey } = waiter.wait;
     if (endsWithKey === true) for (const key of keys) this.#countNeeded(key, 1);
     for (const key of keys) {
       const queue: Queue = this.#queues.get(key) ?? { waiters: new Set(), unwatchers: new Map() };
-      const unwatch = queue.unwatchers.get(type) ?? this.#store.watch(type, key, () => this.#report(key));
-      queue.unwatchers.set(type, unwatch);
+      if (!queue.unwatchers.has(type)) {
+        const unwatch = this.#store.watch(type, key, () => this.#defer(key));
+        queue.unwatchers.set(type, unwatch);
+      }
       queue.waiters.add(waiter);
       this.#queues.set(key, queue);
     }
   }
 
+  /** Undoes `#enqueue`, one key at a time. Yields the freed bytes after each key, for `#cleanups`. */
   *#dequeue(waiter: Waiter): Cleanup {
     const { keys, endsWithKey } = waiter.wait;
     for (const key of keys) {
@@ -141,41 +163,52 @@ export class WaitingClients {
     else this.#neededKeys.set(key, count);
   }
 
-  /** Records that a command has changed a key. */
+  /** Records that a command has changed a key, so that the next call of `serve` serves its queue. */
   noteChange(key: string): void {
-    if (this.#queues.has(key)) this.#changed.add(key);
+    if (this.#queues.has(key)) this.#readyKeys.add(key);
   }
 
-  /** Serves the clients of the changed keys. An attempt such as BLMOVE can change further ones, which follow. */
+  /**
+   * Serves the queues of all ready keys. A woken command can make further keys ready, as BLMOVE does by pushing to its
+   * target. The loop visits these keys too.
+   */
   serve(): void {
-    let keysLeft = KEYS_AT_ONCE;
-    for (const key of this.#changed) {
-      this.#changed.delete(key);
-      for (const keyCount of this.#attempts(key)) {
-        keysLeft -= keyCount;
-        // The watchers report the keys of the remaining clients.
-        if (keysLeft <= 0) return this.#changed.clear();
+    let costLeft = MAX_SERVE_COST;
+    for (const key of this.#readyKeys) {
+      this.#readyKeys.delete(key);
+      for (const cost of this.#serveQueue(key)) {
+        costLeft -= cost;
+        // Leave the remaining waiters to the deferred path. No wake-up is lost: the watchers fire for the same changes.
+        if (costLeft <= 0) return this.#readyKeys.clear();
       }
     }
   }
 
-  /** Lets the present clients of a key try in their order, until the key is gone. Yields the number of keys of each. */
-  *#attempts(key: string): Generator<number, void> {
+  /**
+   * Lets the waiters of a key attempt their commands, oldest first. Yields the cost of each waiter, so that the caller
+   * can stop or pause.
+   */
+  *#serveQueue(key: string): Generator<number, void> {
     const waiters = this.#queues.get(key)?.waiters ?? new Set();
-    // Clients that begin to wait during a pause could otherwise prolong the loop for ever.
-    let left = waiters.size;
+    // Visit only as many waiters as the queue has now. New ones can join during each pause, and the loop must end.
+    let visitsLeft = waiters.size;
     for (const { wait, attempt } of waiters) {
       const type = this.#typeOf(key);
-      if (left-- === 0 || (type === undefined && !this.#neededKeys.has(key))) return;
+      if (visitsLeft === 0) return;
+      visitsLeft--;
+      // A key vanishes when its last element is popped. After that, only waiters with `endsWithKey` have to wake up.
+      const isKeyGone = type === undefined;
+      if (isKeyGone && !this.#neededKeys.has(key)) return;
       if (attempt === undefined) continue;
       if (type === wait.type || wait.endsWithKey === true) attempt();
-      // The pop of a client is of no use to those before it.
-      this.#changed.delete(key);
+      // A successful pop has changed the key, and so marked it as ready again. Remove that mark: the pop cannot help
+      // the earlier waiters, and this loop reaches the later ones anyway.
+      this.#readyKeys.delete(key);
       yield wait.keys.length;
     }
   }
 
-  /** Undefined also if the store refuses reads, because the node was evicted. */
+  /** The type of a key. Undefined if the key does not exist, or if the node was evicted and so refuses reads. */
   #typeOf(key: string): string | undefined {
     try {
       return this.#store.type(key);
@@ -185,21 +218,27 @@ export class WaitingClients {
     }
   }
 
-  #report(key: string): void {
-    this.#reported.add(key);
-    if (this.#isServingReported) return;
-    this.#isServingReported = true;
-    runInTurns(this.#turns, this.#serveReported());
+  /** The callback of the watchers: schedules the queue of a changed key to be served in a later turn. */
+  #defer(key: string): void {
+    this.#deferredKeys.add(key);
+    if (this.#isDeferredScheduled) return;
+    this.#isDeferredScheduled = true;
+    runInTurns(this.#turns, this.#serveDeferred());
   }
 
-  *#serveReported(): Generator<void, void> {
+  /** Serves the queues of the deferred keys. `runInTurns` can pause this after each waiter. */
+  *#serveDeferred(): Generator<void, void> {
     try {
-      for (const key of this.#reported) {
-        this.#reported.delete(key);
-        for (const _ of this.#attempts(key)) yield this.serve();
+      for (const key of this.#deferredKeys) {
+        this.#deferredKeys.delete(key);
+        for (const _ of this.#serveQueue(key)) {
+          // A woken BLMOVE may have made its target ready. Serve that key before other commands can run.
+          this.serve();
+          yield;
+        }
       }
     } finally {
-      this.#isServingReported = false;
+      this.#isDeferredScheduled = false;
     }
   }
 }

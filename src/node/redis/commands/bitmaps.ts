@@ -46,7 +46,8 @@ export const BITMAPS: Commands = {
     *run({ strings, reply }, request) {
       const bytes = strings.bytes(request.key(1));
       const [from, to] = bitRangeIn(request, 2, bytes.length);
-      // Both positions can precede the string, and then stand for its beginning.
+      // A reversed range of negative positions is empty. Check the original arguments, because `bitRangeIn` clamps
+      // positions before the string to 0, which would turn `-100 -200` into the first byte.
       const isReversed = request.count > 3 && request.clamped(3) < request.clamped(2) && request.clamped(2) < 0;
       reply.integer(isReversed ? 0 : yield* countOnes(bytes, from, to));
     },
@@ -74,7 +75,7 @@ const OPERATIONS: ReadonlyMap<string, Combine> = new Map<string, Combine>([
   ['not', (_, byte) => ~byte & 0xff],
 ]);
 
-/** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty one deletes the target. */
+/** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty result deletes the target. */
 function* bitop({ strings, client: { permissions } }: Context, request: Request): Steps<number> {
   const combine = OPERATIONS.get(request.word(1));
   if (combine === undefined) throw syntaxError();
@@ -294,8 +295,8 @@ function typeIn(text: string): IntegerType {
 }
 
 /**
- * Reads an offset in bits. After a number sign, it counts integers of the type instead: with the type `u8`, offset 2 is
- * then bit 16. Errors: ERR.
+ * Reads an offset, and returns it in bits. An offset that begins with a number sign is a multiple of the type's size:
+ * with the type `u8`, offset 2 then means bit 16. Errors: ERR.
  */
 function fieldOffset(request: Request, i: number, { size }: IntegerType): number {
   const text = request.text(i);

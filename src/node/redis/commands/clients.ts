@@ -155,7 +155,8 @@ function kill({ server, client, reply }: Context, request: Request): void {
   const found = connected(server, hasFilters ? filterIn(request, client) : hasAddress(request.text(2)));
   for (const killed of found) {
     killed.connection.end();
-    // A client that hangs does not close its half of the connection.
+    // End its subscriptions and its shares of gauges and presences now, because a hung client may never close its half
+    // of the connection.
     server.channels.remove(killed);
     killed.shares.drop();
   }

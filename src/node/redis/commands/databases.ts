@@ -56,7 +56,8 @@ export const DATABASE_COMMANDS: Commands = {
       const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
       const { client, server } = context;
       const isHeld = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
-      // Stopping between the two writes of an exchange would lose a key. Within EXEC, the flag is already set.
+      // Finish even if the client leaves, because stopping between the two writes of an exchange would lose a key.
+      // Restore the flag afterwards instead of clearing it, because an enclosing EXEC has set it too.
       const mustFinishBefore = client.mustFinishCommand;
       client.mustFinishCommand = true;
       try {
@@ -113,7 +114,7 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
       yield;
     });
   for (const name of names) {
-    // A refusal would leave the databases half exchanged.
+    // Disable the check of free memory, because a refusal would leave the databases half exchanged.
     yield* withoutRefusal(context, exchangeKeys(context, [first + name, second + name]));
     yield;
   }
@@ -131,7 +132,7 @@ function* exchangeKeys(context: Context, [first, second]: readonly [string, stri
   try {
     return yield* replace(context, first, ofSecond);
   } catch (error) {
-    // `ofSecond` is now the only copy of the second key.
+    // The second key is already overwritten, and `ofSecond` is the only copy of its content. Write that content back.
     yield* restoreDespiteFullMemory(store, replace(context, second, ofSecond));
     throw error;
   }

@@ -43,8 +43,9 @@ export const DUMP: Commands = {
         refuseKeyInImport(store, key);
       };
       checkFree();
-      const count = payloadCounter(context);
-      const parts = yield* plainPartsOf(key, yield* contentIn(request.bytesAt(3), count), count);
+      // Decode the payload, and convert it to the store's import format. Both stages count the memory that they take.
+      const countBytes = payloadCounter(context);
+      const parts = yield* plainPartsOf(key, yield* contentIn(request.bytesAt(3), countBytes), countBytes);
       yield* store.completeDeletions([key]);
       // Another client may have created the key while the payload was read.
       checkFree();
@@ -52,9 +53,13 @@ export const DUMP: Commands = {
       const hasExpired = expireAt !== undefined && expireAt <= now();
       const write = writeContent(store, key, expiringParts, replaces);
       if (hasExpired) {
-        // Like DEL, this leaves an expired key, which another region may have extended.
+        // The new expiry is in the past, so only delete the old key. If the old key has expired too, leave it alone as
+        // DEL does, because another region may have extended it.
         if (store.type(key) !== undefined) yield* strings.deleteInSteps(key);
-      } else if (!(yield* server.heldKeys.hold(client, (held) => held === key, write))) throw new RedisError(BUSY_KEY);
+      } else {
+        const isWritten = yield* server.heldKeys.hold(client, (held) => held === key, write);
+        if (!isWritten) throw new RedisError(BUSY_KEY);
+      }
       reply.ok();
     },
   },

@@ -5,7 +5,7 @@ import { AT_MILLISECOND, AT_SECOND, expiryIn, MILLISECONDS, PAST, SECONDS, type 
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
-/** Results for a key that does not exist, and one that does not expire. */
+/** The replies of TTL and EXPIRETIME for a missing key, and for a key without an expiry. */
 const [NO_KEY, NO_EXPIRY] = [-2, -1];
 /** The expiry time of a key that does not expire. */
 const NEVER = Number.POSITIVE_INFINITY;
@@ -60,16 +60,17 @@ function expire(unit: TimeUnit) {
     const expiry = expiryIn(request, 2, unit, store);
     const conditions = conditionsIn(request);
     if (store.type(key) === undefined) return reply.oneOrZero(false);
-    // Compares points in time, because the time left would change between two calls.
-    const present = store.expiryTime(key) ?? NEVER;
+    // GT and LT compare absolute times, because a remaining TTL would shrink between two readings of the clock.
+    const currentExpiry = store.expiryTime(key) ?? NEVER;
     const now = store.replica.expiryIndex.nowForWrite();
-    const wanted = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
+    const newExpiry = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
     const isRefused =
-      (conditions.has('nx') && present !== NEVER) ||
-      (conditions.has('xx') && present === NEVER) ||
-      (conditions.has('gt') && wanted <= present) ||
-      (conditions.has('lt') && wanted >= present);
+      (conditions.has('nx') && currentExpiry !== NEVER) ||
+      (conditions.has('xx') && currentExpiry === NEVER) ||
+      (conditions.has('gt') && newExpiry <= currentExpiry) ||
+      (conditions.has('lt') && newExpiry >= currentExpiry);
     if (isRefused) return reply.oneOrZero(false);
+    // An expiry in the past deletes the key. `replace` first empties a large key in steps, and then runs the callback.
     if (expiry === PAST)
       return strings.replace([key], [], () => {
         strings.delete(key);
@@ -80,7 +81,10 @@ function expire(unit: TimeUnit) {
   };
 }
 
-/** The options after the time. Errors: ERR. */
+/**
+ * Parses NX (only if the key has no expiry), XX (only if it has one), GT (only extend the expiry) and LT (only shorten
+ * it). Errors: ERR.
+ */
 function conditionsIn(request: Request): ReadonlySet<string> {
   const conditions = new Set<string>();
   for (let i = 3; i < request.count; i++) {

@@ -39,8 +39,9 @@ const SUBCOMMANDS: Commands = {
     if (!request.endsWithOptional(3, 'flush', 'append', 'replace'))
       throw new RedisError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     let heldBytes = 0;
-    const count = (bytes: number): void => store.replica.checkRoomForCommand((heldBytes += bytes));
-    const sources = librariesIn(Buffer.from(request.bytesAt(2)), count);
+    // The payload can be compressed, so check the free memory while it is unpacked.
+    const countMemory = (bytes: number): void => store.replica.checkRoomForCommand((heldBytes += bytes));
+    const sources = librariesIn(Buffer.from(request.bytesAt(2)), countMemory);
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });
     reply.ok();
   }),
@@ -71,12 +72,18 @@ const SUBCOMMANDS: Commands = {
   kill: KILL,
 };
 
-/** A subcommand that changes the libraries. Only administrators may, because other clients execute them. */
+/**
+ * Builds a subcommand that changes the libraries. It is for administrators only, because other clients will execute the
+ * code. `whenReady` delays the subcommand until Lua can run.
+ */
 function changeLibraries(arity: number, run: (context: Context, request: Request) => void): Command {
   return { arity, isAdministrative: true, run: whenReady(run) };
 }
 
-/** The function that FCALL names. Errors: ERR if there is none, or if FCALL_RO names one that may write. */
+/**
+ * Looks up the function that FCALL names. Errors: ERR if it is unknown, or if FCALL_RO calls a function without the
+ * flag `no-writes`.
+ */
 function functionIn({ server, client }: Context, request: Request, mustBeReadOnly: boolean): Callee {
   const functionName = request.word(1);
   const { hash, found } = server.functions.find(functionName, client.credential);
@@ -97,10 +104,10 @@ function list({ server, reply }: Context, request: Request): void {
   }
   const libraries = [...server.functions.libraries.values()].filter(({ name }) => pattern?.matches(name) ?? true);
   reply.array(libraries.length);
-  for (const library of libraries) describe(reply, library, withCode);
+  for (const library of libraries) writeLibrary(reply, library, withCode);
 }
 
-function describe(reply: Context['reply'], { name, source, functions }: Library, withCode: boolean): void {
+function writeLibrary(reply: Context['reply'], { name, source, functions }: Library, withCode: boolean): void {
   reply.map(withCode ? 4 : 3);
   reply.fields({ library_name: name, engine: 'LUA' });
   reply.bulk('functions');

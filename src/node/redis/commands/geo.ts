@@ -1,5 +1,6 @@
 /**
- * Commands for positions on earth, which are the scores of a sorted set (geography.ts).
+ * The GEO commands. As in Redis, places are members of a sorted set, and each score is a geohash: a number that encodes
+ * the member's longitude and latitude (../geography.ts).
  *
  * Cost of a search: proportional to the members in and near its area.
  */
@@ -50,8 +51,8 @@ export const GEO: Commands = {
       else reply.bulk((distance(positionOf(from), positionOf(to)) / metresPerUnit).toFixed(4));
     },
   },
-  geohash: ofMembers((reply, position) => reply.bulk(position && hashOf(position))),
-  geopos: ofMembers((reply, position) => {
+  geohash: positionCommand((reply, position) => reply.bulk(position && hashOf(position))),
+  geopos: positionCommand((reply, position) => {
     if (position === undefined) reply.nullArray();
     else writePosition(reply, position);
   }),
@@ -78,7 +79,7 @@ export const GEO: Commands = {
   georadiusbymember_ro: radiusSearch({ isFromMember: true, isReadOnly: true }),
 };
 
-/** What a search looks for, and what it returns. Reading the arguments fills in `centre`, and `radius` or `box`. */
+/** A parsed search request. After parsing, `centre` is set, and so is either `radius` or `box`. */
 interface Search {
   readonly sorted: Sorted;
   centre?: Position;
@@ -89,21 +90,21 @@ interface Search {
   /** Metres per unit of the distances in the reply. */
   unit: number;
   order?: 'asc' | 'desc';
-  /** The most members in the result; infinite for all. */
+  /** The maximum number of members in the result; infinite without the option COUNT. */
   count: number;
   /** The option ANY: the search ends as soon as it has found `count` members. */
-  takesAny?: boolean;
+  stopsAtCount?: boolean;
   /** The `WITH_OPTIONS` of the request. Each adds an item to every member in the reply. */
   readonly withOptions: Set<string>;
   /** The key that receives the result instead of the client. */
   storeIn?: string;
-  /** Whether that key has the distances as its scores, instead of the positions. */
+  /** The option STOREDIST: the scores in `storeIn` are distances instead of geohashes. */
   storesDistance?: boolean;
 }
 
 interface Found extends Scored {
   readonly position: Position;
-  /** In metres. */
+  /** The distance from the centre of the search, in metres. */
   readonly distance: number;
 }
 
@@ -123,6 +124,7 @@ function add({ store, reply }: Context, request: Request): void {
     // XX only changes existing members, and NX only adds new ones.
     const isRefused = before === undefined ? words.has('xx') : words.has('nx');
     if (isRefused) continue;
+    // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
     setScoreAgainIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (before !== score) changed++;
@@ -159,7 +161,10 @@ function lengthIn(request: Request, i: number, lengthName: string): number {
   return length;
 }
 
-/** Errors: ERR for an unknown member. In an empty set, any position will do, because the search finds nothing. */
+/**
+ * The position of the member at the centre of a search. For an empty set it returns a dummy position, because the
+ * search will find nothing anyway. Errors: ERR for an unknown member.
+ */
 function memberPosition(sorted: Sorted, member: string): Position {
   if (sorted.size() === 0) return { longitude: 0, latitude: 0 };
   const score = sorted.score(member);
@@ -168,7 +173,7 @@ function memberPosition(sorted: Sorted, member: string): Position {
 }
 
 /** A command KEY MEMBER … that replies with an item for the position of each member. */
-function ofMembers(show: (reply: ReplyWriter, position: Position | undefined) => void): Command {
+function positionCommand(show: (reply: ReplyWriter, position: Position | undefined) => void): Command {
   return {
     arity: atLeast(2),
     keys: ONE_KEY,
@@ -185,6 +190,7 @@ function ofMembers(show: (reply: ReplyWriter, position: Position | undefined) =>
   };
 }
 
+/** RESP 2 has no doubles, so there a coordinate is a text with up to 17 decimals and no trailing zeros. */
 function writePosition(reply: ReplyWriter, { longitude, latitude }: Position): void {
   reply.array(2);
   for (const degrees of [longitude, latitude])
@@ -236,8 +242,8 @@ function readOrderOrCount(search: Search, request: Request, i: number): number {
   if (word !== 'count' || i + 1 >= request.count) throw syntaxError();
   search.count = request.clamped(i + 1);
   if (search.count <= 0) throw new RedisError('ERR COUNT must be > 0');
-  search.takesAny = request.word(i + 2) === 'any';
-  if (search.takesAny) return i + 2;
+  search.stopsAtCount = request.word(i + 2) === 'any';
+  if (search.stopsAtCount) return i + 2;
   // Without ANY, COUNT selects the nearest members.
   search.order ??= 'asc';
   return i + 1;
@@ -267,6 +273,7 @@ function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isR
         if (isStore) {
           search.storeIn = request.key(++i);
           search.storesDistance = word === 'storedist';
+          // The target is not among the declared `keys`, so its permissions have not been checked yet.
           for (const effect of ['write', 'delete'] as const) context.client.permissions.check(effect, search.storeIn);
         } else if (WITH_OPTIONS.includes(word)) search.withOptions.add(word);
         else i = readOrderOrCount(search, request, i);
@@ -279,21 +286,26 @@ function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isR
   };
 }
 
-function* find({ sorted, centre, radius = 0, box, order, count, takesAny }: Search): Steps<Found[]> {
+/**
+ * Runs a search. Reads the ranges of scores that cover the bounding box of the area, and keeps the candidates that
+ * really lie in the area. Then sorts them and applies COUNT.
+ */
+function* find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: Search): Steps<Found[]> {
   const found: Found[] = [];
   const from = centre as Position;
   const [width, height] = box ?? [2 * radius, 2 * radius];
   for (const batch of sorted.rangesByScoreInSteps(scoresAround(from, width, height))) {
+    // `batch` is either an array of members or a request to pause, which the `yield` below passes on.
     for (const { member, score } of typeof batch === 'object' ? batch : []) {
       const position = positionOf(score);
       const metres = distance(from, position);
       const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);
       if (isInArea) found.push({ member, score, position, distance: metres });
     }
-    if (takesAny === true && found.length >= count) break;
+    if (stopsAtCount === true && found.length >= count) break;
     yield batch === LATER ? LATER : undefined;
   }
-  if (takesAny === true) found.splice(count);
+  if (stopsAtCount === true) found.splice(count);
   if (order !== undefined)
     yield* sortInSteps(found, (a, b) => (order === 'asc' ? a.distance - b.distance : b.distance - a.distance));
   return found.slice(0, count);
@@ -304,9 +316,9 @@ function isInBox(
   { longitude, latitude }: Position,
   [width, height]: readonly [number, number],
 ): boolean {
-  const alongMeridian = distance(centre, { longitude: centre.longitude, latitude });
-  const alongParallel = distance({ longitude: centre.longitude, latitude }, { longitude, latitude });
-  return alongMeridian <= height / 2 && alongParallel <= width / 2;
+  const northSouthMetres = distance(centre, { longitude: centre.longitude, latitude });
+  const eastWestMetres = distance({ longitude: centre.longitude, latitude }, { longitude, latitude });
+  return northSouthMetres <= height / 2 && eastWestMetres <= width / 2;
 }
 
 function* replyFound({ reply }: Context, search: Search): Steps<void> {
@@ -322,6 +334,7 @@ function* replyFound({ reply }: Context, search: Search): Steps<void> {
   });
 }
 
+/** Replaces the key `search.storeIn` with the result of the search, and replies with the number of members. */
 function storeFound(context: Context, search: Search): Steps<void> {
   const { storesDistance = false, unit, storeIn } = search;
   function* compute(): Steps<Scored[]> {

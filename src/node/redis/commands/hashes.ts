@@ -2,9 +2,9 @@
  * Commands for hashes, which are maps in the store. A field is a register or a counter, as a string is (../strings.ts).
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
  *
- * Each entry is a `Command` (../command.ts), usually made by `read`, `write` or `readAndWrite` below. Their number
- * counts the arguments: argument 0 is the command, and 1 is the key. A generator pauses at each `yield`, so that other
- * clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
+ * Each entry is a `Command` (../command.ts), usually made by `read`, `write` or `readAndWrite` below. Their first
+ * parameter is the arity. Argument 0 of a request is the command, and 1 is the key. A generator pauses at each `yield`,
+ * so that other clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
@@ -61,6 +61,7 @@ export const HASHES: Commands = {
     4,
     (map, request, { store, reply }) => {
       const field = request.name(2);
+      // `addTo` normally calls `increment`. Beyond ±2^53, where that would be inexact, it calls `replace` with the sum.
       const change = {
         increment: (n: number) => map.increment(field, n),
         replace: (text: Buffer) => setField(store, map, field, text),
@@ -162,7 +163,8 @@ function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
 }
 
 function fieldOf(map: MapHandle, field: string): Text | undefined {
-  // For a register, `getInSteps` returns the value at once. A long one stays encoded, which is faster to convert.
+  // Despite its name, `getInSteps` returns a register's value at once. It leaves a long value encoded, and `textOf`
+  // converts that form faster.
   return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
 }
 
@@ -189,8 +191,9 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
 }
 
 /**
- * Sets the pairs FIELD VALUE … after the key. Then passes the number of new fields to `done`. The usual HSET needs no
- * generator, so this function changes to steps only at the first field that is a set.
+ * Sets the pairs FIELD VALUE … after the key, and passes the number of new fields to `done`. The usual HSET completes
+ * at once, without a generator. But overwriting a field that holds a set can take long, so `setFieldsInSteps` takes
+ * over at the first such field.
  */
 function setFields(
   store: Engine,
@@ -217,7 +220,7 @@ function checkFields(request: Request): void {
   checkValues(request, 3, 2);
 }
 
-/** Continues `setFields` at an argument. Pauses while it removes the elements of large sets. */
+/** Continues `setFields` at argument `from`. Pauses while it removes the elements of large sets. */
 function* setFieldsInSteps(
   store: Engine,
   map: MapHandle,
@@ -234,9 +237,11 @@ function* setFieldsInSteps(
       setField(store, map, field, request.bytesAt(i + 1));
       continue;
     }
+    // Check the memory first, so that a refused write leaves the old set in place.
     store.checkMemory();
     const expiry = expiryToRestore(store, map);
     yield* map.deleteInSteps(field);
+    // If the set was the only field, the key has vanished with it. Create the key again with its old expiry.
     if (map.size() === 0) map.set(field, storedValueOf(request.bytesAt(i + 1)), expiry);
     else setField(store, map, field, request.bytesAt(i + 1));
   }
@@ -246,7 +251,7 @@ function* setFieldsInSteps(
 /** Replaces a field of any type. */
 function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array, type = map.type(field)): void {
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
-  // If the new value is refused, the old one stays.
+  // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.
   return store.transaction(() => {
     const expiry = expiryToRestore(store, map);
     map.delete(field);
@@ -254,7 +259,10 @@ function setField(store: Engine, map: MapHandle, field: string, value: Uint8Arra
   });
 }
 
-/** The expiry of a hash with a single field. The deletion of that field ends the key, and with it the expiry. */
+/**
+ * Deleting the only field of a hash deletes the key and its expiry. Call this before such a deletion, to get the expiry
+ * that the next write must set again. Undefined if the hash has other fields or no expiry.
+ */
 function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
   const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
   return expireAt === undefined ? undefined : { expireAt };

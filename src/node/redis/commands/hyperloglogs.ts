@@ -1,4 +1,4 @@
-/** Commands for estimates of the number of distinct elements, which have the type `unique` in the store. */
+/** Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`. */
 import type { Steps } from '../../../base/steps.js';
 import { JointEstimate } from '../../../crdt/unique.js';
 import { bytesIn } from '../../../store/export/json-value.js';
@@ -23,7 +23,7 @@ export const HYPERLOGLOGS: Commands = {
       checkNames(request, 2);
       const lastWrite = store.dot;
       for (const element of request.names(2)) unique.add(element);
-      // An element that leaves the estimate unchanged causes no write, so the store's write counter stays the same.
+      // Reply 1 if the sketch has changed. `store.dot` counts local writes, and `add` writes only for a change.
       reply.oneOrZero(store.dot !== lastWrite);
     },
   },
@@ -34,9 +34,9 @@ export const HYPERLOGLOGS: Commands = {
     *run(context, request) {
       const { store, reply } = context;
       if (request.count === 2) return reply.integer(store.unique(request.key(1)).count());
-      const all = new JointEstimate();
-      yield* eachEstimate(context, request, ({ value }) => all.add(bytesIn(value)));
-      return reply.integer(all.count());
+      const union = new JointEstimate();
+      yield* forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
+      return reply.integer(union.count());
     },
   },
   pfmerge: {
@@ -47,24 +47,30 @@ export const HYPERLOGLOGS: Commands = {
     *run(context, request) {
       checkKeyCount('PFMERGE', request.count - 1);
       const { store } = context;
-      const all = new JointEstimate();
-      yield* eachEstimate(context, request, ({ value }) => all.add(bytesIn(value)));
-      const hasElements = all.count() > 0;
-      if (hasElements) yield* store.removeBeforeCreation([request.key(1)]) ?? [];
-      // Adding to the target, instead of replacing it, keeps the elements that other clients have added meanwhile.
-      if (hasElements) store.addEstimate(request.key(1), all.encode());
+      const union = new JointEstimate();
+      yield* forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
+      const hasElements = union.count() > 0;
+      if (hasElements) {
+        // If the target is a large expired key, remove it in steps first.
+        yield* store.removeBeforeCreation([request.key(1)]) ?? [];
+        // Adding to the target, instead of replacing it, keeps the elements that other clients have added meanwhile.
+        store.addEstimate(request.key(1), union.encode());
+      }
       context.reply.ok();
     },
   },
 };
 
-/** Visits the exported estimate of each key in the request. Skips absent keys. Errors: WRONGTYPE. */
-function* eachEstimate(context: Context, request: Request, visit: (estimate: PlainKey) => void): Steps<void> {
+/**
+ * Visits the sketch of each key in the request, in the export format, from which `bytesIn` extracts the bytes. Skips
+ * absent keys. Errors: WRONGTYPE.
+ */
+function* forEachSketch(context: Context, request: Request, visit: (sketch: PlainKey) => void): Steps<void> {
   for (let i = 1; i < request.count; i++) {
     const key = request.key(i);
     const type = context.store.type(key);
     if (type !== undefined && type !== 'unique') throw wrongType();
-    for (const estimate of yield* contentOf(context, key)) visit(estimate);
+    for (const sketch of yield* contentOf(context, key)) visit(sketch);
     yield;
   }
 }

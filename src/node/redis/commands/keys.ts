@@ -18,7 +18,7 @@ import { FIRST_PAGE, NO_CURSOR, replyPage, scanKeys, scanOptions } from '../scan
 import { redisTypeOf } from '../types.js';
 
 const REMOVAL = 'removes the content that has arrived in this region; concurrent writes survive';
-/** For commands whose arguments are all keys, and whose reply is a number of keys. */
+/** Splits a very long list of keys into short requests, and adds up the counts in their replies. */
 const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
 const RANDOM_CANDIDATES = 32;
@@ -109,6 +109,7 @@ export const KEYS: Commands = {
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
+      // Complete any half-done deletions of the two keys before checking whether they exist.
       yield* prepareCopy(store, [from, to]);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
       reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
@@ -135,18 +136,23 @@ function keyCountOf(store: Engine, { database }: Client): number {
 }
 
 /**
- * Scans from a random position to the end for a page with keys. If there is none, scans again from the beginning. If
- * keys are very rare among tombstones and elements, uses the sorted index instead. That index has only the live keys,
- * so it is small then, but its first use visits every cell.
+ * RANDOMKEY. Scans the hash index from a random cursor until a page has keys, and picks one of them. If the scan
+ * reaches the end, it starts again from the beginning.
+ *
+ * The hash index also contains tombstones and elements, so many pages can be empty. After `MAX_EMPTY_PAGES`, the key is
+ * taken from the sorted index of live keys, `keyOrder`. That is only the fallback, because the first use of `keyOrder`
+ * visits every cell.
  */
 function* randomKey({ store, reply, client }: Context): Steps<void> {
   if (keyCountOf(store, client) === 0) return reply.null();
   let emptyPages = 0;
   const isWanted = (cell: number): boolean => {
+    // `scanKeys` has found a live key, so this page is not empty, even if the key is in another database.
     emptyPages = 0;
     return isInDatabase(store, client, cell);
   };
-  for (let cursor of [Math.floor(Math.random() * HASHES), NO_CURSOR])
+  const randomCursor = Math.floor(Math.random() * HASHES);
+  for (let cursor of [randomCursor, NO_CURSOR])
     do {
       if (emptyPages === MAX_EMPTY_PAGES) {
         const key = yield* store.replica.keyOrder.keyAt(client.database, Math.random());
@@ -154,7 +160,7 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
       }
       emptyPages++;
       const { next, names } = yield* scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
-      // Not simply the first key of the page: after a long run of deleted keys, that one would almost always win.
+      // Pick at random within the page. Taking the first key would favour a key that follows many deleted ones.
       const name = names[Math.floor(Math.random() * names.length)];
       if (name !== undefined) return reply.bulk(bytesOfName(name));
       cursor = next;
@@ -164,6 +170,7 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
 }
 
 function* remove({ store, strings, reply }: Context, request: Request): Steps<void> {
+  // With several keys, check their lengths first, so that the command cannot fail on a key after deleting others.
   if (request.count > 2) checkKeys(request);
   let count = 0;
   for (let i = 1; i < request.count; i++) {
@@ -181,7 +188,10 @@ function countExisting({ store, reply }: Context, request: Request): void {
   reply.integer(count);
 }
 
-/** Returns false if the target exists and must not be replaced. Errors: ERR without a source, KEY_IN_IMPORT. */
+/**
+ * Renames a key. Returns false if the target exists and `replaces` is false. Errors: ERR if the source does not exist,
+ * KEY_IN_IMPORT.
+ */
 function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   yield* prepareCopy(context.store, [from, to]);
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
@@ -189,8 +199,9 @@ function* move(context: Context, from: string, to: string, replaces: boolean): S
 }
 
 /**
- * Deletes the keys of databases, except those that belong to connected clients: gauges and presences. It holds all their
- * keys. Otherwise a command such as RENAME or LMOVE could move data to a key that it has already passed.
+ * FLUSHDB and FLUSHALL. Deletes all keys of the databases except gauges and presences, which belong to connected
+ * clients. The databases are locked against other Redis writers meanwhile (`heldKeys`). Otherwise RENAME or LMOVE could
+ * move data to a key that the flush has already passed.
  */
 function* flush(context: Context, request: Request, databases: readonly number[]): Steps<void> {
   const { store, strings, server, client, reply } = context;
@@ -205,7 +216,10 @@ function* flush(context: Context, request: Request, databases: readonly number[]
   reply.ok();
 }
 
-/** Whether the key of a cell is in the client's database. Its first four bytes suffice, so no string is created. */
+/**
+ * Whether the key of a cell is in the client's database. The database is encoded in a prefix of the key, so this reads
+ * only the first four bytes and creates no string.
+ */
 function isInDatabase({ replica }: Engine, { database }: Client, cell: number): boolean {
   return databaseOfWord(replica.cells.keyWord(cell, 0)) === database;
 }
@@ -217,6 +231,7 @@ function* listKeys({ store, reply, client }: Context, request: Request): Steps<v
   yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
     if (pattern.matches(key)) {
       found.push(key);
+      // `withLimitedMemory` reads this counter to limit the memory of the command.
       store.replica.listedBytes += key.length;
     }
     yield;

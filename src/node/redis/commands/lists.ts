@@ -25,13 +25,16 @@ import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { bytesOf, checkValues, type Text, textInSteps, textOf, storedValueOf } from '../strings.js';
 
+/** An element that has been read from a list. */
 interface Item {
   readonly id: string;
+  /** The value as Redis clients see it. */
   readonly text: Text;
   /** The value in the store; a long one is still encoded. */
   readonly value: unknown;
 }
 
+/** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
 const REMOVAL = 'removes the elements that have arrived in this region; concurrent insertions survive';
 const POPS = 'both may return the same element';
@@ -39,6 +42,7 @@ const MOVES = 'both may move the same element, which is then in the target twice
 const ENDS = ['left', 'right'] as const;
 /** The left end has the index 0. */
 type End = (typeof ENDS)[number];
+/** The callbacks from which ../pops.ts builds LMPOP and the blocking pops. */
 const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany, countAtOnce };
 
 export const LISTS: Commands = {
@@ -76,6 +80,7 @@ export const LISTS: Commands = {
   lrem: searchAndWrite(4, REMOVAL, removeMatches),
   ltrim: write(4, REMOVAL, function* (list, request, { reply }) {
     const [from, to] = rangeIn(request, list.size());
+    // `trimInSteps` keeps the given range, so an empty range removes all elements.
     yield* from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0);
     reply.ok();
   }),
@@ -117,7 +122,7 @@ function write(arity: number, mergeNote: string, run: Run): Command {
   return { ...read(arity, run), effects: ['write'], mergeNote };
 }
 
-/** The reply of these commands shows whether the list has an element, so they also need the permission to read. */
+/** A write that searches for an element. Its reply reveals whether there is a match, so it needs read permission. */
 function searchAndWrite(arity: number, mergeNote: string, run: Run): Command {
   return { ...write(arity, mergeNote, run), effects: ['read', 'write'] };
 }
@@ -144,6 +149,10 @@ function itemsIn(list: List, from: number, to: number): Steps<Item[]> {
   return withTexts(list.rangeInSteps(from, to));
 }
 
+/**
+ * Collects batches of elements, and converts each value to its text. A "batch" that is LATER or undefined is a request
+ * to pause, and is passed on.
+ */
 function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LATER | undefined>): Steps<Item[]> {
   const items: Item[] = [];
   for (const batch of batches) {
@@ -159,7 +168,7 @@ function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LAT
 function itemAt(list: List, index: number): Item | undefined {
   const i = index < 0 ? list.size() + index : index;
   const [element] = i < 0 || i >= list.size() ? [] : listAll(list.rangeInSteps(i, i + 1));
-  // A spread with a further field would take a slow path of V8.
+  // List the fields explicitly, because `{ ...element, text }` would take a slow path in V8.
   return element && { id: element.id, value: element.value, text: textOf(element.value) as Text };
 }
 
@@ -191,28 +200,33 @@ function* removeMatches(list: List, request: Request, context: Context): Steps<v
   yield* findItem(context, list, count < 0 ? 'right' : 'left', list.size(), (item) => {
     if (!matches(item) || !isUnchanged(list, item)) return false;
     list.delete(item.id);
-    return ++removed === limit;
+    removed++;
+    return removed === limit;
   });
   context.reply.integer(removed);
 }
 
-/** Visits up to `length` elements from one end on, and returns the first for which `isLast` is true. */
+/**
+ * Calls `visit` for up to `length` elements, starting at `end`. Stops when `visit` returns true, and returns that
+ * element. The search pauses, so a callback must check `isUnchanged` before it relies on an element for a write.
+ */
 function* findItem(
   context: Context,
   list: List,
   end: End,
   length: number,
-  isLast: (item: Item) => boolean,
+  visit: (item: Item) => boolean,
 ): Steps<Item | undefined> {
+  // Only one batch is in memory at a time, so `uncounted` exempts the batches from the command's memory limit.
   for (const batch of uncounted(context, elementsAtEnd(list, length, end))) {
-    const found = (yield* withTexts([batch])).find(isLast);
+    const found = (yield* withTexts([batch])).find(visit);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
 interface PositionOptions {
-  /** The first match to report: 2 is the second one, and -1 the last one, from which the search runs backwards. */
+  /** The first match to report: 2 skips one match. A negative rank searches backwards, so -1 is the last match. */
   readonly rank: number;
   /** The most matches in the reply; 0 for all. If undefined, the reply is one index instead of a list. */
   readonly count: number | undefined;
@@ -249,8 +263,13 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
   const limit = count === 0 ? Infinity : (count ?? 1);
   const found: number[] = [];
   let [visited, matches] = [0, 0];
-  yield* findItem(context, list, rank > 0 ? 'left' : 'right', maxlen === 0 ? size : Math.min(maxlen, size), (item) => {
-    if (equals(item) && ++matches >= Math.abs(rank)) found.push(rank > 0 ? visited : size - 1 - visited);
+  const isForward = rank > 0;
+  const maxVisited = maxlen === 0 ? size : Math.min(maxlen, size);
+  yield* findItem(context, list, isForward ? 'left' : 'right', maxVisited, (item) => {
+    if (equals(item)) {
+      matches++;
+      if (matches >= Math.abs(rank)) found.push(isForward ? visited : size - 1 - visited);
+    }
     visited++;
     return found.length === limit;
   });
@@ -260,26 +279,30 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
 }
 
 /**
- * Up to `length` elements at one end, the outermost first. A few are read without a pause, so that no other client can
- * pop them as well, unless they are longer together than one value may be.
+ * Reads up to `length` elements for a pop, the outermost first. If possible it reads them without a pause, so that no
+ * other client can pop them in between. If they are too many, or too slow to convert (`countFitting`), it pauses and
+ * sets `hasPaused`. The pop must then check each element again.
  */
-function* outermost(
+function* readForPop(
   context: Context,
   list: List,
   length: number,
   end: End,
 ): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
   const elements = elementsAtEnd(list, length, end);
-  /** A batch for each element, so that the node checks its memory while it converts long ones. */
-  let few: Omit<Item, 'text'>[][] | undefined;
-  function* readFew(): Steps<Item[] | undefined> {
+  /**
+   * The elements that `tryWithoutPause` has consumed from `elements`, kept in case it gives up. Each element is a batch
+   * of its own, so that the free memory is checked after each conversion.
+   */
+  let consumed: Omit<Item, 'text'>[][] | undefined;
+  function* tryWithoutPause(): Steps<Item[] | undefined> {
     const listed = yield* listInSteps(elements);
-    few = listed.map((element) => [element]);
-    return countFitting(listed) < listed.length ? undefined : yield* withTexts(few);
+    consumed = listed.map((element) => [element]);
+    return countFitting(listed) < listed.length ? undefined : yield* withTexts(consumed);
   }
-  const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, readFew()) : undefined;
+  const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, tryWithoutPause()) : undefined;
   const hasPaused = atOnce === undefined;
-  const items = atOnce ?? (yield* withTexts(few ?? elements));
+  const items = atOnce ?? (yield* withTexts(consumed ?? elements));
   return { items, hasPaused };
 }
 
@@ -289,6 +312,7 @@ function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['r
   return end === 'right' ? list.reversedInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
 }
 
+/** How many of the `count` elements at one end BLMPOP can pop without a pause. */
 function countAtOnce(context: Context, key: string, end: End, count: number): number {
   function* countInSteps(): Steps<number> {
     const elements: Omit<Item, 'text'>[] = [];
@@ -302,20 +326,29 @@ function countAtOnce(context: Context, key: string, end: End, count: number): nu
   return finishWithinMemory(context, countInSteps());
 }
 
-/** The number of leading elements that are together no longer than one value may be; at least one. */
+/**
+ * How many of the leading elements can be converted to text in one step. Their arrays and objects may have
+ * `MAX_VALUE_BYTES` in total. The first element always fits.
+ */
 function countFitting(elements: readonly Omit<Item, 'text'>[]): number {
   let bytes = 0;
-  const tooMany = elements.findIndex(({ value }) => (bytes += encodedLength(value)) > MAX_VALUE_BYTES);
-  return tooMany < 0 ? elements.length : Math.max(1, tooMany);
+  const firstOverLimit = elements.findIndex(({ value }) => {
+    bytes += bytesToConvert(value);
+    return bytes > MAX_VALUE_BYTES;
+  });
+  return firstOverLimit < 0 ? elements.length : Math.max(1, firstOverLimit);
 }
 
-/** The encoded length of a value that must be converted to JSON, or else 0. */
-function encodedLength(value: unknown): number {
+/** The size of a long array or object, which an SDK client has stored and which must become JSON; otherwise 0. */
+function bytesToConvert(value: unknown): number {
   return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
 }
 
-/** Removes elements at one end and replies with them. False if there are none. @param begin writes their number */
-function* popAll(
+/**
+ * Pops up to `length` elements and replies with them. Returns false, without a reply, if the list is empty.
+ * @param begin writes the header of the reply, given the number of popped elements
+ */
+function* popUpTo(
   context: Context,
   list: List,
   end: End,
@@ -323,9 +356,10 @@ function* popAll(
   begin: (count: number) => void,
 ): Steps<boolean> {
   const { reply } = context;
+  // Retry if other clients have removed or changed all of the chosen elements during a pause.
   while (list.size() > 0) {
     const hasPopped = yield* popInParts(reply, {
-      ...(yield* outermost(context, list, length, end)),
+      ...(yield* readForPop(context, list, length, end)),
       begin,
       write: ({ text }) => reply.bulk(text),
       remove: ({ id }) => list.delete(id),
@@ -340,7 +374,7 @@ function* popAll(
 /** Whether the list still has an element that was read before a pause, with the same value. */
 function isUnchanged(list: List, { id, value, text }: Item): boolean {
   const present = list.getInSteps(id);
-  // Converting a long value to a text again would take long.
+  // Compare long values in their encoded form, because converting them to text again would be slow.
   if (EncodedValue.is(value) && EncodedValue.is(present)) return Buffer.compare(value.encoded, present.encoded) === 0;
   const presentText = textOf(present);
   if (presentText === undefined || typeof presentText === 'string' || typeof text === 'string')
@@ -370,14 +404,16 @@ function pop(end: End): Command {
 
 function* popOrNull(context: Context, list: List, end: End, length: number): Steps<void> {
   const { reply } = context;
-  if (!(yield* popAll(context, list, end, length, (count) => reply.array(count)))) reply.nullArray();
+  if (!(yield* popUpTo(context, list, end, length, (count) => reply.array(count)))) reply.nullArray();
 }
 
+/** Pops for LMPOP and BLMPOP, which reply with the key and its elements. Returns false if the list is empty. */
 function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
   const { reply, store } = context;
-  return popAll(context, store.list(key), end, length, (count) => beginPopped(reply, key, count));
+  return popUpTo(context, store.list(key), end, length, (count) => beginPopped(reply, key, count));
 }
 
+/** Pops for BLPOP and BRPOP, which reply with the key and one element. Returns false if the list is empty. */
 function popOne({ store, reply }: Context, key: string, end: End): boolean {
   const list = store.list(key);
   const first = itemAtEnd(list, end);
@@ -400,7 +436,7 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
   };
 }
 
-/** The last argument is the timeout. */
+/** BLMOVE and BRPOPLPUSH. The last argument is the timeout. */
 function blockingMove(arity: number, endsIn: (request: Request) => Ends): Command {
   return {
     arity,
@@ -412,6 +448,7 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];
       const timeoutMs = timeoutIn(request, arity - 1);
       const move = (): boolean => moveOne(context, source, target, ends);
+      // If the target is a large expired key, `afterExpiryOf` removes it in steps before the move.
       return afterExpiryOf(source, target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
     },
   };

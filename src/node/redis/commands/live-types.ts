@@ -2,8 +2,11 @@
  * Commands for data types that Redis lacks: gauges, presences, bounded counters and windows. Their names begin with
  * `MG.`.
  *
- * What a client adds to a gauge or a presence is its *share*. The share belongs to the connection, and ends with it
- * (clients/shares.ts).
+ * A gauge is a sum, and a presence is a set of members, to which each connection contributes a *share*. The share is
+ * removed when the connection closes (clients/shares.ts). `client.shares.change` takes two callbacks: the first creates
+ * the share on its first use, and the second changes it.
+ *
+ * A bounded counter stays between a minimum and a maximum. A window counts events in buckets of time.
  */
 import { MerganserError } from '../../../base/error.js';
 import { listInSteps, type Steps } from '../../../base/steps.js';
@@ -19,7 +22,7 @@ import { storedValueOf, textOf } from '../strings.js';
 const SHARES = 'the shares of all connections add up, wherever they are';
 const PRESENT = 'a member is present while any of its connections is';
 const BOUNDS = 'the bounds hold for all regions together; each spends its own part';
-/** Members in a reply, if the client does not say how many. */
+/** The default COUNT of MG.PRESENCE.MEMBERS. */
 const PAGE_SIZE = 1000;
 
 /** A command that changes a key, and replies with the number that `run` returns. */
@@ -131,8 +134,11 @@ function* members({ store, reply }: Context, request: Request): Steps<void> {
 }
 
 /**
- * KEY [n] [MIN n] [MAX n] [INITIAL n]. The first write defines the bounds. Replies with the new value. Waits for missing
- * rights, but not if the counter is used up: the wait delays all later commands of the connection.
+ * KEY [n] [MIN n] [MAX n] [INITIAL n]. The first write defines the bounds. Replies with the new value.
+ *
+ * The distance to each bound is divided among the nodes as *rights* (escrow). If this node has too few rights, the
+ * command blocks and retries until other nodes have sent some. If the change would cross the bound itself, the command
+ * fails at once, because a wait would delay all later commands of the connection.
  */
 function addToBounded(
   { store, reply }: Context,
@@ -141,6 +147,7 @@ function addToBounded(
 ): Blocked | undefined {
   const { amount, options } = amountIn(request, ['min', 'max', 'initial']);
   const counter = store.bounded(request.key(1), options);
+  /** The error of the last attempt, which becomes the reply after a timeout. */
   let refusal: MerganserError;
   const attempt = (): boolean => {
     try {
@@ -173,7 +180,7 @@ function addToWindow({ store, reply }: Context, request: Request): void {
   reply.ok();
 }
 
-/** KEY ms. Replies with the sum of the buckets that began in the last milliseconds. */
+/** KEY ms. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
 function* sumOfWindow({ store, reply }: Context, request: Request): Steps<void> {
   const now = Date.now();
   reply.integer(yield* store.window(request.key(1)).sumInSteps(now - request.integer(2), now + 1));

@@ -1,4 +1,4 @@
-/** Commands with which tools find the keys that take much memory. */
+/** MEMORY STATS and MEMORY USAGE, which tools use to find large keys. */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { ITEMS_PER_STEP, mapInSteps, type Steps } from '../../../base/steps.js';
 import { dataTypeOf } from '../../../store/data-type.js';
@@ -48,6 +48,7 @@ const SUBCOMMANDS: Commands = {
       // SAMPLES 0 means all elements.
       const count = samples === 0 ? Number.POSITIVE_INFINITY : samples;
       const key = request.key(2);
+      // `readAnyType` retries if another client deletes the key or changes its type during a pause.
       const bytes = yield* readAnyType(context.store, key, () => bytesOfKey(context, key, count));
       if (bytes === undefined) context.reply.null();
       else context.reply.integer(bytes);
@@ -55,7 +56,10 @@ const SUBCOMMANDS: Commands = {
   },
 };
 
-/** Approximate memory of a key; undefined if there is none. Types that Redis lacks count without their content. */
+/**
+ * Estimates the memory of a key; undefined if the key does not exist. For a container (a key with elements), measures a
+ * sample and extrapolates. If the key is neither a string nor a container, its content is not counted.
+ */
 function* bytesOfKey({ store, strings }: Context, key: string, samples: number): Steps<number | undefined> {
   const type = store.type(key);
   if (type === undefined) return undefined;
@@ -73,10 +77,11 @@ function* bytesOfKey({ store, strings }: Context, key: string, samples: number):
     sampleBytes += Buffer.byteLength(name) + length;
     if (length > LARGE_BYTES || i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
   }
-  return bytes + Math.round((sampleBytes / Math.max(1, count)) * handle.size());
+  const bytesPerElement = sampleBytes / Math.max(1, count);
+  return bytes + Math.round(bytesPerElement * handle.size());
 }
 
-/** The first elements of a key: the values of a list or stream, or else the names. */
+/** Samples the first elements of a key. Returns `values` for a list or stream, and `names` for other types. */
 function* sampleOf(
   store: Engine,
   key: string,

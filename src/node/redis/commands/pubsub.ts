@@ -13,7 +13,7 @@ import type { Request } from '../request.js';
 
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
 
-/** The limit for all patterns of a client. PSUBSCRIBE parses them in one step. */
+/** Limits the total length of a client's patterns, because PSUBSCRIBE parses them without a pause. */
 const MAX_PATTERN_CHARACTERS = 100_000;
 
 export const PUBSUB: Commands = {
@@ -44,18 +44,20 @@ function publish(kind: 'channel' | 'shard'): Command {
       const channel = request.name(1);
       client.permissions.check('write', channel);
       reply.integer(yield* server.channels.publish(kind, channel, request.bytesAt(2)));
+      // Backpressure: if the outbox of published messages is full, the client's next request waits for room.
       client.hasFilledOutbox = server.channels.outbox.isFull();
     },
   };
 }
 
-/** @param commandName the first item of the confirmations */
+/** Builds SUBSCRIBE or one of its variants. Each confirmation begins with `commandName`. */
 function subscribe(kind: SubscriptionKind, commandName: string): Command {
   return {
     arity: atLeast(2),
     isForSubscribers: true,
     *run({ store, server, client, reply }, request): Steps<void> {
-      // A large frame can contain old messages, which the client must not receive.
+      // Wait until any large transfer from another node has been merged. It can contain messages that were published
+      // before this subscription, and the client must not receive them.
       yield* store.indexReservedNames();
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
@@ -73,7 +75,7 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
   };
 }
 
-/** Errors: ERR if a client would have too long patterns together. */
+/** Throws ERR if the existing and the requested patterns together exceed `MAX_PATTERN_CHARACTERS`. */
 function checkPatternLength(existing: ReadonlySet<string>, requested: readonly string[]): void {
   let characters = 0;
   for (const pattern of requested) characters += pattern.length;
@@ -83,7 +85,7 @@ function checkPatternLength(existing: ReadonlySet<string>, requested: readonly s
     throw new RedisError(`ERR the patterns of a client can have at most ${MAX_PATTERN_CHARACTERS} characters together`);
 }
 
-/** Without names, all subscriptions of the kind end. */
+/** Builds UNSUBSCRIBE or one of its variants. A request without names ends all subscriptions of this kind. */
 function unsubscribe(kind: SubscriptionKind, commandName: string): Command {
   return {
     arity: atLeast(1),
@@ -100,8 +102,8 @@ function unsubscribe(kind: SubscriptionKind, commandName: string): Command {
 }
 
 /**
- * Confirms a change of one subscription, with the number that the client has now. Redis counts sharded channels apart
- * from channels and patterns.
+ * Confirms one subscribe or unsubscribe, with the client's new number of subscriptions. Redis counts sharded channels
+ * separately from channels and patterns.
  * @param name undefined if the client has unsubscribed without having a subscription
  */
 function confirm(

@@ -32,7 +32,10 @@ export const SCRIPTS: Commands = {
   },
 };
 
-/** SCRIPT KILL and FUNCTION KILL. They find a script only if it has exceeded `busy-reply-threshold`. */
+/**
+ * SCRIPT KILL and FUNCTION KILL. A script blocks the node, so these commands can reach a running script only after it
+ * has exceeded `busy-reply-threshold`.
+ */
 export const KILL: Command = {
   arity: 2,
   run({ server, client, reply }) {
@@ -57,7 +60,7 @@ const SUBCOMMANDS: Commands = {
       for (let i = 2; i < request.count; i++) reply.oneOrZero(server.scripts.has(request.word(i)));
     },
   },
-  // The scripts of a node belong to all of its clients.
+  // For administrators only, because all clients of a node share its script cache.
   flush: {
     arity: atLeast(2),
     isAdministrative: true,
@@ -79,12 +82,12 @@ function scriptByHash(_: Context, request: Request): Callee {
   return { hash: request.word(1) };
 }
 
-/** What a request executes: a script, or a function of a library. */
+/** The script or library function that a request executes. */
 export interface Callee {
   /** The SHA-1 of the script or library. */
   readonly hash: string;
   readonly functionName?: string;
-  /** Those of a function. A script has its flags in its first line. */
+  /** The flags of a function. Absent for a script, which declares its flags in a shebang line: `#!lua flags=…`. */
   readonly flags?: readonly string[];
 }
 
@@ -115,7 +118,8 @@ export function evaluate(
       const flags = script.flags ?? flagsOf(server.scripts.textOf(script.hash));
       const mustOnlyRead = isReadOnly || flags?.includes('no-writes') === true;
       const allowsOom = flags?.includes('allow-oom') === true;
-      // As in Redis, a script without a first line is refused only when it writes.
+      // As in Redis, above `maxmemory` a function or a script with a shebang is refused before it starts. A script
+      // without a shebang has no `flags`, and is refused only when it writes.
       if (flags !== undefined && !mustOnlyRead && !allowsOom) checkMaxMemory(context);
       const execute = commandCallerFor(context, mustOnlyRead);
       client.ignoresMaxMemory = allowsOom;
@@ -131,7 +135,7 @@ export function evaluate(
   };
 }
 
-/** Keeps a script, and returns its hash. Errors: ERR if it is invalid. */
+/** Adds a script to the cache, and returns its SHA-1. Errors: ERR if the script is invalid. */
 function add({ server, client }: Context, source: Buffer): string {
   // Called only for its errors: it refuses an invalid first line.
   flagsOf(source);
@@ -147,13 +151,14 @@ export function isReady({ server, store }: Context): boolean {
 }
 
 /**
- * Returns a `run` that waits for `isReady`, and then calls `execute`. It refuses a client that has no permission for
- * any key, because a script can occupy the node.
+ * Returns a `Command.run` that waits for `isReady`, and then calls `execute` under the time limit for scripts. The
+ * client needs a permission for at least one key, because even a script without commands can block the node.
  */
 export function whenReady(execute: (context: Context, request: Request) => void): Command['run'] {
   const run = (context: Context, request: Request): void => {
     context.client.permissions.checkAny(['read', 'write', 'delete']);
     const { server, client, store } = context;
+    // `store.dot` advances with each local write.
     const lastWrite = store.dot;
     const scriptRun: ScriptRun = {
       credential: client.credential,
@@ -170,14 +175,18 @@ export function whenReady(execute: (context: Context, request: Request) => void)
   return (context, request) => (isReady(context) ? run(context, request) : wait(context, request.copy()));
 }
 
-/** Returns the function with which a script executes commands for a client. */
+/**
+ * Returns the callback behind `redis.call`. It runs one command, which writes to the client's reply writer as usual.
+ * The callback then cuts that reply out of the writer, and returns the bytes to the script.
+ */
 function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
   const { store, server, reply, client, commands, call } = context;
+  // Lets a script that has removed data finish its writes even if memory is full.
   const writes = new ScriptWrites(store);
-  return (request, scriptVersion, checkTime) => {
-    const { respVersion, size, errorCounts } = reply;
-    reply.respVersion = scriptVersion;
-    // An error counts only if the script passes it on to its client.
+  return (request, scriptRespVersion, checkTime) => {
+    const { respVersion, size: replyStart, errorCounts } = reply;
+    reply.respVersion = scriptRespVersion;
+    // Disable the error statistics. An error counts only if the script passes it on to its client.
     reply.errorCounts = undefined;
     client.isInScript = true;
     try {
@@ -188,7 +197,7 @@ function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['ex
         if (isSteps(rest)) for (const _ of rest) checkTime();
         else rest?.replyTimeout();
       };
-      // A command must not pop more than the script can receive.
+      // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
       reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
@@ -198,7 +207,7 @@ function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['ex
       reply.respVersion = respVersion;
       reply.errorCounts = errorCounts;
     }
-    return reply.cut(size);
+    return reply.cut(replyStart);
   };
 }
 

@@ -20,7 +20,7 @@ import { REDIS_VERSION } from '../redis-version.js';
 export const SERVER: Commands = {
   info: {
     arity: atLeast(1),
-    // Client libraries read `loading` before they send other commands.
+    // Served even while the node starts, because client libraries check the field `loading` before other commands.
     isAlwaysServed: true,
     run({ server, reply, client: { permissions } }, request) {
       const wanted = Array.from({ length: request.count - 1 }, (_, i) => request.word(i + 1));
@@ -61,7 +61,7 @@ export const SERVER: Commands = {
   shutdown: refused('the signal SIGTERM stops a node'),
 };
 
-/** A command of Redis whose task a node solves in another way. */
+/** Builds a command that always fails. `remedy` explains how to do the same thing with Merganser. */
 function refused(remedy: string): Command {
   return {
     arity: atLeast(1),
@@ -79,6 +79,7 @@ function waitForRegions({ server: { gateway }, reply }: Context, request: Reques
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
+  // The sequence number of this node's latest write.
   const lastWrite = gateway.store.dot;
   const replyCount = (): void => reply.integer(gateway.countRegionsWith(lastWrite));
   return {
@@ -91,7 +92,8 @@ function waitForRegions({ server: { gateway }, reply }: Context, request: Reques
     replyTimeout: replyCount,
     watch(changed) {
       const waiter = { becameDurable: changed };
-      // The two zeros are a range of an SDK client's writes. They are only passed back to the waiter.
+      // Calls `changed` once `wanted` regions have the writes. The last two arguments are only passed back to the
+      // waiter. SDK connections use them to identify their writes; WAIT does not need them.
       gateway.awaitDurability(wanted, waiter, 0, 0);
       return () => gateway.forgetDurability(waiter);
     },
@@ -178,7 +180,7 @@ const COMMAND: Commands = {
       reply.bulks(positions.map((i) => examined.bytesAt(i)));
     },
   },
-  // Clients use the documentation for hints only.
+  // An empty reply is enough, because clients use COMMAND DOCS only for hints.
   docs: { arity: atLeast(2), run: ({ reply }) => reply.map(0) },
 };
 
@@ -215,10 +217,10 @@ function describeCommand(reply: Context['reply'], name: string, command: Command
 
 /** A node keeps no reference counts or access statistics, so those subcommands reply with constants. */
 const OBJECT: Commands = {
-  encoding: ofKey(({ reply }, type) => reply.bulk(ENCODINGS[type] ?? type)),
-  refcount: ofKey(({ reply }) => reply.integer(1)),
-  idletime: ofKey(({ reply }) => reply.integer(0)),
-  freq: ofKey(({ reply }) => reply.integer(0)),
+  encoding: keySubcommand(({ reply }, type) => reply.bulk(ENCODINGS[type] ?? type)),
+  refcount: keySubcommand(({ reply }) => reply.integer(1)),
+  idletime: keySubcommand(({ reply }) => reply.integer(0)),
+  freq: keySubcommand(({ reply }) => reply.integer(0)),
 };
 
 /** Commands that SLOWLOG GET lists by default. */
@@ -262,14 +264,14 @@ const SLOWLOG: Commands = {
   },
 };
 
-/** A node measures latency in other ways (docs/monitoring.md). Tools learn that there are no samples. */
+/** Stubs that report no samples. A node exposes its latency in other ways (docs/monitoring.md). */
 const LATENCY: Commands = {
   latest: { arity: 2, run: ({ reply }) => reply.array(0) },
   history: { arity: 3, run: ({ reply }) => reply.array(0) },
   reset: { arity: atLeast(2), run: ({ reply }) => reply.integer(0) },
 };
 
-/** A node loads no modules of Redis. Tools list them to decide which features they offer. */
+/** Tools call MODULE LIST to detect features. The list is empty, because a node cannot load Redis modules. */
 const MODULE: Commands = {
   list: { arity: 2, run: ({ reply }) => reply.array(0) },
 };
@@ -285,7 +287,7 @@ const ENCODINGS: Readonly<Record<string, string>> = {
 };
 
 /** A subcommand about one key. It replies with null if the key does not exist. */
-function ofKey(show: (context: Context, type: string) => void): Command {
+function keySubcommand(show: (context: Context, type: string) => void): Command {
   return {
     arity: 3,
     keys: KEY_OF_SUBCOMMAND,

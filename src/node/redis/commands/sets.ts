@@ -74,7 +74,7 @@ export const SETS: Commands = {
     run({ store, reply }, request) {
       const [from, to, element] = [store.set(request.key(1)), store.set(request.key(2)), request.name(3)];
       const isThere = from.has(element);
-      // Refuses a target of another type before anything changes.
+      // Called only for its type check: a target that is not a set must fail before anything changes.
       to.has(element);
       if (isThere) {
         // The removal comes last, because the addition can fail.
@@ -135,8 +135,8 @@ export const SETS: Commands = {
 };
 
 /**
- * Returns whether the element is new. An existing one is added again, which protects it from a concurrent removal in
- * another region. As in Redis, that is no change for WATCH.
+ * Adds an element, and returns whether it is new. An existing element is written again, so that it survives a
+ * concurrent removal in another region. As in Redis, adding an existing element does not trigger WATCH.
  */
 function add(store: Engine, set: SetHandle, element: string): boolean {
   const isNew = !set.has(element);
@@ -155,8 +155,8 @@ function* popRandom(context: Context, request: Request): Steps<void> {
   const mayRepeat = false;
   const sample = (): Steps<string[]> => set.sampleInSteps(count, mayRepeat, Math.random);
   let chosen = yield* sample();
-  // Other clients may have removed elements during the pauses. `popInParts` notices that only for many elements, so
-  // a few are drawn again, without a pause.
+  // Sampling pauses, so other clients may have removed some of the chosen elements. `popInParts` checks for that only
+  // above `ITEMS_AT_ONCE` elements. So draw a smaller stale sample again, this time without a pause.
   if (chosen.length <= ITEMS_AT_ONCE && !chosen.every(isThere)) chosen = finish(sample());
   const hasPopped = yield* popInParts(reply, {
     items: chosen,
@@ -167,12 +167,13 @@ function* popRandom(context: Context, request: Request): Steps<void> {
     sizeOf: (element) => Buffer.byteLength(element),
   });
   if (hasPopped) return;
+  // Retry if other clients have removed all of the chosen elements.
   if (chosen.length > 0) yield* popRandom(context, request);
   else if (hasCount) reply.set(0);
   else reply.null();
 }
 
-/** The result is a set, or a map whose keys are the elements. */
+/** Computes a union, intersection or difference. `keys()` of the result (a Set or a Map) lists its elements. */
 type Combine = (context: Context, keys: readonly string[]) => Steps<Pick<ReadonlySet<string>, 'size' | 'keys'>>;
 
 function* union({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
@@ -183,14 +184,16 @@ function* union({ store }: Context, keys: readonly string[]): ReturnType<Combine
 }
 
 function* common(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  // `intersection` also serves sorted sets, so it takes a function that combines scores. Sets ignore the scores.
   return yield* intersection(yield* inputsOf(context, new Set(keys)), Math.min);
 }
 
 function* onlyInFirst(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  // Drop duplicates only among the subtracted keys, because `SDIFF a a` must still subtract `a`.
   return yield* difference(yield* inputsOf(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
 }
 
-/** Errors: WRONGTYPE. */
+/** Opens the sets as operands for `intersection` and `difference`. Errors: WRONGTYPE. */
 function* inputsOf({ store }: Context, keys: Iterable<string>): Steps<Input[]> {
   const inputs: Input[] = [];
   yield* forEachInSteps(keys, (key) => inputs.push(inputOfSet(store.set(key))));
@@ -227,12 +230,16 @@ function replyCombined(combine: Combine): Command['run'] {
   };
 }
 
-/** A command TARGET KEY … that combines the sets of the keys, and replaces the target with the result. */
+/**
+ * Builds a command TARGET KEY … that combines the sets, and replaces the target with the result. `withHeldTarget` locks
+ * the target meanwhile, and replies with the size of the result.
+ */
 function storeCombined(combine: Combine): Command {
   function* replace(context: Context, key: string, sources: readonly string[]): Steps<number> {
     const found = yield* combine(context, sources);
     yield* context.strings.clearTargetInSteps(key, found.size);
     const set = context.store.set(key);
+    // The old content is gone, so `completeWrites` lets the additions use the memory reserve if memory becomes full.
     yield* completeWrites(
       context.store,
       forEachInSteps(found.keys(), (element) => set.add(element)),

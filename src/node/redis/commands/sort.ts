@@ -25,10 +25,11 @@ import { bytesOf, isString, type Text, textInSteps, textsInSteps, storedValueOf 
 const [ELEMENT, FIELD] = ['*', '->'];
 /** The pattern for the element itself. */
 const ITSELF = '#';
-/** The limit for the values that one request reads through patterns. It can name a large value many times. */
+/** Limits the total bytes that one request reads through patterns, which can name a large value many times. */
 const MAX_READ_BYTES = 64 << 20;
 /** Memory for each value that is read through a pattern, besides its length. */
-const VALUE_BYTES = 64;
+const VALUE_OVERHEAD_BYTES = 64;
+/** Values up to this length are compared in JavaScript (`compareValues`). */
 const SHORT_BYTES = 64;
 
 /** Returns the value that a pattern names for an element; undefined if there is none. */
@@ -40,9 +41,9 @@ export const SORT: Commands = {
 };
 
 interface Options {
-  /** The pattern of the keys whose values determine the order. If it has no `*`, the order stays. */
+  /** The pattern of the keys whose values determine the order. A pattern without `*` turns sorting off. */
   readonly by: Buffer | undefined;
-  /** The patterns of the values that the reply contains for each element; none for the element itself. */
+  /** The GET patterns. Each adds one value per element to the reply. If empty, the reply lists the elements. */
   readonly getPatterns: readonly Buffer[];
   readonly limit: Limit;
   readonly isReversed: boolean;
@@ -77,18 +78,24 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
   };
 }
 
+/** Sorts the elements, and applies LIMIT and GET. An item is undefined if a GET pattern finds no value. */
 function* resultOf(context: Context, key: string, options: Options): Steps<(Buffer | undefined)[]> {
   const read = limitedReader(context);
   const order = orderFor(context, key, options);
   const [offset, count] = options.limit;
   const from = Math.max(0, offset);
   const page = [from, count < 0 ? Infinity : from + count] as const;
-  const chosen = keepsOrder(order.by)
-    ? yield* elementsOf(context, key, page, order.isReversed)
-    : (yield* sorted(read, yield* elementsOf(context, key, [0, Infinity], false), order)).slice(...page);
+  let chosen: Buffer[];
+  if (keepsOrder(order.by)) chosen = yield* elementsOf(context, key, page, order.isReversed);
+  else {
+    const readsBackwards = false;
+    const all = yield* elementsOf(context, key, [0, Infinity], readsBackwards);
+    chosen = (yield* sorted(read, all, order)).slice(...page);
+  }
   return options.getPatterns.length === 0 ? chosen : yield* valuesFor(read, chosen, options.getPatterns);
 }
 
+/** The option STORE: replaces `key` with a list of the results, and returns its length. The caller locks the key. */
 function* replaceList({ store, strings }: Context, key: string, result: Steps<(Buffer | undefined)[]>): Steps<number> {
   const texts = yield* result;
   yield* strings.clearTargetInSteps(key, texts.length);
@@ -96,15 +103,15 @@ function* replaceList({ store, strings }: Context, key: string, result: Steps<(B
   function* fill(): Steps<void> {
     for (const [i, text] of texts.entries()) {
       list.append(storedValueOf(text ?? Buffer.alloc(0)));
-      if (endsStep(i + 1, text)) yield;
+      if (isPauseDue(i + 1, text)) yield;
     }
   }
   yield* completeWrites(store, fill());
   return texts.length;
 }
 
-/** Whether a pause follows after `count` values, the last of which is `text`. */
-function endsStep(count: number, text: Text | undefined): boolean {
+/** Whether to pause after `text`, the `count`-th value: at regular intervals, and after each large value. */
+function isPauseDue(count: number, text: Text | undefined): boolean {
   return count % ITEMS_PER_STEP === 0 || (text?.length ?? 0) > LARGE_BYTES;
 }
 
@@ -148,14 +155,20 @@ function optionsIn({ client: { permissions, keyPrefix } }: Context, request: Req
   return { by, getPatterns, limit, isReversed, isAlphabetic, target };
 }
 
-/** A set has no order to keep. So that scripts and STORE have the same result everywhere, they sort it as texts. */
+/**
+ * Returns the options to sort with. They differ from the request in one case: `BY nosort` on a set, which has no
+ * defined order. Scripts and STORE need a deterministic result, so for them the set is sorted alphabetically.
+ */
 function orderFor({ store, client }: Context, key: string, options: Options): Options {
   const needsOrder = client.isInScript || options.target !== undefined;
   if (!needsOrder || !keepsOrder(options.by) || store.type(key) !== 'set') return options;
   return { ...options, by: undefined, isAlphabetic: true };
 }
 
-/** The elements with the positions [from, to) in the order of their key, or in the reverse one. Errors: WRONGTYPE. */
+/**
+ * Reads the elements at the positions [from, to) in their stored order. With `isReversed`, a list or sorted set is read
+ * from its end. Errors: WRONGTYPE.
+ */
 function* elementsOf({ store }: Context, key: string, [from, to]: Ranks, isReversed: boolean): Steps<Buffer[]> {
   const type = store.type(key);
   if (type === undefined) return [];
@@ -167,7 +180,10 @@ function* elementsOf({ store }: Context, key: string, [from, to]: Ranks, isRever
   if (type === 'list') {
     const list = store.list(key);
     const values = yield* mapInSteps(list.rangeInSteps(...ranksAmong(list.size())), ({ value }) => value);
-    for (const text of yield* textsInSteps(values)) if (endsStep(elements.push(bytesOf(text)), text)) yield;
+    for (const text of yield* textsInSteps(values)) {
+      elements.push(bytesOf(text));
+      if (isPauseDue(elements.length, text)) yield;
+    }
   } else if (type === 'sorted') {
     const sortedSet = store.sorted(key);
     const members = sortedSet.rangeInSteps(...ranksAmong(sortedSet.size()));
@@ -186,7 +202,7 @@ function* sorted(read: Reader, elements: Buffer[], { by, isAlphabetic, isReverse
   for (const element of elements) {
     const text = by === undefined ? element : yield* read(by, element);
     items.push({ element, text, score: isAlphabetic ? 0 : scoreIn(text) });
-    if (endsStep(items.length, text) || element.length > LARGE_BYTES) yield;
+    if (isPauseDue(items.length, text) || element.length > LARGE_BYTES) yield;
   }
   const compare = isAlphabetic ? compareTexts : compareScores;
   const inOrder = yield* sortInSteps(items, isReversed ? (a, b) => compare(b, a) : compare);
@@ -210,17 +226,17 @@ function compareTexts(a: Item, b: Item): number {
   return compareValues(a.text, b.text);
 }
 
-/** The native comparison is much faster for each byte, but slower for each call. */
+/** The native `Buffer.compare` is much faster per byte, but its call overhead pays off only for long values. */
 function compareValues(a: Buffer, b: Buffer): number {
   return a.length > SHORT_BYTES ? Buffer.compare(a, b) : compareBytes(a, b);
 }
 
-/** Like `valueFor`, for one request. Errors: ERR if its values are too large together. */
+/** Wraps `valueFor`, and counts the bytes that one request reads. The reader throws ERR above `MAX_READ_BYTES`. */
 function limitedReader(context: Context): Reader {
   let bytes = 0;
   return function* read(pattern, element) {
     const value = yield* valueFor(context, pattern, element);
-    const valueBytes = VALUE_BYTES + (value?.length ?? 0);
+    const valueBytes = VALUE_OVERHEAD_BYTES + (value?.length ?? 0);
     countMemory(context, valueBytes);
     bytes += valueBytes;
     if (bytes <= MAX_READ_BYTES) return value;

@@ -21,7 +21,7 @@ import { replaceMembers, replyMembers } from './sorted-sets.js';
 
 type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Steps<Scores>;
 
-/** The most members that one command lists or looks up. A request can name a large key many times. */
+/** Limits the members that one command reads in total, because a request can name a large key many times. */
 const MAX_MEMBERS = 4_000_000;
 
 /** How the scores of a member in several inputs become one. */
@@ -35,13 +35,20 @@ interface Operation {
   readonly combine: Combine;
   /** Whether the command has the options WEIGHTS and AGGREGATE. */
   readonly hasWeights: boolean;
-  /** The most members of each input that the command lists or looks up. */
-  readonly usedOfEach: (sizes: readonly number[]) => number;
+  /**
+   * An upper bound for the members that are read from any one input, given the sizes of all inputs. For example, an
+   * intersection only looks up the members of its smallest input.
+   */
+  readonly maxReadsPerInput: (sizes: readonly number[]) => number;
 }
 
-const UNION: Operation = { combine: union, hasWeights: true, usedOfEach: () => Infinity };
-const INTERSECTION: Operation = { combine: intersection, hasWeights: true, usedOfEach: (sizes) => Math.min(...sizes) };
-const DIFFERENCE: Operation = { combine: difference, hasWeights: false, usedOfEach: ([first = 0]) => first };
+const UNION: Operation = { combine: union, hasWeights: true, maxReadsPerInput: () => Infinity };
+const INTERSECTION: Operation = {
+  combine: intersection,
+  hasWeights: true,
+  maxReadsPerInput: (sizes) => Math.min(...sizes),
+};
+const DIFFERENCE: Operation = { combine: difference, hasWeights: false, maxReadsPerInput: ([first = 0]) => first };
 
 export const SORTED_SET_ALGEBRA: Commands = {
   zunion: replyResult(UNION),
@@ -63,12 +70,12 @@ function* union(inputs: readonly Input[], aggregate: Aggregate): Steps<Scores> {
   return all;
 }
 
-/** Errors: WRONGTYPE, ERR. */
+/** Opens the keys as weighted operands. Errors: WRONGTYPE; ERR for too many keys, or above `MAX_MEMBERS`. */
 function* inputsOf(
   { store }: Context,
   keys: readonly string[],
   weights: readonly number[],
-  { usedOfEach }: Operation,
+  { maxReadsPerInput }: Operation,
 ): Steps<Input[]> {
   checkOpenedKeys(keys);
   const inputs: Input[] = [];
@@ -78,8 +85,9 @@ function* inputsOf(
     ),
   );
   const sizes = inputs.map(({ size }) => size);
-  const most = usedOfEach(sizes);
-  if (sizes.reduce((sum, size) => sum + Math.min(size, most), 0) > MAX_MEMBERS)
+  const maxReads = maxReadsPerInput(sizes);
+  const totalReads = sizes.reduce((sum, size) => sum + Math.min(size, maxReads), 0);
+  if (totalReads > MAX_MEMBERS)
     throw new RedisError(`ERR the sorted sets have more than ${MAX_MEMBERS} members together; combine fewer at once`);
   return inputs;
 }

@@ -1,4 +1,4 @@
-/** Commands for one sorted set. sorted-set-algebra.ts has those that combine several. */
+/** Commands for a single sorted set. ZUNION, ZINTER and ZDIFF are in sorted-set-algebra.ts. */
 import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.js';
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
@@ -19,17 +19,19 @@ import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../sorted-ranges.js';
 import { checkType } from '../types.js';
 
-/** The end of a sorted set with the lowest scores, or that with the highest. */
+/** The end from which a command pops: the lowest or the highest scores. */
 type End = 'min' | 'max';
 /** Whether a command counts and lists members from the lowest score, or from the highest. */
 type Order = 'ascending' | 'descending';
 /** How a reply shows members: only their names, names and scores in one flat list, or a pair for each. */
 type Layout = 'names' | 'flat' | 'pairs';
 
+/** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const REMOVAL = 'removes the score that has arrived; a concurrent ZINCRBY survives with its own amount';
 const POPS = 'both may return the same member';
 const SCORES = 'of two scores that are set the last wins; increments add up';
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
+/** The callbacks from which ../pops.ts builds ZMPOP and the blocking pops. */
 const POPPING: Popping<End> = { type: 'sorted', mergeNote: POPS, ends: ['min', 'max'], popOne, popMany };
 
 export const SORTED_SETS: Commands = {
@@ -161,7 +163,7 @@ function addOptions(request: Request): { readonly words: ReadonlySet<string>; re
 function zadd({ store, reply, client }: Context, request: Request): void {
   const { words, from } = addOptions(request);
   const isIncrement = words.has('incr');
-  // With INCR, the reply reveals the score.
+  // With INCR, the reply reveals the score, so the client also needs the permission to read.
   if (isIncrement) client.permissions.check('read', request.key(1));
   const scores = scoresIn(request, from);
   const sorted = store.sorted(request.key(1));
@@ -171,8 +173,9 @@ function zadd({ store, reply, client }: Context, request: Request): void {
     const member = request.name(from + 2 * i + 1);
     const before = scoreOf(sorted, member);
     const score = isIncrement ? (before ?? 0) + n : n;
-    if (!isWanted(words, before, score)) continue;
+    if (!optionsAllow(words, before, score)) continue;
     if (isIncrement) addToScore(sorted, member, n);
+    // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
     else setScoreAgainIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (score !== before) changed++;
@@ -189,7 +192,7 @@ function scoresIn(request: Request, from: number): number[] {
 }
 
 /** Whether the options permit a write. XX: only existing members; NX: only new ones; GT, LT: only up, only down. */
-function isWanted(words: ReadonlySet<string>, before: number | undefined, score: number): boolean {
+function optionsAllow(words: ReadonlySet<string>, before: number | undefined, score: number): boolean {
   if (before === undefined) return !words.has('xx');
   const isRefused = words.has('nx') || (words.has('gt') && score <= before) || (words.has('lt') && score >= before);
   return !isRefused;
@@ -218,13 +221,17 @@ function replyMember(reply: ReplyWriter, { member, score }: Scored, layout: Layo
   if (layout !== 'names') reply.double(score);
 }
 
-/** Replaces a sorted set by the result of `compute`, and replies with its size. Without members, it no longer exists. */
+/**
+ * Replaces `key` with a sorted set of the members that `compute` returns, and replies with their number. An empty
+ * result deletes the key. The key is locked against other Redis writers meanwhile.
+ */
 export function replaceMembers(context: Context, key: string, compute: Steps<readonly Scored[]>): Steps<void> {
   function* replace(): Steps<number> {
     const members = yield* compute;
     yield* forEachInSteps(members, ({ score }) => checkScore(score));
     yield* context.strings.clearTargetInSteps(key, members.length);
     const sorted = context.store.sorted(key);
+    // The old content is gone, so `completeWrites` lets the writes use the memory reserve if memory becomes full.
     yield* completeWrites(
       context.store,
       forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score)),
@@ -254,11 +261,11 @@ function* replyRange(sorted: Sorted, request: Request, { reply }: Context, optio
   yield* replyMembers(reply, yield* selected(sorted, request, 2, options), options.hasScores);
 }
 
-/** A variant of ZRANGE whose name fixes the selection and the order. @param allowed its options */
-function fixedRange(by: Selection, order: Order, allowed: readonly string[]): Command {
+/** Builds a variant of ZRANGE with a fixed selection and order, such as ZREVRANGEBYSCORE. */
+function fixedRange(by: Selection, order: Order, allowedOptions: readonly string[]): Command {
   const isReversed = order === 'descending';
   return read(atLeast(4), (sorted, request, context) =>
-    replyRange(sorted, request, context, { ...rangeOptions(request, 4, allowed), by, isReversed }),
+    replyRange(sorted, request, context, { ...rangeOptions(request, 4, allowedOptions), by, isReversed }),
   );
 }
 
@@ -295,7 +302,9 @@ function removeRange(by: Selection): Command {
       const sorted = context.store.sorted(request.key(1));
       const [from, to] = ranksIn(sorted, request, by, [2, 3]);
       let removed = 0;
+      // Only one batch is in memory at a time, so `uncounted` exempts the batches from the command's memory limit.
       for (const batch of from < to ? uncounted(context, sorted.rangeInSteps(from, to)) : []) {
+        // `batch` is either an array of members or just a request to pause.
         yield batch === LATER ? LATER : undefined;
         if (typeof batch !== 'object') continue;
         for (const { member, score } of batch) {
@@ -311,8 +320,8 @@ function removeRange(by: Selection): Command {
 }
 
 /**
- * Up to `length` members at one end, the outermost first. A few are read without a pause, so that no other client can
- * pop them as well.
+ * Reads up to `length` members for a pop, the outermost first. Up to `ITEMS_AT_ONCE` members are read without a pause,
+ * so that no other client can pop them in between.
  */
 function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
   const size = sorted.size();
@@ -321,8 +330,11 @@ function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
   return length <= ITEMS_AT_ONCE ? finish(steps) : yield* steps;
 }
 
-/** Removes members at one end and replies with them. False if there are none. @param begin writes their number */
-function* popAll(
+/**
+ * Pops up to `length` members and replies with them. Returns false, without a reply, if nothing was popped.
+ * @param begin writes the header of the reply, given the number of popped members
+ */
+function* popUpTo(
   context: Context,
   sorted: Sorted,
   end: End,
@@ -332,6 +344,7 @@ function* popAll(
 ): Steps<boolean> {
   const { reply } = context;
   if (length === 0) return false;
+  // Retry if other clients have removed or changed all of the chosen members during a pause.
   while (sorted.size() > 0) {
     const hasPopped = yield* popInParts(reply, {
       items: yield* outermost(sorted, length, end),
@@ -359,16 +372,19 @@ function pop(end: End): Command {
       // Even in RESP 3, only a request with a count has a reply of pairs.
       const layout = request.count === 3 && reply.respVersion === 3 ? 'pairs' : 'flat';
       const begin = (count: number): void => beginMembers(reply, count, layout);
-      if (!(yield* popAll(context, store.sorted(request.key(1)), end, popCount(request), layout, begin))) begin(0);
+      const hasPopped = yield* popUpTo(context, store.sorted(request.key(1)), end, popCount(request), layout, begin);
+      if (!hasPopped) begin(0);
     },
   };
 }
 
+/** Pops for ZMPOP and BZMPOP, which reply with the key and its members. Returns false if the set is empty. */
 function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
   const { reply, store } = context;
-  return popAll(context, store.sorted(key), end, length, 'pairs', (count) => beginPopped(reply, key, count));
+  return popUpTo(context, store.sorted(key), end, length, 'pairs', (count) => beginPopped(reply, key, count));
 }
 
+/** Pops for BZPOPMIN and BZPOPMAX, which reply with key, member and score. Returns false if the set is empty. */
 function popOne({ store, reply }: Context, key: string, end: End): boolean {
   const sorted = store.sorted(key);
   const [first] = finish(outermost(sorted, 1, end));

@@ -1,9 +1,10 @@
 /**
- * XCLAIM and XAUTOCLAIM. A consumer *claims* entries that have been pending for another one for too long
- * (stream-groups.ts).
+ * XCLAIM and XAUTOCLAIM. An entry is *pending* from its delivery to a consumer until that consumer acknowledges it. If
+ * this takes too long, another consumer can *claim* the entry, and becomes its owner.
  *
- * Both commands first write each entry for their reply, which can fail, and only then claim it. The reply has exactly
- * the entries that were claimed.
+ * Both commands work in two phases, so that an entry is never claimed without appearing in the reply. `prepare` encodes
+ * the reply item of each entry, which can fail, but changes nothing. `commit` then claims the entries. The reply is
+ * assembled from the items of the entries that were really claimed.
  */
 import { forEachInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
@@ -24,7 +25,7 @@ const CLAIMS = 'both may receive the same entry; the last one is its consumer';
 const COUNT_RANGE = 'ERR COUNT must be > 0';
 /** The most entries that XAUTOCLAIM claims at once. */
 const MAX_CLAIMED = 1_000_000;
-/** Pending entries that XAUTOCLAIM examines for each that it may claim. */
+/** XAUTOCLAIM examines at most COUNT times this many pending entries. */
 const EXAMINED_PER_CLAIM = 10;
 /** The entries that XAUTOCLAIM claims without the option COUNT. */
 const DEFAULT_CLAIMED = 100;
@@ -48,16 +49,19 @@ export const STREAM_CLAIMS: Commands = {
   },
 };
 
-/** Which pending entries XCLAIM or XAUTOCLAIM takes, and what it records for them. */
+/** A parsed request: selects the pending entries to claim, and gives their new owner and delivery data. */
 interface Claim {
   readonly stream: Stream;
   readonly group: StreamGroup;
   readonly now: number;
   readonly consumer: string;
-  /** Only entries whose last delivery was at least so long ago, in milliseconds. */
+  /** An entry is claimed only if its last delivery was at least this many milliseconds ago. */
   readonly minIdle: number;
+  /** The delivery time to record: `now`, unless the option IDLE or TIME overrides it. */
   readonly deliveredAt: number;
-  /** The number of deliveries to record; if undefined, one more than before. */
+  /**
+   * The option RETRYCOUNT: the delivery count to record. If undefined, the count goes up by one, except with JUSTID.
+   */
   readonly deliveries?: number | undefined;
   /** The option JUSTID: the reply has only the IDs, and the claim does not count as a delivery. */
   readonly isJustId: boolean;
@@ -69,7 +73,7 @@ interface Claim {
 interface Candidate {
   readonly id: string;
   readonly isRemoved: boolean;
-  /** Its item in the reply. */
+  /** The encoded reply item for the entry, buffered until the entry has been claimed. */
   readonly item: ReplyParts;
 }
 
@@ -81,29 +85,39 @@ function claimable({ group, now, minIdle, isForced }: Claim, id: string): Pendin
 }
 
 /**
- * Writes the item of an entry, and changes nothing. Returns undefined if the claim leaves the entry as it is. Errors: ERR
- * if the item does not fit into the reply.
- * @param otherBytes the length of the earlier items
+ * Phase 1: encodes the reply item for an entry. Returns undefined if the entry is not pending, or not idle long enough.
+ * Errors: ERR if the item does not fit into the reply.
+ * @param otherBytes the length of the earlier items, which counts towards the size limit of the reply
  */
 function* prepare(reply: ReplyWriter, claim: Claim, id: string, otherBytes: number): Steps<Candidate | undefined> {
   const value = claim.stream.getInSteps(id);
   const isRemoved = value === undefined;
-  if ((isRemoved ? claim.group.pendingEntry(id) : claimable(claim, id)) === undefined) return undefined;
+  // An entry that was removed from the stream leaves the pending list regardless of its idle time.
+  const pending = isRemoved ? claim.group.pendingEntry(id) : claimable(claim, id);
+  if (pending === undefined) return undefined;
   const item = new ReplyParts(reply);
-  const rest = item.add(
+  const longEntrySteps = item.add(
     () => (isRemoved || claim.isJustId ? reply.bulk(id) : replyEntry(reply, id, value)),
     otherBytes,
   );
-  if (rest !== undefined) yield* item.addInSteps(rest, otherBytes);
+  if (longEntrySteps !== undefined) yield* item.addInSteps(longEntrySteps, otherBytes);
   return { id, isRemoved, item };
 }
 
-/** Claims the candidates. `rest` is the first one that was not reached, because the store has refused a write. */
+/**
+ * Phase 2: claims the candidates, and acknowledges the ones that were removed from the stream. If the store refuses a
+ * write after earlier ones have succeeded, for example because memory is full, `untilRefused` stops without an error.
+ * `firstUnprocessed` is then the candidate at which the work stopped.
+ */
 function* commit(
   { store }: Context,
   claim: Claim,
   candidates: readonly Candidate[],
-): Steps<{ readonly claimed: Candidate[]; readonly removed: Candidate[]; readonly rest: Candidate | undefined }> {
+): Steps<{
+  readonly claimed: Candidate[];
+  readonly removed: Candidate[];
+  readonly firstUnprocessed: Candidate | undefined;
+}> {
   const { stream, group, consumer } = claim;
   const claimed: Candidate[] = [];
   const removed: Candidate[] = [];
@@ -120,13 +134,16 @@ function* commit(
         const deliveries = claim.deliveries ?? (claim.isJustId ? entry.deliveries : oneMoreDelivery(entry));
         group.assign(id, consumer, claim.deliveredAt, deliveries);
         claimed.push(candidate);
-      } else if (!isThere && candidate.isRemoved && group.acknowledge(id)) removed.push(candidate);
+      } else if (!isThere && candidate.isRemoved) {
+        const wasPending = group.acknowledge(id);
+        if (wasPending) removed.push(candidate);
+      }
       reached++;
       yield;
     }
   }
   yield* untilRefused(store, change());
-  return { claimed, removed, rest: candidates[reached] };
+  return { claimed, removed, firstUnprocessed: candidates[reached] };
 }
 
 /** Adds a list with the items of these candidates to a reply. */
@@ -174,7 +191,7 @@ function* xclaim(context: Context, request: Request): Steps<void> {
   }
   const group = groupIn(context, request);
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
-  // Without any ID, the next argument is reported as an invalid one.
+  // At least one ID is required. Parsing the argument in its place throws the error for an invalid ID.
   if (ids.length === 0) parseId(request.text(end));
   const now = store.replica.clock.wall;
   const stream = store.stream(request.key(1));
@@ -212,7 +229,7 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
   const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
-  // One more than is examined: the next call continues with it.
+  // Fetch one extra entry, so that its ID can be the cursor for the next call.
   const pending = yield* firstPending(group.pendingInSteps(start.id), isWanted, maxExamined + 1);
   const candidates: Candidate[] = [];
   let [examined, bytes] = [0, 0];
@@ -226,14 +243,15 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
       yield;
     }
   } catch (error) {
-    // The next call continues with the entry that does not fit.
+    // If the reply is full, claim the candidates so far. The next call continues with the entry that did not fit.
     if (!(error instanceof LongReplyError) || candidates.length === 0) throw error;
   }
-  const { claimed, removed, rest } = yield* commit(context, claim, candidates);
+  const { claimed, removed, firstUnprocessed } = yield* commit(context, claim, candidates);
   const parts = new ReplyParts(reply);
   parts.add(() => {
     reply.array(3);
-    reply.shortBulk((rest ?? pending[examined])?.id ?? FIRST_ID);
+    // The cursor for the next call. `FIRST_ID` (0-0) means that the scan is complete.
+    reply.shortBulk((firstUnprocessed ?? pending[examined])?.id ?? FIRST_ID);
   });
   yield* addItems(parts, reply, claimed);
   yield* addItems(parts, reply, removed);

@@ -91,11 +91,12 @@ function existingGroup({ store }: Context, key: string, name: string): StreamGro
 
 const XGROUP: Commands = {
   // XGROUP CREATE KEY GROUP ID [MKSTREAM] [ENTRIESREAD n]
-  create: ofStream(atLeast(5), (context, stream, request) => {
-    const isFirst = request.word(5) === 'mkstream';
-    const isLast = !isFirst && request.word(7) === 'mkstream' && request.count === 8;
-    const createsStream = isFirst || isLast;
-    const read = entriesRead(request, isFirst ? 6 : 5, isLast ? 7 : request.count);
+  create: xgroupSubcommand(atLeast(5), (context, stream, request) => {
+    // MKSTREAM can come before or after ENTRIESREAD n.
+    const isMkstreamFirst = request.word(5) === 'mkstream';
+    const isMkstreamLast = !isMkstreamFirst && request.word(7) === 'mkstream' && request.count === 8;
+    const createsStream = isMkstreamFirst || isMkstreamLast;
+    const read = entriesRead(request, isMkstreamFirst ? 6 : 5, isMkstreamLast ? 7 : request.count);
     if (createsStream) checkType(stream);
     else checkExists(context, stream);
     const group = stream.group(request.name(3));
@@ -103,39 +104,40 @@ const XGROUP: Commands = {
     group.startAfter(startIn(stream, request.text(4), parseId), read);
     context.reply.ok();
   }),
-  setid: ofStream(atLeast(5), (context, stream, request) => {
+  setid: xgroupSubcommand(atLeast(5), (context, stream, request) => {
     const read = entriesRead(request, 5, request.count);
     groupOf(context, stream, request).startAfter(startIn(stream, request.text(4), parseIdOrEnd), read);
     context.reply.ok();
   }),
-  destroy: ofStream(4, function* (context, stream, request): Steps<void> {
+  destroy: xgroupSubcommand(4, function* (context, stream, request): Steps<void> {
     checkExists(context, stream);
     const group = stream.group(request.name(3));
     const exists = group.exists();
     const { last, deleted } = stream.history();
     yield* group.clearInSteps();
-    // An empty stream exists only through its groups or its history, but in Redis it outlasts its last group.
+    // In Redis, an empty stream outlives its last group. Here the key can vanish with the group, so write the stream's
+    // metadata (`history`) to keep the key in existence.
     if (context.store.type(request.key(2)) === undefined && exists) stream.setHistory(last, deleted, 0);
     context.reply.oneOrZero(exists);
   }),
-  createconsumer: ofStream(5, (context, stream, request) => {
+  createconsumer: xgroupSubcommand(5, (context, stream, request) => {
     const group = groupOf(context, stream, request);
     const name = request.name(4);
     const isNew = !group.hasConsumer(name);
     if (isNew) group.noteConsumer(name);
     context.reply.oneOrZero(isNew);
   }),
-  delconsumer: ofStream(5, function* (context, stream, request) {
+  delconsumer: xgroupSubcommand(5, function* (context, stream, request) {
     const removal = groupOf(context, stream, request).deleteConsumerInSteps(request.name(4));
-    // A full node must accept the removal, although it first lists all pending entries.
+    // The removal needs memory to list the pending entries. Skip the memory check, so that it works on a full node.
     context.reply.integer(yield* withoutRefusal(context, removal));
   }),
 };
 
-type OfStream = (context: Context, stream: Stream, request: Request) => Steps<void> | void;
+type RunOnStream = (context: Context, stream: Stream, request: Request) => Steps<void> | void;
 
 /** A subcommand of XGROUP, which changes the stream in argument 2. */
-function ofStream(arity: number, run: OfStream): Command {
+function xgroupSubcommand(arity: number, run: RunOnStream): Command {
   return {
     arity,
     keys: KEY_OF_SUBCOMMAND,
@@ -145,7 +147,7 @@ function ofStream(arity: number, run: OfStream): Command {
   };
 }
 
-/** Errors: WRONGTYPE, ERR. */
+/** Throws WRONGTYPE if the key is not a stream, and ERR if it does not exist. */
 function checkExists({ store }: Context, stream: Stream): void {
   checkType(stream);
   if (store.type(stream.key) !== undefined) return;
@@ -179,8 +181,8 @@ function entriesRead(request: Request, i: number, end: number): number | undefin
 // XREADGROUP
 
 /**
- * A command hands out no further entries after this many bytes. Entries that XREADGROUP has delivered cannot be taken
- * back, so this limit takes the place of the one for a reply.
+ * XREADGROUP and XAUTOCLAIM stop delivering entries after this many bytes. A delivery cannot be undone, so the reply of
+ * XREADGROUP must not fail afterwards. It is therefore exempt from the usual size limit, and bounded by this one.
  */
 export const MAX_DELIVERED_BYTES: number = 8 << 20;
 
@@ -206,13 +208,14 @@ function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   const ids = options.ids.map((id) => (id === UNDELIVERED ? id : parseId(id)));
   const read: GroupRead = { ...options, ids, group, consumer };
   const groups = keys.map((key) => groupForRead(context, key, group));
-  // Earlier replies of a transaction may have left no room.
+  // Fail before delivering anything if earlier replies of a transaction have already used up the size limit.
   context.reply.checkRoom(0);
-  // A request for pending entries has a reply at once, even an empty one.
+  // Only a read of new entries can block. A read of pending entries replies at once, even if there are none.
   const canBlock = timeoutMs !== undefined && ids.every((id) => id === UNDELIVERED);
-  if (!canBlock) return writeInParts(context.reply, readAtOnce(context, read));
+  if (!canBlock) return writeInParts(context.reply, readWithoutBlocking(context, read));
   for (const each of groups) each.noteConsumer(consumer);
-  // Replaces the usual attempt, which skips deleted keys. A client whose group is gone must receive an error instead.
+  // `blockOnKeys` ignores deleted keys, but a client must receive NOGROUP if its stream is deleted while it waits. So
+  // override two fields of its result: `attempt` reads all keys, and `endsWithKey` wakes the client on a deletion.
   const attempt = (): boolean | Steps<void> => replyIfFound(context, deliverNew(context, read));
   const wait = { type: 'stream', keys, endsWithKey: true } as const;
   return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
@@ -227,19 +230,24 @@ function groupForRead(context: Context, key: string, name: string): StreamGroup 
 }
 
 /**
- * Reads each stream for a consumer: new entries for `UNDELIVERED`, and its own pending entries for an ID. Everything that
- * can fail precedes the first change. Must run within `writeInParts`.
+ * Reads each stream of the request. The ID `>` delivers new entries; any other ID repeats the consumer's pending
+ * entries after that ID. All checks come before the first delivery, because a delivery cannot be undone. Must run
+ * within `writeInParts`, which buffers the reply across pauses.
  */
-function* readAtOnce(context: Context, read: GroupRead): Steps<void> {
+function* readWithoutBlocking(context: Context, read: GroupRead): Steps<void> {
   const { store, reply } = context;
   const { keys, ids, consumer } = read;
   const repeated: Found[] = [];
   for (const [i, key] of keys.entries()) {
     if (ids[i] === UNDELIVERED) continue;
     const group = groupForRead(context, key, read.group);
-    repeated.push({ key, entries: yield* historyOf(store.stream(key), group, consumer, ids[i] as string, read.limit) });
+    repeated.push({
+      key,
+      entries: yield* ownPendingEntries(store.stream(key), group, consumer, ids[i] as string, read.limit),
+    });
   }
-  // A reply with new entries has no limit, so a trial shows whether the pending ones fit.
+  // A reply with new entries is exempt from the size limit, but its repeated entries must still respect the limit. So
+  // encode them into a throwaway buffer first, which throws if they are too large.
   const isMixed = repeated.length > 0 && repeated.length < keys.length;
   if (isMixed) yield* new ReplyParts(reply).addInSteps(writeFound(context, repeated));
   const delivered = yield* deliverNew(context, read);
@@ -251,6 +259,7 @@ function* readAtOnce(context: Context, read: GroupRead): Steps<void> {
     else if (delivered[nextDelivered]?.key === key) found.push(delivered[nextDelivered++] as Found);
   }
   yield* writeFound(context, found);
+  // Once entries have been delivered, the client must get the reply even if this bookkeeping is refused.
   yield* untilRefused(store, noteRead(context, read, repeated, delivered), delivered.length > 0);
 }
 
@@ -258,6 +267,7 @@ function* readAtOnce(context: Context, read: GroupRead): Steps<void> {
 function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
   const found: Found[] = [];
   let room = MAX_DELIVERED_BYTES;
+  // Called before each entry is delivered. Returning false stops the delivery.
   const reserve = (value: LazyValue): boolean => {
     if (room <= 0) return false;
     room -= entryBytes(toStorable(value));
@@ -271,11 +281,12 @@ function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
       if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
   }
+  // If a write is refused after some deliveries, return the entries so far instead of an error.
   yield* untilRefused(context.store, deliver());
   return found;
 }
 
-/** Records that the consumer has asked for entries, and that it has received its pending ones again. */
+/** Marks the consumer as seen in each group, and counts another delivery for each repeated entry. */
 function* noteRead(
   context: Context,
   { keys, group, consumer }: GroupRead,
@@ -290,7 +301,7 @@ function* noteRead(
 }
 
 /** The pending entries of a consumer after an ID. */
-function* historyOf(
+function* ownPendingEntries(
   stream: Stream,
   group: StreamGroup,
   consumer: string,
@@ -313,12 +324,14 @@ function* historyOf(
  */
 function deliverAgain(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): Steps<void> {
   return forEachInSteps(entries, ({ id, value }) => {
+    // An entry without a value was removed from the stream, and does not count as delivered.
     const entry = value === undefined ? undefined : group.pendingEntry(id);
+    // The undefined delivery time means now.
     if (entry?.consumer === consumer) group.assign(id, consumer, undefined, oneMoreDelivery(entry));
   });
 }
 
-/** A client can set the number of deliveries to the largest one. */
+/** The delivery count plus one. It saturates, because XCLAIM RETRYCOUNT can set it to the largest safe integer. */
 export function oneMoreDelivery({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER);
 }
@@ -373,7 +386,7 @@ function* xpending(context: Context, request: Request): Steps<void> {
 
 /** Replies with the number of pending entries, their first and last ID, and the number that each consumer has. */
 function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
-  // The bounds belong to the entries that the count begins with.
+  // Read the first and last ID before counting pauses, so that they match the entries at the start of the count.
   const bounds = group.pendingBounds();
   const counts = yield* group.countPendingInSteps();
   let total = 0;
@@ -394,8 +407,8 @@ function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
 }
 
 /**
- * Milliseconds since the last delivery. A delivery further in the future than the clocks of two nodes can differ comes
- * from a wrong clock. It counts as long ago; otherwise no other consumer could claim the entry until that time.
+ * Milliseconds since the last delivery. If the delivery time is further in the future than clock skew can explain, it
+ * came from a wrong clock, and the idle time is infinite. Otherwise the entry could not be claimed until that time.
  */
 export function idleTime({ deliveredAt }: PendingEntry, now: number): number {
   return deliveredAt > now + 2 * DEFAULT_MAX_SKEW_MS ? Number.POSITIVE_INFINITY : Math.max(0, now - deliveredAt);

@@ -13,7 +13,7 @@ import { countUpTo, replyEntry, writeEntries } from '../stream-arguments.js';
 import { checkType } from '../types.js';
 import { groupOf } from './stream-groups.js';
 
-/** Redis stores this many entries in a node of its radix tree. The reply has the number of nodes that it would need. */
+/** Redis keeps this many entries per node of a radix tree. There is no such tree here, so XINFO simulates its size. */
 const ENTRIES_PER_NODE = 100;
 /** The length of the lists in XINFO STREAM FULL without the option COUNT. */
 const DEFAULT_FULL_COUNT = 10;
@@ -23,11 +23,11 @@ export const STREAM_INFO: Commands = {
 };
 
 const XINFO: Commands = {
-  stream: ofExisting(atLeast(3), (stream, request, context) =>
+  stream: xinfoSubcommand(atLeast(3), (stream, request, context) =>
     writeInParts(context.reply, streamInfo(stream, request, context)),
   ),
-  groups: ofExisting(3, function* (stream, _, { reply }) {
-    const groups = yield* ofEachGroup(stream, summarizeGroup);
+  groups: xinfoSubcommand(3, function* (stream, _, { reply }) {
+    const groups = yield* mapGroups(stream, summarizeGroup);
     const begin = (): void => reply.array(groups.length);
     yield* replyInParts(reply, groups, begin, ({ name, last, read, lag, consumerCount, pendingCount }) => {
       reply.map(6);
@@ -37,7 +37,7 @@ const XINFO: Commands = {
       replyProgress(reply, read, lag);
     });
   }),
-  consumers: ofExisting(4, function* (stream, request, context) {
+  consumers: xinfoSubcommand(4, function* (stream, request, context) {
     const { reply, store } = context;
     const group = groupOf(context, stream, request);
     const consumers = yield* listInSteps(group.consumersInSteps());
@@ -76,7 +76,7 @@ interface GroupDescription extends GroupSummary {
   readonly pendingOf: ReadonlyMap<string, readonly PendingEntry[]>;
 }
 
-function* ofEachGroup<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => Steps<T>): Steps<T[]> {
+function* mapGroups<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => Steps<T>): Steps<T[]> {
   const groups: T[] = [];
   for (const name of stream.groups()) {
     const group = stream.group(name);
@@ -87,7 +87,7 @@ function* ofEachGroup<T>(stream: Stream, describe: (stream: Stream, group: Strea
   return groups;
 }
 
-/** @param group must exist in the first step */
+/** Describes a group for XINFO STREAM FULL. The group must exist at the start, but may be destroyed during a pause. */
 function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
   const summary = yield* summarizeGroup(stream, group);
   const consumers = yield* listInSteps(group.consumersInSteps());
@@ -101,18 +101,23 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
   return { ...summary, consumers, pending, pendingOf };
 }
 
-/** Lists neither consumers nor pending entries, because monitoring tools request this often. The group must exist. */
+/**
+ * Summarizes a group for XINFO GROUPS. Monitoring tools poll that command, so consumers and pending entries are only
+ * counted, not listed. The group must exist at the start.
+ */
 function* summarizeGroup(stream: Stream, group: StreamGroup): Steps<GroupSummary> {
   const progressAtStart = group.progress() as Progress;
   const late = yield* group.lateInSteps();
+  // Use the earlier progress if another client has destroyed the group during a pause.
   const { start, last, read } = group.progress() ?? progressAtStart;
-  // Undelivered are the entries after the last delivered one, and earlier ones that arrived late from other regions.
+  // The lag includes the entries after `last`, and undelivered earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
   const entriesAdded = stream.size() + stream.history().removed;
   const hasDelivered = last !== start;
   return {
     name: group.name,
     last,
+    // The stored `read` is only the initial value (ENTRIESREAD), so compute the number after the first delivery.
     read: hasDelivered ? entriesAdded - lag : read,
     lag,
     consumerCount: group.countConsumers(),
@@ -128,7 +133,10 @@ function replyProgress(reply: ReplyWriter, read: number | undefined, lag: number
 }
 
 /** A subcommand that describes the stream in argument 2. Errors: WRONGTYPE, ERR if the key does not exist. */
-function ofExisting(arity: number, show: (stream: Stream, request: Request, context: Context) => Steps<void>): Command {
+function xinfoSubcommand(
+  arity: number,
+  show: (stream: Stream, request: Request, context: Context) => Steps<void>,
+): Command {
   return {
     arity,
     keys: KEY_OF_SUBCOMMAND,
@@ -149,9 +157,10 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   const hasValidOptions = isFull && (request.count === 4 || hasCount);
   if (request.count > 3 && !hasValidOptions) throw syntaxError();
   const count = hasCount ? request.clamped(5) : DEFAULT_FULL_COUNT;
+  // COUNT 0 means no limit, and a negative COUNT selects the default.
   const limit = count < 0 ? DEFAULT_FULL_COUNT : count || Number.MAX_SAFE_INTEGER;
   const entries = isFull ? yield* listInSteps(stream.rangeInSteps(0, limit)) : [];
-  const groups = isFull ? yield* ofEachGroup(stream, describeGroup) : [];
+  const groups = isFull ? yield* mapGroups(stream, describeGroup) : [];
   const { last, deleted, removed } = stream.history();
   const size = stream.size();
   const [first] = stream.after(FIRST_ID, 1);

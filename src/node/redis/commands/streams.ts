@@ -1,6 +1,9 @@
 /**
- * Commands for the entries of streams. stream-groups.ts has those for consumer groups. An ID of an entry is a time in
+ * Commands for the entries of streams. Consumer groups are in stream-groups.ts. The ID of an entry is a time in
  * milliseconds and a sequence number, such as `1700000000000-3`.
+ *
+ * `stream.history()` returns metadata that outlives the entries: the largest ID so far (`last`), the largest deleted ID
+ * (`deleted`), and the number of removed entries (`removed`).
  */
 import { listInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID, isAfter, isNumber, LAST_ID, nextId } from '../../../crdt/stream-id.js';
@@ -41,9 +44,9 @@ const REMOVAL = 'removes the entries that have arrived in this region; concurren
  * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with
  * every new entry then costs little.
  */
-const TRIMMED_TOGETHER = 100;
+const TRIM_BLOCK_SIZE = 100;
 /** The most entries that inexact trimming removes without the option LIMIT. */
-const DEFAULT_TRIM_LIMIT = 100 * TRIMMED_TOGETHER;
+const DEFAULT_TRIM_LIMIT = 100 * TRIM_BLOCK_SIZE;
 const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable to add more items';
 
 export const STREAMS: Commands = {
@@ -145,7 +148,7 @@ function trimmingIn(request: Request, from: number): { readonly trimming: Trimmi
     throw new RedisError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   const limit = hasLimit ? request.clamped(thresholdAt + 2) : DEFAULT_TRIM_LIMIT;
   if (limit < 0) throw new RedisError('ERR The LIMIT argument must be >= 0.');
-  // Exact trimming has no limit, and LIMIT 0 turns it off.
+  // The limit applies only to inexact trimming, and LIMIT 0 means no limit.
   const trimming = { ...threshold, isInexact, limit: isInexact && limit > 0 ? limit : Infinity };
   return { trimming, end: thresholdAt + (hasLimit ? 3 : 1) };
 }
@@ -158,7 +161,7 @@ function excessOf(stream: Stream, { maxLength, minId, isInexact, limit }: Trimmi
   if (!isInexact || count >= stream.size()) return count;
   // Round down, so that the total of removed entries is a whole number of blocks. Example: with 200 removed earlier
   // and an excess of 130, this removes 100.
-  const beyondLastBlock = (stream.history().removed + count) % TRIMMED_TOGETHER;
+  const beyondLastBlock = (stream.history().removed + count) % TRIM_BLOCK_SIZE;
   return Math.max(0, count - beyondLastBlock);
 }
 
@@ -174,6 +177,7 @@ function xadd(context: Context, request: Request): Steps<void> | undefined {
   return addEntry(context, request, options, fieldsIn(request, end + 1));
 }
 
+/** Like `addEntry`, for an entry with so many fields that they must be encoded in steps. */
 function* addLongEntry(context: Context, request: Request, options: WriteOptions): Steps<void> {
   const value = yield* encodedFieldsIn(request, options.end + 1);
   yield* addEntry(context, request, options, value) ?? [];
@@ -197,7 +201,7 @@ function addEntry(
   try {
     reply.shortBulk(stream.add(value, { id }));
   } catch (error) {
-    // Checked only now, because finding the last ID takes a tenth of the command's time.
+    // Report exhausted IDs with the error text of Redis. Checking before the write would cost a tenth of XADD's time.
     throw stream.history().last === LAST_ID ? new RedisError(NO_LARGER_ID) : error;
   }
   const excess = trimming === undefined ? 0 : excessOf(stream, trimming);
@@ -286,7 +290,8 @@ function xread(context: Context, request: Request): Steps<void> | Blocked {
 }
 
 /**
- * The ID after which XREAD begins. `$` asks for new entries only, and `+` also for the newest. Errors: ERR, WRONGTYPE.
+ * The ID after which XREAD begins. `$` selects only future entries, and `+` also the newest existing entry. Errors:
+ * ERR, WRONGTYPE.
  */
 function startOf(stream: Stream, id: string): string {
   if (id === '>')
@@ -302,7 +307,14 @@ function startOf(stream: Stream, id: string): string {
   return lastTwo.length === 1 ? FIRST_ID : (lastTwo[0] as StreamEntry).id;
 }
 
-/** The new entries of each stream. Skips a key that is no stream, because it can become one while the client waits. */
+/**
+ * Reads the entries after `starts[i]` from each stream. Skips a key that is not a stream, because it may become one
+ * while the client waits.
+ *
+ * An entry from another region can arrive late, with an ID that the client has already passed. To return such entries
+ * too, `streamReaders` keeps the client's position between calls. `noteSent` commits that position once the reply is
+ * complete.
+ */
 function* readStreams(
   { store, client: { streamReaders } }: Context,
   keys: readonly string[],

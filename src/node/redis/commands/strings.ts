@@ -127,6 +127,7 @@ export const STRINGS: Commands = {
       checkKeyCount('MSETNX', (request.count - 1) / 2);
       const [keys, texts] = pairsIn(request);
       const exists = (key: string): boolean => context.store.type(key) !== undefined;
+      // Large expired keys must be removed in steps first. That pauses, so check again afterwards that no key exists.
       const removal = context.store.removeBeforeCreation(keys);
       if (removal !== undefined && !keys.some(exists)) yield* removal;
       const isAnyThere = keys.some(exists);
@@ -205,7 +206,7 @@ export const STRINGS: Commands = {
 function getQuickly({ store, reply }: Context, request: Request): boolean {
   if (!request.isPlainKey(1)) return false;
   const isThere = store.byteKeys.read(request.bytes, request.start(1), request.end(1), readValue);
-  // Undefined means that the key cannot be read in this way.
+  // Undefined means that the fast path cannot read this key. Returning false falls back to `run`.
   if (isThere === undefined) return false;
   if (!isThere) reply.null();
   else if (readValue.kind === ANY_STRING) reply.bulkPart(readValue.bytes, readValue.start, readValue.end);
@@ -269,9 +270,9 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   const { flags, expiry } = setOptions(request, store);
   const returnsOldValue = flags.has('get');
   if (returnsOldValue) permissions.check('read', key);
-  // An expiry deletes the key later.
+  // An expiry will delete the key, so setting one needs the permission to delete.
   if (expiry !== undefined) permissions.check('delete', key);
-  // This reply precedes the write, because it fails if it is too long.
+  // Reply before writing, so that the old value is not lost if the reply exceeds the size limit.
   if (returnsOldValue) reply.bulk(strings.get(key));
   const isThere = store.type(key) !== undefined;
   const isRefused = isThere ? flags.has('nx') : flags.has('xx');
@@ -284,6 +285,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   strings.checkReplacement(permissions, key);
   const text = request.bytesAt(2);
   const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
+  // `replace` first empties a large key in steps, and then runs the callback. An expiry in the past deletes the key.
   return strings.replace([key], newExpiry === PAST ? [] : [text], () => {
     if (newExpiry === PAST) strings.delete(key);
     else strings.set(key, text, newExpiry);
@@ -315,7 +317,7 @@ function getex({ store, strings, reply, client }: Context, request: Request): vo
   const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit, store);
   if (expiry !== undefined) client.permissions.check('delete', key);
   const value = strings.get(key);
-  // The reply precedes the write, because it fails if it is too long.
+  // Reply before writing, so that the key stays unchanged if the reply exceeds the size limit.
   reply.bulk(value);
   if (value === undefined) return;
   if (word === 'persist') store.persist(key);
@@ -339,12 +341,12 @@ function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[
   return [keys, texts];
 }
 
-/** Checks whether the client may replace the keys. */
+/** Checks the permission to delete for each key that is not a string, because MSET would delete that key. */
 function checkReplacements({ strings, client }: Context, request: Request): void {
   for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
 }
 
-/** Checks a part of a long MSET, so that a value that is too large at its end leaves all keys as they are. */
+/** Validates one part of a split MSET. All parts are validated first, so an invalid pair leaves all keys unchanged. */
 function checkPart(context: Context, request: Request): void {
   checkKeys(request, 2);
   checkReplacements(context, request);
@@ -363,7 +365,7 @@ function getRange({ strings, reply }: Context, request: Request): void {
   const [start, end] = [request.clamped(2), request.clamped(3)];
   const from = start < 0 ? Math.max(0, value.length + start) : start;
   const to = end < 0 ? Math.max(0, value.length + end) : end;
-  // Both positions can precede the string, and then stand for its first byte.
+  // A reversed range such as -100 -200 is empty. `to < from` misses that if both positions were clamped to 0.
   const isReversed = end < start && start < 0;
   reply.bulk(to < from || isReversed ? '' : value.subarray(from, to + 1));
 }

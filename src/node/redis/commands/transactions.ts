@@ -5,9 +5,9 @@
  * The exception is a long transaction, which pauses so that other clients are served. It continues even if its client
  * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
  *
- * If a request fails for lack of memory, or of room in the reply, later ones must not change its keys. Otherwise LRANGE
- * followed by DEL could delete a list that no client has received. EXPIRE may still follow a failed write of one key,
- * because that key would otherwise stay for ever.
+ * A request *lacks room* if it runs out of memory or exceeds the size limit of the reply. Later requests must then not
+ * change its keys (`ProtectedKeys`). Otherwise a failed LRANGE followed by DEL would delete a list that no client has
+ * received. One exception: EXPIRE may follow a failed write of a single key, or that key would never expire.
  */
 import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
@@ -23,7 +23,7 @@ import { keysOf, mayWrite } from '../request-keys.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
-/** Replies of this length move out of the shared writer, whose buffer would otherwise double again and again. */
+/** Replies are moved out of the shared reply writer at this size, so that its buffer does not keep doubling. */
 const PART_BYTES = 1 << 20;
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
 const EXPIRY_COMMANDS: ReadonlySet<string> = new Set(['expire', 'pexpire', 'expireat', 'pexpireat']);
@@ -68,7 +68,8 @@ export const TRANSACTIONS: Commands = {
       if (client.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
       checkKeyCount('WATCH', client.watched.size + request.count - 1);
       const keys = request.keys(1).map((key) => checkKey(key));
-      // The writes in a large frame have arrived before the watch, and must not count.
+      // Wait until any large transfer from another node (the `overlay`) is merged. Its writes arrived before WATCH, so
+      // merging them must not count as a change of the watched keys.
       while (store.replica.overlay !== undefined) yield LATER;
       for (const key of keys) if (!client.watched.has(key)) client.watched.set(key, store.keyWatches.add(key));
       reply.ok();
@@ -97,6 +98,7 @@ function* exec(context: Context): Steps<void> {
   } finally {
     client.endTransaction();
   }
+  // From here on, the transaction runs to its end even if the client disconnects.
   client.mustFinishCommand = true;
   // `endTransaction` has reset this count, but the requests stay in memory until they are executed.
   client.queuedBytes = queuedBytes;
@@ -115,8 +117,8 @@ function* exec(context: Context): Steps<void> {
 }
 
 /**
- * Waits until no command of the transaction would have to wait, which would let other clients in. Any command could
- * wait for a large transfer from another node (the `overlay`) to be merged; some have their own condition, `isReady`.
+ * Does all waiting before the transaction begins, because a wait in its middle would let other clients run. Waits until
+ * any large transfer from another node (the `overlay`) is merged, and each command's own `isReady` is true.
  */
 function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<void> {
   const { store, commands } = context;
@@ -124,6 +126,12 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
   while (store.replica.overlay !== undefined || !conditions.every((isReady) => isReady(context))) yield LATER;
 }
 
+/**
+ * Executes the queued requests, and replies with an array of their replies.
+ *
+ * All clients share one reply writer. So before each pause, the replies so far (from the offset `start` on) are moved
+ * to `parts`, and they are put back at the end. `reply.keptBytes` makes them count towards the size limit meanwhile.
+ */
 function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   const { client, reply, commands, call } = context;
   const began = performance.now();
@@ -132,7 +140,7 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   let start = reply.size;
   /** The reply to all further requests, once the transaction has exhausted the memory. */
   let refusal: string | undefined;
-  /** Moves the replies so far to `parts`. */
+  /** Moves the replies so far to `parts`, or drops them if the client has gone. Sets `refusal` if memory is short. */
   function keepReplies(): void {
     const part = reply.cut(start);
     if (part.length > 0 && client.connection.isReachable) {
@@ -142,14 +150,14 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     reply.keptBytes = parts.bytes;
     if (refusal !== undefined || !client.connection.isReachable) return;
     try {
-      // Joining the parts will fill as much again.
+      // Joining the parts at the end will copy them, so the same amount of memory is needed again.
       checkRoom(context, parts.bytes, parts.bytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       refusal = textOfError(error);
     }
   }
-  /** Lets other clients be served, which use the same writer. */
+  /** Saves the replies, and lets other clients run. */
   function* pause(step: typeof LATER | undefined): Steps<void> {
     keepReplies();
     // The kept replies must not count towards the limits of other clients.
@@ -159,16 +167,17 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     start = reply.size;
   }
   reply.array(queue.length);
-  const unserved = new UnservedKeys(context);
+  const protectedKeys = new ProtectedKeys(context);
   let hasOnlyRead = true;
   for (const request of queue) {
-    // The node has dropped the replies so far, and the transaction can still end without any effect.
+    // The node has closed the connection to free memory. If nothing was written yet, it is safe to stop here.
     if (client.isOverBudget && hasOnlyRead) return;
     const isRead = onlyReads(request.word(0), commands);
     hasOnlyRead &&= isRead;
-    const isUseless = (): boolean => !client.connection.isReachable && isRead;
-    if (isUseless()) continue;
-    const error = refusal ?? (unserved.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
+    const canSkip = (): boolean => !client.connection.isReachable && isRead;
+    if (canSkip()) continue;
+    const error = refusal ?? (protectedKeys.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
+    // A request that is not executed protects its keys too. `call` sets the flag if the request itself lacks room.
     client.hasLackedRoom = error === NOT_EXECUTED;
     if (error !== undefined) reply.error(error);
     const rest = error === undefined ? call(request) : undefined;
@@ -176,10 +185,10 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     if (isSteps(rest)) {
       for (const step of rest) {
         if (step === LATER || isLong()) yield* pause(step);
-        if (isUseless()) break;
+        if (canSkip()) break;
       }
     } else rest?.replyTimeout();
-    if (client.hasLackedRoom) unserved.add(request);
+    if (client.hasLackedRoom) protectedKeys.add(request);
     if (isLong()) yield* pause(undefined);
     else if (reply.size - start >= PART_BYTES) keepReplies();
   }
@@ -189,22 +198,24 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   yield* parts.endInSteps();
 }
 
-/** The keys of the requests that have lacked room in a transaction, or were not executed because of those. */
-class UnservedKeys {
+/** The keys that the rest of a transaction must not change, because a request for them lacked room or was refused. */
+class ProtectedKeys {
   readonly #context: Context;
   /** For each key, whether it may still get an expiry. Undefined until a request has lacked room. */
   #keys: Map<string, boolean> | undefined;
+  /** Whether all keys are protected, because the keys of a failed request are unknown. */
   #includesAll = false;
 
   constructor(context: Context) {
     this.#context = context;
   }
 
+  /** Protects the keys of a request that lacked room or was refused with `NOT_EXECUTED`. */
   add(request: Request): void {
     const keys = keysOf(this.#context, request);
     this.#keys ??= new Map();
     this.#includesAll ||= keys === undefined;
-    // After a read, a pop or a copy, an expiry could remove data that has arrived nowhere else.
+    // Allow an expiry only after a plain write. After a failed read, pop or copy, it could delete the only copy.
     const { handsOutData } = this.#context.commands.get(request.word(0)) ?? {};
     const isHandingOut = handsOutData === true || handsOutData?.(request) === true;
     const onlyWrites = mayWrite(this.#context, request, () => true) && !isHandingOut;
@@ -212,6 +223,7 @@ class UnservedKeys {
     for (const key of keys ?? []) this.#keys.set(key, mayExpire && this.#keys.get(key) !== false);
   }
 
+  /** Whether the request may change a protected key, and so must be refused. */
   mayBeChangedBy(request: Request): boolean {
     const keys = this.#keys;
     if (keys === undefined) return false;

@@ -23,8 +23,8 @@ for (let i = 0; i < ENTRIES; i++) {
 }
 
 /**
- * Returns the checksum as eight bytes, the lowest first.
- * @param before the checksum of the preceding bytes, to continue it
+ * Returns the checksum as eight bytes, little-endian.
+ * @param before the checksum of the preceding bytes, if the data is processed in chunks
  */
 export function crc64(bytes: Uint8Array, before: Buffer = Buffer.alloc(8)): Buffer {
   let [high, low] = [before.readInt32LE(4), before.readInt32LE(0)];

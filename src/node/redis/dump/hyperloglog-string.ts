@@ -1,7 +1,9 @@
 /**
- * Converts between the registers of an estimate and the string in which Redis keeps a HyperLogLog. Both have 2^14
+ * Converts between a HyperLogLog of the store and the string in which Redis keeps a HyperLogLog. Both have 2^14
  * registers and the same estimate. Redis hashes elements differently, so an element that is added on both sides of a
  * conversion counts twice.
+ *
+ * The value of a register is its *rank*. An *entry* packs the index and the rank of a register into one number.
  *
  * The string begins with `HYLL`, a byte for its form, three unused bytes, and a cached count of eight bytes. The dense
  * form continues with six bits per register, the lowest bit first. The sparse form continues with runs of registers:
@@ -17,11 +19,12 @@ const [DENSE, SPARSE] = [0, 1];
 const HEADER_BYTES = 16;
 const RANK_BITS = 6;
 const DENSE_BYTES = (REGISTERS * RANK_BITS) / 8;
+/** The bit prefixes 01 and 1 of the sparse form. */
 const [LONG_ZEROS, RANKS] = [0x40, 0x80];
 const MAX_SPARSE_RANK = 32;
-/** Each register takes up to three bytes in the sparse form, which Redis uses up to 3,000 bytes. */
+/** Keeps a sparse string within Redis' limit of 3,000 bytes. Each non-zero register takes up to three bytes. */
 const MAX_SPARSE_REGISTERS = 990;
-/** In the last byte of the header: Redis must compute the count again. */
+/** A flag in the last byte of the header. It marks the cached count as stale, so that Redis computes it again. */
 const STALE_COUNT = 0x80;
 
 /** The registers in a string; undefined if it is no valid HyperLogLog. */
@@ -36,6 +39,7 @@ function readDense(body: Buffer): Registers | undefined {
   const registers = new Registers();
   for (let index = 0; index < REGISTERS; index++) {
     const bit = index * RANK_BITS;
+    // The six bits of a register can span two bytes.
     const twoBytes = (body[bit >>> 3] as number) | ((body[(bit >>> 3) + 1] ?? 0) << 8);
     const rank = (twoBytes >>> (bit & 7)) & 0x3f;
     if (rank > MAX_RANK) return undefined;
@@ -54,7 +58,8 @@ function readSparse(body: Buffer): Registers | undefined {
     else {
       const end = index + (byte & 3) + 1;
       if (end > REGISTERS) return undefined;
-      for (; index < end; index++) registers.raise(entryWith(index, ((byte - RANKS) >>> 2) + 1));
+      const rank = ((byte - RANKS) >>> 2) + 1;
+      for (; index < end; index++) registers.raise(entryWith(index, rank));
     }
   }
   return index === REGISTERS && at === body.length ? registers : undefined;
@@ -81,18 +86,19 @@ function writeDense(entries: readonly number[]): Buffer {
   return body.subarray(0, DENSE_BYTES);
 }
 
+/** Writes each non-zero register as a run of length 1, and each gap as a long run of zeros. */
 function writeSparse(entries: readonly number[]): Buffer {
   const bytes: number[] = [];
   let next = 0;
-  const skipTo = (index: number): void => {
+  const writeZerosBefore = (index: number): void => {
     const n = index - next - 1;
     if (n >= 0) bytes.push(LONG_ZEROS | (n >>> 8), n & 0xff);
     next = index + 1;
   };
   for (const entry of entries) {
-    skipTo(indexOf(entry));
+    writeZerosBefore(indexOf(entry));
     bytes.push(RANKS | ((rankOf(entry) - 1) << 2));
   }
-  skipTo(REGISTERS);
+  writeZerosBefore(REGISTERS);
   return Buffer.from(bytes);
 }

@@ -18,7 +18,7 @@ const ZIPLIST_HEADER = 10;
 const INTSET_HEADER = 8;
 /** In a ziplist, this byte announces that the length of the previous entry follows in four bytes. */
 const LONG_PREVIOUS_LENGTH = 0xfe;
-/** The count in the header of a listpack with this many entries or more. */
+/** The count in a listpack's header has 16 bits, and saturates at this value. */
 const UNKNOWN_COUNT = 0xffff;
 
 interface Entry {
@@ -83,7 +83,7 @@ function textHeader(length: number): Buffer {
   return header;
 }
 
-/** Encodes an integer with 7 bits, or else with 8 bytes. */
+/** Uses only two of the integer encodings: one byte for 0 to 127, and 0xf4 with 8 bytes for all other numbers. */
 function encodeInteger(n: number | bigint): Buffer {
   if (n >= 0 && n < 0x80) return Buffer.of(Number(n));
   const entry = Buffer.alloc(9, 0xf4);

@@ -21,13 +21,11 @@ const SIX_BITS = 0x3f;
 const [THIRTY_TWO_BITS, SIXTY_FOUR_BITS] = [0x80, 0x81];
 /** The six bits of a special string that is compressed. The values 0, 1 and 2 mean an integer of 1, 2 or 4 bytes. */
 const COMPRESSED = 3;
-/** In the old form of scores, these lengths stand for infinite ones. */
+/** The old format stores a score as a length and a text. These two lengths mean ±infinity, and no text follows. */
 const [PLUS_INFINITY, MINUS_INFINITY] = [254, 255];
-/** The kind of a quicklist's node that is one long element, and not a listpack. */
+/** Marks a quicklist node that holds a single long element instead of a listpack. */
 const PLAIN_NODE = 1;
-/**
- * The limit for a decompressed string, because decompressing takes a single step. The string can be a whole listpack.
- */
+/** Limits the size of a decompressed string, which can be a whole listpack, because decompression cannot pause. */
 const MAX_UNPACKED = 4 << 20;
 /** The best ratio of compression: three bytes can stand for a repetition of 264. */
 const MAX_RATIO = 88;
@@ -36,7 +34,10 @@ const UNPACKED_PER_STEP = 64 << 10;
 /** The memory of a decoded item besides its bytes. */
 const ITEM_BYTES = 100;
 
-/** Receives the bytes that decoding takes, which can be thousands of times those of the payload. May refuse them. */
+/**
+ * A callback that accounts for newly allocated bytes, and throws if memory is short. A decoded value can take thousands
+ * of times the memory of its payload.
+ */
 export type CountMemory = (bytes: number) => void;
 
 /** Encodes a length. */
@@ -60,21 +61,24 @@ export function scoreOf(text: string): number {
 /** Errors of all methods: `RangeError` for damaged bytes. */
 export class PayloadReader {
   readonly #bytes: Buffer;
-  readonly #count: CountMemory;
+  readonly #countMemory: CountMemory;
   #at = 0;
+  /** The bytes that `readString` has decompressed since `collect` last paused. */
   #unpackedInStep = 0;
 
-  constructor(bytes: Buffer, count: CountMemory) {
+  constructor(bytes: Buffer, countMemory: CountMemory) {
     this.#bytes = bytes;
-    this.#count = count;
+    this.#countMemory = countMemory;
   }
 
-  /** The items in an array, with pauses. Counts their memory. */
+  /** Collects lazily decoded items in an array, and counts their memory. Pauses after many items or bytes. */
   *collect<T>(items: Iterable<T>): Steps<T[]> {
     const all: T[] = [];
     for (const item of items) {
-      this.#count(ITEM_BYTES);
-      if (all.push(item) % ITEMS_PER_STEP !== 0 && this.#unpackedInStep < UNPACKED_PER_STEP) continue;
+      this.#countMemory(ITEM_BYTES);
+      all.push(item);
+      const isPauseDue = all.length % ITEMS_PER_STEP === 0 || this.#unpackedInStep >= UNPACKED_PER_STEP;
+      if (!isPauseDue) continue;
       this.#unpackedInStep = 0;
       yield;
     }
@@ -123,7 +127,7 @@ export class PayloadReader {
       const [packedLength, unpackedLength] = [this.readLength(), this.readLength()];
       const unpacked = unpack(this.take(packedLength), unpackedLength);
       this.#unpackedInStep += unpacked.length;
-      this.#count(unpacked.length);
+      this.#countMemory(unpacked.length);
       return unpacked;
     }
     const integerSize = 1 << form;

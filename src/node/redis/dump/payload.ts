@@ -23,7 +23,7 @@ export type Content =
   | { readonly type: 'zset'; readonly members: readonly (readonly [name: Buffer, score: number])[] }
   | StreamContent;
 
-/** The version that is written, and the newest one that is read: that of Valkey 9. */
+/** DUMP writes RDB version 8. RESTORE accepts versions up to 80, which Valkey 9 writes. */
 const [WRITTEN_VERSION, NEWEST_VERSION] = [8, 80];
 const [VERSION_BYTES, CHECKSUM_BYTES] = [2, 8];
 /** The forms that are written. */
@@ -35,23 +35,21 @@ const [HASH_LISTPACK, SORTED_LISTPACK, LIST_QUICKLIST, SET_LISTPACK] = [16, 17, 
 const [STREAM_2, STREAM_3] = [19, 21];
 /** The first byte of a library of functions. */
 const LIBRARY = 0xf5;
-/** A step of writing ends after this number of parts, or after a part of this length. */
+/** `payloadOf` pauses after this many small buffers, or after one buffer of this length. */
 const [PARTS_PER_STEP, LONG_PART_BYTES] = [256, 1024];
-/** The checksum of this many bytes takes one step. */
+/** `checksumInSteps` pauses after this many bytes. */
 const CHECKED_PER_STEP = 1 << 16;
 
 type FormReader = (reader: PayloadReader) => Steps<Content>;
 
-/**
- * Form → how its content is read. `contentIn` reads strings by itself. The types of Redis modules are not supported.
- */
+/** The reader for each form except STRING, which `contentIn` handles. The types of Redis modules are not supported. */
 const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
-  [LIST, (reader) => withItems(reader, 'list', reader.readStrings())],
-  [SET, (reader) => withItems(reader, 'set', reader.readStrings())],
+  [LIST, (reader) => collectItems(reader, 'list', reader.readStrings())],
+  [SET, (reader) => collectItems(reader, 'set', reader.readStrings())],
   [
     SORTED_WITH_TEXT_SCORES,
     (reader) =>
-      withMembers(
+      collectZset(
         reader,
         reader.readPairs(() => reader.readTextScore()),
       ),
@@ -59,7 +57,7 @@ const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
   [
     HASH,
     (reader) =>
-      withFields(
+      collectHash(
         reader,
         reader.readPairs(() => reader.readString()),
       ),
@@ -67,28 +65,28 @@ const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
   [
     SORTED,
     (reader) =>
-      withMembers(
+      collectZset(
         reader,
         reader.readPairs(() => reader.readScore()),
       ),
   ],
-  [LIST_ZIPLIST, (reader) => withItems(reader, 'list', ziplistItems(reader.readString()))],
-  [SET_INTSET, (reader) => withItems(reader, 'set', intsetItems(reader.readString()))],
-  [SORTED_ZIPLIST, (reader) => withMembers(reader, scoresIn(ziplistItems(reader.readString())))],
-  [HASH_ZIPLIST, (reader) => withFields(reader, pairsIn(ziplistItems(reader.readString())))],
-  [LIST_OF_ZIPLISTS, (reader) => withItems(reader, 'list', itemsOfZiplists(reader.readStrings()))],
-  [HASH_LISTPACK, (reader) => withFields(reader, pairsIn(listpackItems(reader.readString())))],
-  [SORTED_LISTPACK, (reader) => withMembers(reader, scoresIn(listpackItems(reader.readString())))],
-  [LIST_QUICKLIST, (reader) => withItems(reader, 'list', reader.readQuicklist())],
-  [SET_LISTPACK, (reader) => withItems(reader, 'set', listpackItems(reader.readString()))],
+  [LIST_ZIPLIST, (reader) => collectItems(reader, 'list', ziplistItems(reader.readString()))],
+  [SET_INTSET, (reader) => collectItems(reader, 'set', intsetItems(reader.readString()))],
+  [SORTED_ZIPLIST, (reader) => collectZset(reader, scoresIn(ziplistItems(reader.readString())))],
+  [HASH_ZIPLIST, (reader) => collectHash(reader, pairsIn(ziplistItems(reader.readString())))],
+  [LIST_OF_ZIPLISTS, (reader) => collectItems(reader, 'list', itemsOfZiplists(reader.readStrings()))],
+  [HASH_LISTPACK, (reader) => collectHash(reader, pairsIn(listpackItems(reader.readString())))],
+  [SORTED_LISTPACK, (reader) => collectZset(reader, scoresIn(listpackItems(reader.readString())))],
+  [LIST_QUICKLIST, (reader) => collectItems(reader, 'list', reader.readQuicklist())],
+  [SET_LISTPACK, (reader) => collectItems(reader, 'set', listpackItems(reader.readString()))],
   [STREAM, (reader) => readStream(reader, 1)],
   [STREAM_2, (reader) => readStream(reader, 2)],
   [STREAM_3, (reader) => readStream(reader, 3)],
 ]);
 
-/** The value in a payload. Errors: ERR for a damaged one, and for a type that cannot be read; those of `count`. */
-export function contentIn(payload: Buffer, count: CountMemory): Steps<Content> {
-  return readCompletely(payload, count, function* (reader): Steps<Content> {
+/** Decodes a payload. Errors: ERR if it is damaged or has an unsupported type; any error of `countMemory`. */
+export function contentIn(payload: Buffer, countMemory: CountMemory): Steps<Content> {
+  return readCompletely(payload, countMemory, function* (reader): Steps<Content> {
     const form = reader.readByte();
     if (form === STRING) return { type: 'string', value: reader.readString() };
     const read = FORMS.get(form);
@@ -157,9 +155,9 @@ function textParts(bytes: Buffer): Buffer[] {
   return [lengthBytes(bytes.length), bytes];
 }
 
-/** The libraries of functions in a payload. Errors: ERR, and those of `count`. */
-export function librariesIn(payload: Buffer, count: CountMemory): Buffer[] {
-  return finish(readCompletely(payload, count, (reader) => reader.collect(sourcesIn(reader))));
+/** Decodes a payload of FUNCTION DUMP into the source of each library. Errors: ERR; any error of `countMemory`. */
+export function librariesIn(payload: Buffer, countMemory: CountMemory): Buffer[] {
+  return finish(readCompletely(payload, countMemory, (reader) => reader.collect(sourcesIn(reader))));
 }
 
 function* sourcesIn(reader: PayloadReader): Generator<Buffer, void> {
@@ -183,7 +181,7 @@ function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
 }
 
 /** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
-function* readerOf(payload: Buffer, count: CountMemory): Steps<PayloadReader> {
+function* readerOf(payload: Buffer, countMemory: CountMemory): Steps<PayloadReader> {
   const end = payload.length - CHECKSUM_BYTES;
   const checksum = yield* checksumInSteps(payload.subarray(0, end));
   const isValid =
@@ -191,12 +189,19 @@ function* readerOf(payload: Buffer, count: CountMemory): Steps<PayloadReader> {
     payload.readUInt16LE(end - VERSION_BYTES) <= NEWEST_VERSION &&
     checksum.equals(payload.subarray(end));
   if (!isValid) throw new RedisError('ERR DUMP payload version or checksum are wrong');
-  return new PayloadReader(payload.subarray(0, end - VERSION_BYTES), count);
+  return new PayloadReader(payload.subarray(0, end - VERSION_BYTES), countMemory);
 }
 
-/** Errors: those of `readerOf`; ERR for damaged content, or bytes after its end. */
-function* readCompletely<T>(payload: Buffer, count: CountMemory, read: (reader: PayloadReader) => Steps<T>): Steps<T> {
-  const reader = yield* readerOf(payload, count);
+/**
+ * Verifies a payload and decodes it with `read`, which must consume all of it. Errors: ERR for a wrong version or
+ * checksum, damaged content, or leftover bytes.
+ */
+function* readCompletely<T>(
+  payload: Buffer,
+  countMemory: CountMemory,
+  read: (reader: PayloadReader) => Steps<T>,
+): Steps<T> {
+  const reader = yield* readerOf(payload, countMemory);
   try {
     const result = yield* read(reader);
     if (reader.isAtEnd) return result;
@@ -206,15 +211,15 @@ function* readCompletely<T>(payload: Buffer, count: CountMemory, read: (reader: 
   throw new RedisError('ERR Bad data format');
 }
 
-function* withItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
+function* collectItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
   return { type, items: yield* reader.collect(items) };
 }
 
-function* withFields(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
+function* collectHash(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
   return { type: 'hash', fields: yield* reader.collect(fields) };
 }
 
-function* withMembers(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Steps<Content> {
+function* collectZset(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Steps<Content> {
   return { type: 'zset', members: yield* reader.collect(members) };
 }
 

@@ -31,7 +31,7 @@ const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', 
 /** A part of an import ends after this many bytes. */
 const BYTES_PER_PART = 512 << 10;
 
-/** Counts the memory for a copy of the bytes, and returns them. */
+/** Wraps each name and value that is converted: checks its size, counts its memory, and returns it unchanged. */
 type Counted = (bytes: Buffer) => Buffer;
 
 /** The value of a key; undefined if there is none. Errors: ERR for a type that Redis lacks. */
@@ -56,6 +56,7 @@ export function* readContent(context: Context, key: string): Steps<Content | und
     return { type: 'hash', fields };
   }
   if (type === 'stream') return yield* readStream(store.stream(key));
+  // A HyperLogLog, which Redis stores as a string.
   if (type === 'unique') {
     const [estimate] = yield* contentOf(context, key);
     return estimate && { type: 'string', value: stringOf(decodeRegisters(bytesIn(estimate.value))) };
@@ -84,10 +85,11 @@ function* readStream(stream: Stream): Steps<StreamContent> {
   return { type: 'stream', entries, ...stream.history(), groups };
 }
 
-/** Redis lists the pending entries under their consumers. */
+/** Reads a consumer group. Groups the pending entries by consumer, as the format of Redis requires. */
 function* readGroup(group: StreamGroup): Steps<GroupContent> {
-  // Redis has a single position per group. This is the ID up to which all entries were delivered, so none is skipped.
-  // It is read first: an entry that is delivered during a pause must not count as delivered without being pending.
+  // Redis has a single position per group, but here entries can arrive late, and be delivered out of order. Use the ID
+  // up to which all entries were delivered, so that the restored group skips none. Read it before the pending entries.
+  // Otherwise an entry that is delivered during a pause could count as delivered without being pending.
   const after = yield* group.settledInSteps();
   const byName = new Map<string, { readonly seenAt: number; readonly pending: PendingEntry[] }>();
   const known = yield* listInSteps(group.consumersInSteps());
@@ -118,7 +120,7 @@ function* streamElements(
   }
   const lastEntryId = entries.at(-1)?.[0] ?? FIRST_ID;
   const historyFollowsFromEntries = last === lastEntryId && removed === 0;
-  // Without entries and groups, only its history lets the stream exist.
+  // Omit the history if the import can derive it. But a stream without entries and groups needs it in order to exist.
   if (!historyFollowsFromEntries || entries.length + groups.length === 0) yield { last, deleted, removed };
   for (const { name, after, read, consumers } of groups) {
     const group = storedName(counted(name));
@@ -144,7 +146,10 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Cou
       yield content.type === 'set' ? storedName(counted(item)) : toJson(storedValueOf(counted(item)));
 }
 
-/** A key with this value, for an import; in several parts if it is large. Errors: VALUE_TOO_LARGE, those of `count`. */
+/**
+ * Converts a value to the import format. A large value is split into parts, because the import writes each part without
+ * a pause. All parts but the last have `more` set. Errors: VALUE_TOO_LARGE; any error of `count`.
+ */
 export function* plainPartsOf(key: string, content: Content, count: CountMemory): Steps<PlainKey[]> {
   if (content.type === 'string') {
     checkSize(content.value.length);
@@ -162,20 +167,21 @@ export function* plainPartsOf(key: string, content: Content, count: CountMemory)
     partBytes += bytes.length;
     return bytes;
   };
-  const endPart = (more: boolean): void => {
+  const endPart = ({ more }: { readonly more: boolean }): void => {
     const value = type === 'map' ? Object.fromEntries(elements as [string, unknown][]) : elements;
     parts.push({ key, type, value, more });
     elements = [];
   };
   let isFull = false;
   for (const element of elementsOf(content, counted)) {
-    if (isFull) endPart(true);
-    // The import writes each part in one step.
-    isFull = elements.push(element) === MAX_TRANSACTION_WRITES || partBytes >= BYTES_PER_PART;
+    // Close a full part only now, when it is certain that another element follows.
+    if (isFull) endPart({ more: true });
+    elements.push(element);
+    isFull = elements.length === MAX_TRANSACTION_WRITES || partBytes >= BYTES_PER_PART;
     if (isFull) partBytes = 0;
     if (isFull || elements.length % ITEMS_PER_STEP === 0) yield;
   }
-  endPart(false);
+  endPart({ more: false });
   return parts;
 }
 
@@ -183,7 +189,10 @@ function redisName(name: string): Buffer {
   return bytesOf(bytesOfName(name));
 }
 
-/** Pauses after a long value, and after many short ones. @param position of the value in its key */
+/**
+ * Converts a stored value to the bytes that Redis clients see. Pauses after a long value, and at regular intervals.
+ * @param position the index of the value in its list or hash
+ */
 function* redisValue(value: unknown, position: number): Steps<Buffer> {
   const bytes = bytesOf((yield* textInSteps(value)) ?? '');
   if (bytes.length > LARGE_BYTES || position % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;

@@ -1,6 +1,7 @@
 /**
  * Reads and writes streams in the format of DUMP and RESTORE (payload.ts). The format has three versions. Version 1 is
- * written, which every Redis since 5 understands; it lacks the number of removed entries. (2) and (3) mark additions:
+ * written, which every Redis since 5 understands; it lacks the number of removed entries. In this layout, (2) and (3)
+ * mark fields that those versions added. A *node* is a block of consecutive entries, not a server:
  *
  *   stream     count, nodes, length, last ID, (2) first ID, (2) largest deleted ID, (2) entries added, count, groups
  *   node       base ID, listpack
@@ -10,8 +11,8 @@
  *   pending    ID, delivery time, deliveries
  *   consumer   name, seen time, (3) active time, count, IDs of its pending entries
  *
- * An ID is a time and a sequence number. It is *raw* (16 bytes) as a base ID and for pending entries, and two lengths
- * elsewhere. Sources: rdb.c and t_stream.c in Valkey.
+ * An ID is a time and a sequence number. It is *raw* (16 bytes) as a base ID and for pending entries, and elsewhere two
+ * integers in the variable-length encoding of payload-reader.ts. Sources: rdb.c and t_stream.c in Valkey.
  */
 import { forEachInSteps, type Steps } from '../../../base/steps.js';
 import { bytesOf } from '../../../protocol/pieces.js';
@@ -22,7 +23,7 @@ import { lengthBytes, type PayloadReader } from './payload-reader.js';
 
 /** The first byte of a payload with a stream in version 1. */
 export const STREAM = 15;
-/** Entries in a listpack that is written. */
+/** The maximum number of entries that DUMP puts into one node. */
 const ENTRIES_PER_NODE = 100;
 /** A node also ends after this many bytes, because it is written in one step. */
 const BYTES_PER_NODE = 16 << 10;
@@ -104,7 +105,8 @@ function* entriesIn(items: readonly Buffer[], baseId: Buffer): Generator<Entry, 
   let at = 0;
   const take = (count: number): readonly Buffer[] => {
     if (!(count >= 0 && at + count <= items.length)) throw new RangeError('a stream ends too early');
-    return items.slice(at, (at += count));
+    at += count;
+    return items.slice(at - count, at);
   };
   const takeBigint = (): bigint => {
     const n = integerIn(String(take(1)[0]));
@@ -134,7 +136,8 @@ function* entriesIn(items: readonly Buffer[], baseId: Buffer): Generator<Entry, 
 function* readGroup(reader: PayloadReader, version: Version, entries: readonly Entry[]): Steps<GroupContent> {
   yield;
   const [name, after] = [reader.readString(), readId(reader)];
-  // Redis writes an unknown number as -1, which is the largest unsigned one. Version 1 knows no removed entries.
+  // Redis writes -1 if the number of read entries is unknown. As an unsigned number that is not a safe integer, so it
+  // is dropped below. Version 1 lacks the field, so count the entries up to the group's position instead.
   const read = version >= 2 ? Number(reader.readUint64()) : countUpTo(entries, after);
   const allPending = new Map<string, PendingContent>();
   for (let left = reader.readLength(); left > 0; left--) {
@@ -145,7 +148,7 @@ function* readGroup(reader: PayloadReader, version: Version, entries: readonly E
   const consumers: ConsumerContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) {
     const [consumer, seenAt] = [reader.readString(), readTime(reader)];
-    // Older versions have one time for both. The time -1 stands for "never".
+    // Before version 3 there is no separate active time. The active time -1 means "never".
     const activeAt = version >= 3 ? readTime(reader) : seenAt;
     const pending: PendingContent[] = [];
     for (let owned = reader.readLength(); owned > 0; owned--) {
@@ -186,7 +189,8 @@ function readTime(reader: PayloadReader): number {
 
 /** Serializes a stream in version 1, as a sequence of small buffers. */
 export function* writeStream({ entries, last, groups }: StreamContent): Generator<Buffer, void> {
-  // The number of nodes precedes them. An empty part lets the caller pause.
+  // The format begins with the number of nodes, so find their boundaries first. The empty buffers add nothing to the
+  // payload, but give the caller a chance to pause.
   const ends: number[] = [];
   for (let end = 0; end < entries.length;) {
     end = endOfNode(entries, end);

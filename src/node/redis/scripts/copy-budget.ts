@@ -1,19 +1,20 @@
 /**
- * Limits the memory that one call of a script takes outside of its interpreter, where the limit of Lua does not apply.
- * A table can contain the same text or table many times, so a small value in Lua can be huge as a copy. A short text in
- * JSON or MessagePack can also stand for very many values. The work on these values also counts towards the time of the
- * script.
+ * Limits the JavaScript memory that a script allocates through one call such as `redis.call` or `cjson.encode`. Each
+ * call creates its own budget. Lua's memory limit does not cover these copies, and they can be huge: a small table can
+ * refer to the same string many times, and a short JSON text can decode to very many values.
+ *
+ * The budget also checks the script's time limit, because the interpreter cannot do so while JavaScript runs.
  */
 import { RedisError } from '../redis-error.js';
 import type { LuaStack } from './lua.js';
 
-/** The limit, as a share of that of the interpreter. */
+/** The budget, as a fraction of the interpreter's memory limit. */
 const COPIED_SHARE = 1 / 2;
 /** Approximate memory for a value in JavaScript, besides the bytes of a text. */
 const VALUE_BYTES = 128;
 
-/** The time is checked after so many values, and after each text with as many bytes. */
-const UNCHECKED = 1024;
+/** The time limit is checked once per this many values, and for every string of at least this many bytes. */
+const TIME_CHECK_INTERVAL = 1024;
 
 export class CopyBudget {
   readonly #script: Pick<LuaStack, 'checkTime' | 'maxBytes'>;
@@ -35,6 +36,6 @@ export class CopyBudget {
 
   /** Counts work on a value that takes no further memory. Errors: `ScriptTimeout`. */
   countStep(textBytes = 0): void {
-    if (textBytes >= UNCHECKED || ++this.#steps % UNCHECKED === 0) this.#script.checkTime();
+    if (textBytes >= TIME_CHECK_INTERVAL || ++this.#steps % TIME_CHECK_INTERVAL === 0) this.#script.checkTime();
   }
 }

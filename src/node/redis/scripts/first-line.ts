@@ -3,7 +3,7 @@
  */
 import { RedisError } from '../redis-error.js';
 
-/** The flags that are accepted. Only `no-writes` and `allow-oom` have an effect. The empty one results from `flags=`. */
+/** The accepted flags. Only `no-writes` and `allow-oom` have an effect. The empty one results from `flags=`. */
 const FLAGS: ReadonlySet<string> = new Set([
   '',
   'no-writes',
@@ -15,7 +15,7 @@ const FLAGS: ReadonlySet<string> = new Set([
 
 const MAX_LINE_BYTES = 4096;
 
-/** The flags of a script; undefined if it has no such line. Errors: ERR for an invalid first line. */
+/** The flags of a script; undefined if it has no shebang. Errors: ERR for an invalid shebang. */
 export function flagsOf(source: Buffer): readonly string[] | undefined {
   if (source.toString('latin1', 0, 2) !== '#!') return undefined;
   const end = source.includes('\n') ? source.indexOf('\n') : source.length;
@@ -26,7 +26,7 @@ export function flagsOf(source: Buffer): readonly string[] | undefined {
   const flags = options.flatMap((option) => {
     const [name, value = ''] = option.split('=');
     if (name === 'flags') return value.split(',');
-    // Libraries of functions have a name.
+    // Ignore `name=…`, which gives the name of a function library.
     if (name === 'name') return [];
     throw new RedisError(`ERR Unknown lua shebang option: ${option}`);
   });

@@ -2,7 +2,8 @@
  * Keeps the libraries of functions that FUNCTION LOAD creates. A library is a Lua script that registers named
  * functions. Libraries are replicated data: every node has them, and a client can call their functions in every region.
  *
- * Each library is a field of a reserved map, so two regions can change different libraries at the same time.
+ * The sources are stored in a reserved map, a key that is hidden from clients. Each library is a field of its own, so
+ * two regions can change different libraries at the same time.
  *
  * A call executes the library from its beginning, and then the function. Variables of a library therefore never keep
  * values from one call to the next.
@@ -19,9 +20,7 @@ import type { Scripts } from './scripts.js';
 const LIBRARIES = 'redis/libraries';
 /** Precedes the name of a library in its field, because a map refuses the field `__proto__`. */
 const FIELD_PREFIX = 'name=';
-/**
- * Each credential has its own interpreter (scripts.ts). This one, which no client has, serves for loading libraries.
- */
+/** A pseudo credential. Each credential has its own interpreter, so libraries load in one that no client uses. */
 const LOADER = 'loader of libraries';
 /** The first line of a library, such as `#!lua name=jobs`. Captures the engine and the options. */
 const FIRST_LINE = /^#!(\w+)((?:[ \t]+\w+=\S*)*)[ \t\r]*(?:\n|$)/;
@@ -61,7 +60,7 @@ export class Functions {
   }
 
   /**
-   * Finds a function, and keeps its library as a script. Returns the function and the hash of that script. Errors: ERR.
+   * Finds a function, and adds its library to the script cache. Also returns the library's SHA-1. Errors: ERR.
    * @param name in lower case
    * @param credential of the client that calls the function
    */
@@ -73,7 +72,10 @@ export class Functions {
     throw new RedisError('ERR Function not found');
   }
 
-  /** Adds libraries and returns their names, or changes nothing. Errors: ERR for invalid ones, or names that exist. */
+  /**
+   * Adds all of the libraries or none, and returns their names. `replaces` allows overwriting a library of the same
+   * name, and `removesOthers` deletes all existing libraries. Errors: ERR for an invalid library or a name conflict.
+   */
   add(
     sources: readonly Buffer[],
     { replaces, removesOthers }: { replaces: boolean; removesOthers: boolean },
@@ -91,8 +93,9 @@ export class Functions {
       if (duplicate !== undefined) throw new RedisError(`ERR Function ${duplicate.name} already exists`);
       libraries.set(library.name, library);
     }
-    // A node loads all libraries in one step.
-    if ([...libraries.values()].reduce((sum, { source }) => sum + source.length, 0) > MAX_VALUE_BYTES)
+    // Limit the total size, because the getter `libraries` loads all of them without a pause.
+    const totalBytes = [...libraries.values()].reduce((sum, { source }) => sum + source.length, 0);
+    if (totalBytes > MAX_VALUE_BYTES)
       throw new RedisError(`ERR VALUE_TOO_LARGE the libraries can have ${MAX_VALUE_BYTES} bytes together`);
     this.#write(libraries, added);
     return added.map(({ name }) => name);
@@ -109,7 +112,7 @@ export class Functions {
     this.#write(new Map());
   }
 
-  /** Writes the added libraries, and removes those that are not among `libraries`. The others are not written again. */
+  /** Makes the stored map match `libraries`: deletes the fields of all other libraries, and writes only `added`. */
   #write(libraries: ReadonlyMap<string, Library>, added: readonly Library[] = []): void {
     const map = this.#store.reservedMap(LIBRARIES);
     this.#store.transaction(() => {
@@ -151,7 +154,7 @@ function functionsIn(described: Plain): LibraryFunction[] {
   });
 }
 
-/** The items of a Lua list. An empty table arrives as a map, and has none. */
+/** The items of a Lua list. An empty Lua table is converted to a Map, so anything but an array counts as empty. */
 function itemsOf(value: Plain): readonly Plain[] {
   return Array.isArray(value) ? (value as readonly Plain[]) : [];
 }

@@ -3,7 +3,9 @@
  * (scripts.ts). This file also has the functions of the node that scripts can call, such as `redis.call` and
  * `cjson.encode`.
  *
- * After an error that is no `RedisError`, the interpreter is in an undefined state and must not be used again.
+ * The *prelude* (prelude.ts) is Lua code that runs once per interpreter. It builds the sandbox from these functions.
+ *
+ * After any error but a `RedisError`, the interpreter is in an undefined state and must not be used again.
  */
 import { createHash } from 'node:crypto';
 import type { NodeLog } from '../../log.js';
@@ -22,17 +24,17 @@ import { lineAtTop, pushReply, textField } from './replies.js';
 import { STRUCT_FUNCTIONS } from './struct.js';
 import type { TimeLimit } from './time-limit.js';
 
-/** When the texts of the compiled scripts exceed this share of the memory, all are forgotten until their next use. */
+/** The cache of compiled scripts is cleared when their sources exceed this fraction of the memory limit. */
 const COMPILED_SHARE = 1 / 32;
 /** Memory for a script beside its text. */
 export const SCRIPT_BYTES = 1024;
 /**
- * The two values that always stay on Lua's stack: the prelude's function that executes a script, and the table of
- * compiled scripts by hash.
+ * The indexes of two values that always stay on Lua's stack: the prelude's function that executes a script, and the
+ * table of compiled scripts by hash.
  */
 const [EXECUTE, COMPILED] = [1, 2];
-/** The first line of a script can name the language. Others have checked that line before. */
-const LANGUAGE = Buffer.from('#!');
+/** Begins an optional first line such as `#!lua flags=no-writes`, which the callers have already validated. */
+const SHEBANG = Buffer.from('#!');
 /** The first byte of Lua bytecode. It is refused, because forged bytecode could damage the interpreter. */
 const BYTECODE = 0x1b;
 /** The levels of the node's log for the levels 0 to 3 of `redis.log`: debug, verbose, notice and warning. */
@@ -40,7 +42,7 @@ const LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 /** A text of `redis.log` is cut to this length, as in Redis. */
 const MAX_LOGGED_BYTES = 1024;
 const MAX_INT32 = 2 ** 31 - 1;
-/** The errors of Lua's allocator and of `CopyBudget`. They pass through the script as texts. */
+/** Matches the out-of-memory errors of Lua and `CopyBudget`. Only their text survives the way through Lua. */
 const LACK_OF_MEMORY = /not enough memory|pass less at once/;
 
 /** A script with its arguments. */
@@ -68,11 +70,11 @@ export class Interpreter {
   readonly #log: NodeLog;
   readonly #lua: Lua;
   #compiledBytes = 0;
-  /** The script that is executed now. */
+  /** The running script. Set by `run`, and cleared by `clean`. */
   #current: ScriptCall | undefined;
-  /** Each script begins with the defaults, so that none depends on the scripts before it. */
+  /** The settings of `cjson`. `run` resets them, so that one script cannot affect the next. */
   readonly #json: JsonSettings = { ...JSON_DEFAULTS };
-  /** The version in which the script receives replies, whatever its client uses. `redis.setresp` changes it. */
+  /** The RESP version of the replies to `redis.call`, independent of the client's. `redis.setresp` changes it. */
   #respVersion: RespVersion = 2;
 
   constructor(compiled: CompiledLua, log: NodeLog, maxBytes: number) {
@@ -82,17 +84,17 @@ export class Interpreter {
     this.#lua.stack.pushTable();
   }
 
-  /** Memory for scripts, in bytes. */
+  /** The memory that the interpreter occupies. This is its peak usage, because WebAssembly memory never shrinks. */
   get usedBytes(): number {
     return this.#lua.peakBytes;
   }
 
-  /** See `Lua.isCrowded`. */
+  /** Whether over half of the memory is in use. Garbage could then make the next script fail. */
   get isCrowded(): boolean {
     return this.#lua.isCrowded;
   }
 
-  /** See `Lua.until`. */
+  /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
   until<T>(timeLimit: TimeLimit, work: () => T): T {
     return this.#lua.until(timeLimit, work);
   }
@@ -130,7 +132,7 @@ export class Interpreter {
     // compiled[hash] = the compiled script
     stack.pushCopy(COMPILED);
     stack.pushText(hash);
-    if (!this.#lua.compile(withoutLanguage(source), 'user_script'))
+    if (!this.#lua.compile(withoutShebang(source), 'user_script'))
       throw errorOf(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
     stack.setField();
     stack.pop();
@@ -144,7 +146,7 @@ export class Interpreter {
     this.#compiledBytes = 0;
   }
 
-  /** Drops what the last script has left on the stack. */
+  /** Drops the values that the last script has left on the stack. Must be called before the interpreter is reused. */
   clean(): void {
     this.#current = undefined;
     this.#lua.stack.size = COMPILED;
@@ -168,7 +170,7 @@ export class Interpreter {
       },
       log: (stack) => {
         const level = LEVELS[stack.number(1)] ?? 'info';
-        // As a field, the text is quoted, so it cannot look like an entry of the audit log.
+        // Log the text as a field, which gets quoted, so that a script cannot forge an entry of the audit log.
         const text =
           stack.type(2) === STRING ? Buffer.from(stack.view(2).subarray(0, MAX_LOGGED_BYTES)).toString() : '';
         this.#log[level]({ text }, 'a script has logged a text');
@@ -207,14 +209,15 @@ export class Interpreter {
   }
 }
 
-/** The functions of `cjson`. Those for settings change one if they receive an argument, and return it. */
+/** The functions of `cjson`. A settings function stores its argument, if any, and returns the current value. */
 function jsonFunctions(settings: JsonSettings): Readonly<Record<string, LuaFunction>> {
   const numberSetting =
     (name: 'encodeDepth' | 'decodeDepth' | 'digits', max: number): LuaFunction =>
     (stack) => {
       const n = stack.size === 0 ? settings[name] : Math.trunc(stack.number(1));
       if (!(n >= 1 && n <= max)) throw new RedisError(`expected integer between 1 and ${max}`);
-      stack.pushNumber((settings[name] = n));
+      settings[name] = n;
+      stack.pushNumber(n);
       return 1;
     };
   return {
@@ -262,9 +265,9 @@ export function sha1(text: Uint8Array): string {
   return createHash('sha1').update(text).digest('hex');
 }
 
-/** The script without the name of its language. The numbers of its lines stay the same. */
-function withoutLanguage(source: Buffer): Buffer {
-  if (!source.subarray(0, LANGUAGE.length).equals(LANGUAGE)) return source;
+/** Strips the shebang, but keeps its line break, so that the line numbers in errors stay correct. */
+function withoutShebang(source: Buffer): Buffer {
+  if (!source.subarray(0, SHEBANG.length).equals(SHEBANG)) return source;
   const end = source.indexOf('\n');
   return end < 0 ? Buffer.alloc(0) : source.subarray(end);
 }
@@ -304,7 +307,8 @@ function requestIn(stack: LuaStack): Request {
   let at = 0;
   for (const { length } of parts) {
     request.starts.push(at);
-    request.ends.push((at += length));
+    at += length;
+    request.ends.push(at);
   }
   request.count = parts.length;
   return request;

@@ -1,24 +1,24 @@
 /**
- * JSON for scripts, with the results of the library `cjson`. As in plain-values.ts, each character of a string is one
- * byte.
+ * Implements `cjson.encode` and `cjson.decode` for scripts, on top of `JSON.stringify` and `JSON.parse`. Lua strings
+ * are bytes, so each character of a string here is one byte (Latin-1). A `CopyBudget` limits memory and time.
  */
 import { RedisError } from '../redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
 import { ScriptTimeout } from './lua.js';
 import { MAX_DEPTH, type Plain } from './plain-values.js';
 
-/** What a script can change through the functions of `cjson`. */
+/** The settings that a script can change through the functions of `cjson`. */
 export interface JsonSettings {
-  /** The most tables within each other. */
+  /** The maximum nesting depth of tables. */
   encodeDepth: number;
   decodeDepth: number;
   /** Numbers are written with this many significant digits. */
   digits: number;
-  /** What becomes of a number that JSON lacks, such as infinity. */
+  /** How NaN and the infinities are encoded: as an error, as the bare words `nan` and `inf`, or as `null`. */
   invalidNumbers: 'error' | 'text' | 'null';
 }
 
-/** Lua shows numbers with 14 digits. */
+/** The settings at the start of each script. 14 digits is the precision with which Lua prints numbers. */
 export const JSON_DEFAULTS: Readonly<JsonSettings> = {
   encodeDepth: MAX_DEPTH,
   decodeDepth: MAX_DEPTH,
@@ -26,7 +26,10 @@ export const JSON_DEFAULTS: Readonly<JsonSettings> = {
   invalidNumbers: 'error',
 };
 
-/** Marks a text that is written without quotes. No string of Lua has this character. */
+/**
+ * `JSON.stringify` cannot write a bare `nan` or `inf`. So they are encoded as strings with this prefix, and the quotes
+ * and the prefix are stripped afterwards. The prefix is above 0xff, so it cannot occur in a Lua string.
+ */
 const UNQUOTED = '\u0100';
 const UNQUOTED_TEXTS = /"\u0100([a-z-]+)"/g;
 /** A table with gaps becomes an array if it has at most one gap per item, plus this many. The gaps become `null`. */
@@ -34,13 +37,14 @@ const MAX_GAPS = 10;
 /** An escape sequence. For `\uXXXX`, captures the code, and the low half if a surrogate pair follows. */
 const ESCAPES = /\\(?:u(?<code>[\da-f]{4})(?:\\u(?<low>d[c-f][\da-f]{2}))?|.)/gis;
 
-/** The length of `\uXXXX`, as which most control characters are written. */
+/** The length of `\uXXXX`, the longest escape sequence for one byte. */
 const ESCAPE_BYTES = 6;
+/** Matches a slash, or a control character other than tab, line feed and carriage return. */
 const COSTLY_ESCAPE = /[^\t\n\r -.0-~\x80-\xff]/;
 
 /**
- * V8 hashes a longer text by its length alone, and compares it with all other names of that length. So each such name
- * counts as a megabyte, which limits their number.
+ * V8 hashes longer strings only by their length, so long object keys of equal length all collide and make parsing slow.
+ * To limit their number, each such key is charged `LONG_NAME_BYTES` in the budget.
  */
 const MAX_HASHED_CHARACTERS = 16_383;
 const LONG_NAME_BYTES = 1 << 20;
@@ -65,23 +69,30 @@ export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: Js
   }
 }
 
-/** Counts the values, escape sequences and levels of a text in advance, because parsing cannot be interrupted. */
+/**
+ * Charges the values and escape sequences of a JSON text to the budget, and checks its nesting depth. This is a
+ * separate pass before `JSON.parse`, which cannot be interrupted.
+ */
 function countValues(text: string, budget: CopyBudget, maxDepth: number): void {
   let depth = 0;
   let isInString = false;
   let valueStart = 0;
   for (let i = 0; i < text.length; i++) {
-    const sign = text[i];
+    const character = text[i];
+    // Check the time limit regularly, even within one long string.
     if (i % MAX_HASHED_CHARACTERS === 0) budget.countStep(i);
-    if (sign === '"') isInString = !isInString;
-    else if (sign === '\\') {
+    if (character === '"') isInString = !isInString;
+    else if (character === '\\') {
       budget.countValue();
       i++;
     } else if (isInString) continue;
-    else if (sign === ':' && i - valueStart > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
-    else if (sign === ']' || sign === '}') depth--;
-    else if (sign === ',' || sign === '[' || sign === '{') {
-      if (sign !== ',' && ++depth > maxDepth) throw new RedisError('too many nested tables');
+    else if (character === ':' && i - valueStart > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
+    else if (character === ']' || character === '}') depth--;
+    else if (character === ',' || character === '[' || character === '{') {
+      if (character !== ',') {
+        depth++;
+        if (depth > maxDepth) throw new RedisError('too many nested tables');
+      }
       budget.countValue();
       valueStart = i;
     }
@@ -103,7 +114,7 @@ export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSetti
     if (typeof item === 'number') return jsonNumber(item, settings);
     return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
   });
-  // Scripts find an element by its JSON, which Redis may have written. So the escapes must be those of Redis.
+  // Escape exactly as Redis does. A script may look up an element by its JSON text, which Redis may have written.
   const escaped = text.replaceAll('/', String.raw`\/`).replaceAll('\x7f', String.raw`\u007f`);
   return settings.invalidNumbers === 'text' ? escaped.replaceAll(UNQUOTED_TEXTS, '$1') : escaped;
 }
@@ -120,7 +131,7 @@ function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number
   return UNQUOTED + (Number.isNaN(n) ? 'nan' : `${n < 0 ? '-' : ''}inf`);
 }
 
-/** Converts a table that is no plain list: to an array if its keys are positions with few gaps, else to an object. */
+/** Converts a table that is not a dense list. Positive integer keys with few gaps give an array, others an object. */
 function objectOrArray(fields: ReadonlyMap<string | number, Plain>): object {
   const keys = [...fields.keys()];
   const last = keys.every(isPosition) ? Math.max(...keys) : Number.POSITIVE_INFINITY;

@@ -6,13 +6,17 @@ import type { LuaFunction } from './lua.js';
 
 const BASES: Readonly<Record<string, number>> = { o: 8, x: 16, X: 16 };
 
-/** Its parameters: the number, and the flags, width, precision (with its dot) and letter of the conversion. */
+/**
+ * Formats one conversion as `printf` does. The Lua arguments are the number and the four parts of the conversion:
+ * flags, width, precision and letter. For `%-20.15d`, these are `-`, `20`, `.15` and `d`.
+ */
 export const formatInteger: LuaFunction = (stack) => {
   const [flags = '', width, precision = '', letter = ''] = [2, 3, 4, 5].map((i) => stack.bytes(i).toString());
   const isSigned = letter === 'd' || letter === 'i';
   const whole = Math.trunc(stack.number(1));
-  // A processor converts a number out of range to the smallest integer.
-  const n = whole >= -(2 ** 63) && whole < 2 ** (isSigned ? 63 : 64) ? BigInt(whole) : -(2n ** 63n);
+  const isInRange = whole >= -(2 ** 63) && whole < 2 ** (isSigned ? 63 : 64);
+  // Imitate the native cast to an integer, which turns a number out of range into the smallest 64-bit integer.
+  const n = isInRange ? BigInt(whole) : -(2n ** 63n);
   const magnitude = isSigned && n < 0n ? -n : BigInt.asUintN(64, n);
   const digits = magnitude.toString(BASES[letter] ?? 10).padStart(Number(precision.slice(1)), '0');
   const prefix = isSigned ? signOf(n, flags) : basePrefixOf(letter, flags);

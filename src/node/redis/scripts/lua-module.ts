@@ -88,7 +88,7 @@ declare const WebAssembly: {
 };
 
 const PAGE_BYTES = 64 << 10;
-/** A copy is one round of a loop however long it is, so the time is checked before each longer one. */
+/** "memcpy" runs in JavaScript, where loops are not metered. So the time is checked before each longer copy. */
 const UNCHECKED_COPY_BYTES = 16 << 10;
 /** Thrown when Lua calls `longjmp`, with which C code leaves several functions at once. */
 const JUMP = new Error('longjmp');
@@ -97,7 +97,9 @@ const JUMP = new Error('longjmp');
 export async function compileLua(): Promise<CompiledLua> {
   const require = createRequire(join(PACKAGE_FOLDER, 'package.json'));
   const original = await readFile(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  // All imports are functions. A new one would shift the indexes of the others, so loops call that for the clock.
+  // `meterLoops` makes all loops call an imported function regularly, so that an endless script can be interrupted.
+  // Adding an import would shift all function indexes. So reuse the import for the clock, which `#imports` extends with
+  // the time check. All imports are functions, so its position in this list is also its function index.
   const imports = WebAssembly.Module.imports(await WebAssembly.compile(original));
   const clock = imports.findIndex(({ name }) => name === 'emscripten_date_now');
   return WebAssembly.compile(meterLoops(original, clock));
@@ -141,7 +143,7 @@ export class LuaInstance {
     return index;
   }
 
-  /** What the compiled code needs from its environment. All other functions fail. */
+  /** Builds the imports of the module. Only the essential ones are implemented; all others throw when called. */
   #imports(module: CompiledLua, checkTime: () => void): Imports {
     const env: Record<string, unknown> = {
       emscripten_date_now() {
@@ -159,7 +161,7 @@ export class LuaInstance {
         throw JUMP;
       },
     };
-    // An error code: there are no environment variables.
+    // Return an error code, so that the C library sees no environment variables.
     const wasi: Record<string, unknown> = { environ_sizes_get: () => 1 };
     for (const { module: source, name } of WebAssembly.Module.imports(module)) {
       const functions = source === 'env' ? env : wasi;
@@ -184,7 +186,10 @@ export class LuaInstance {
     return 1;
   }
 
-  /** Calls the C function with this pointer for Emscripten, and records whether a `longjmp` has ended it. */
+  /**
+   * Emscripten's emulation of "setjmp", which Lua uses to catch errors. Calls the C function with the pointer `index`.
+   * If that function calls `longjmp`, restores the C stack, and reports the jump to the C caller with `setThrew`.
+   */
   #catchJump(index: number, first: number, second: number): void {
     const exports = this.#exports;
     const stack = exports.stackSave();
@@ -199,8 +204,8 @@ export class LuaInstance {
 }
 
 /**
- * A module that imports the function `e.f` and exports it again. A table of functions accepts only those that a module
- * exports, not those of JavaScript.
+ * Assembles a tiny module that imports the function `e.f` and exports it again. This turns a JavaScript function into a
+ * WebAssembly function, the only kind that a function table accepts.
  */
 function adapter(parameters: number, results: number): CompiledLua {
   const [int32, functionType] = [0x7f, 0x60];
@@ -208,7 +213,7 @@ function adapter(parameters: number, results: number): CompiledLua {
   const name = (letter: string): number[] => [1, letter.charCodeAt(0)];
   // A section is its ID, its size, and its number of entries, which is 1 here.
   const section = (id: number, entry: readonly number[]): number[] => [id, entry.length + 1, 1, ...entry];
-  // The kind "function", and the index 0: of its type in the import, and of the function in the export.
+  // The kind "function" (0) and the index 0. That is a type index in the import, and a function index in the export.
   const firstFunction = [0, 0];
   const magicAndVersion = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
   const types = section(1, [functionType, ...int32s(parameters), ...int32s(results)]);

@@ -4,7 +4,8 @@
  *
  * An endless script is ended by a JavaScript exception, which no `pcall` of the script catches. The exception leaves
  * the interpreter in an undefined state, so the caller must create another one. The clock is read in all loops of the
- * interpreter (metered-loops.ts), and before each function of the node.
+ * interpreter (metered-loops.ts), and before each call of a *host function*: a JavaScript function that scripts can
+ * call, such as `redis.call`. The *prelude* (prelude.ts) is the Lua code that builds the sandbox from these functions.
  *
  * Cost: 10 ms and 1 MB. The memory grows up to `maxBytes` and is freed only with the interpreter.
  */
@@ -16,9 +17,9 @@ import type { TimeLimit } from './time-limit.js';
 
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
 const BUFFER_BYTES = 64 << 10;
-/** Lua's pseudo-index of a function's first upvalue. For a function of the node, that is its index in `#functions`. */
+/** "lua_upvalueindex(1)": addresses the first upvalue. A host function keeps its index in `#functions` there. */
 const FUNCTION_NUMBER = -10_003;
-/** Room on the stack that reading or writing one level of nested tables needs. */
+/** The stack slots needed to read or write one level of nested tables. */
 const LEVEL_VALUES = 4;
 const NO_ERROR_HANDLER = 0;
 
@@ -38,14 +39,14 @@ export const TABLE = 5;
 export class ScriptTimeout extends Error {}
 
 /**
- * A function for scripts. Its parameters are on the stack; it returns the number of results that it has pushed. Errors:
+ * A host function. Its parameters are on the stack; it returns the number of results that it has pushed. Errors:
  * a `RedisError`, which the script can catch.
  */
 export type LuaFunction = (stack: LuaStack) => number;
 
 /** The values that Lua and the node exchange. Indexes count from the bottom (1, 2, …) or from the top (-1, -2, …). */
 export class LuaStack {
-  /** For long work with the values of a script. Errors: `ScriptTimeout`. */
+  /** Throws `ScriptTimeout` if the script's time is up. Host functions call it during long work. */
   readonly checkTime: () => void;
   /** The memory limit of the interpreter. */
   readonly maxBytes: number;
@@ -161,7 +162,7 @@ export class LuaStack {
 
   /**
    * Pushes a field of a table, by default of the table at the top.
-   * @param table an index that applies after the name was pushed, so -2 is the present top
+   * @param table the stack index of the table. The name is pushed first, so -2 means the top at the time of the call
    */
   pushField(name: string, table = -2): void {
     this.pushText(name);
@@ -194,12 +195,15 @@ export class Lua {
   readonly #instance: LuaInstance;
   readonly #state: number;
   readonly #buffer: number;
-  /** A C pointer to `#callFunction`, through which Lua calls all functions of the node. */
+  /** A C pointer to `#callFunction`, through which Lua calls all host functions. */
   readonly #callback: number;
   readonly #functions: LuaFunction[] = [];
   #usedBytes = 0;
   #peakBytes = 0;
-  /** Whether `maxBytes` applies: while a script is compiled or runs. At other times, Lua could not report a refusal. */
+  /**
+   * Whether the allocator enforces `maxBytes`. True only within `compile` and `call`, because Lua can report a failed
+   * allocation only in such a protected call.
+   */
   #isLimited = false;
   #timeLimit: Pick<TimeLimit, 'isOver'> | undefined;
 
@@ -223,7 +227,7 @@ export class Lua {
     this.#runPrelude(functions);
   }
 
-  /** Calls the prelude with a table of the node's functions, and a random seed. Its result stays on the stack. */
+  /** Calls the prelude with a table of the host functions, and a random seed. Its result stays on the stack. */
   #runPrelude(functions: Readonly<Record<string, LuaFunction>>): void {
     this.compile(Buffer.from(PRELUDE), 'prelude');
     this.stack.pushTable();
@@ -233,17 +237,19 @@ export class Lua {
       this.stack.setField();
     }
     this.stack.pushNumber(randomInt(2 ** 31));
-    this.#instance.functions.lua_pcall(this.#state, 2, 1, NO_ERROR_HANDLER);
+    const [parameterCount, resultCount] = [2, 1];
+    this.#instance.functions.lua_pcall(this.#state, parameterCount, resultCount, NO_ERROR_HANDLER);
   }
 
-  /** The most memory that scripts have used. The interpreter keeps it. */
+  /** The peak memory usage. The interpreter still occupies that much, because WebAssembly memory never shrinks. */
   get peakBytes(): number {
     return this.#peakBytes;
   }
 
   /**
-   * Whether garbage could make the next script fail. Lua collects it when the used memory has doubled, but not when the
-   * limit is reached.
+   * Whether garbage could make the next script fail. Lua collects garbage when its memory usage has doubled, but not
+   * when an allocation fails. Above half of the limit, a script could therefore hit the limit before the next
+   * collection.
    */
   get isCrowded(): boolean {
     return this.#usedBytes > this.maxBytes / 2;
@@ -266,7 +272,7 @@ export class Lua {
     return error === 0;
   }
 
-  /** Does work with the interpreter, which ends with `ScriptTimeout` when its time is over. */
+  /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
   until<T>(timeLimit: Pick<TimeLimit, 'isOver'>, work: () => T): T {
     this.#timeLimit = timeLimit;
     try {
@@ -303,6 +309,7 @@ export class Lua {
     this.#instance.functions.lua_pushcclosure(this.#state, this.#callback, 1);
   }
 
+  /** Lua calls this for every host function. Dispatches by the upvalue, and returns the number of results. */
   #callFunction(state: number): number {
     this.checkTime();
     // A coroutine has a stack of its own.

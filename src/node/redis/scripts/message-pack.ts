@@ -1,18 +1,18 @@
 /**
- * MessagePack for scripts, with the results of the library `cmsgpack`. As in plain-values.ts, each character of a
- * string is one byte. The first byte of each encoded value names its format. Source: the specification at msgpack.org.
+ * Implements the library `cmsgpack` for scripts. Lua strings are bytes, so each character of a string here is one byte
+ * (Latin-1). The first byte of each encoded value names its format. Source: the specification at msgpack.org.
  */
 import { RedisError } from '../redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
 import type { Plain } from './plain-values.js';
 
 const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
-/** The first byte of an integer with 8 bits. Adding 1, 2 or 3 gives that for 16, 32 or 64 bits. */
+/** The format bytes of 8-bit integers. Add 1, 2 or 3 for integers of 16, 32 or 64 bits. */
 const [UNSIGNED, SIGNED] = [0xcc, 0xd0];
 /** An integer from -32 to 127 is encoded as its own lowest byte. */
 const [MIN_SHORT_INTEGER, MAX_SHORT_INTEGER] = [-32, 127];
 
-/** The most arrays and maps within each other, when values are decoded. */
+/** The maximum nesting depth of arrays and maps when decoding. */
 const MAX_DEPTH = 1000;
 /** Deeper tables are encoded as nil, as the library does. */
 export const MAX_ENCODED_DEPTH = 16;
@@ -31,7 +31,7 @@ const BINARY: Lengths = { short: 0, shortLimit: 0, long: [[0xc4, 1], [0xc5, 2], 
 const ARRAY: Lengths = { short: 0x90, shortLimit: 16, long: [[0xdc, 2], [0xdd, 4]] }; // prettier-ignore
 const MAP: Lengths = { short: 0x80, shortLimit: 16, long: [[0xde, 2], [0xdf, 4]] }; // prettier-ignore
 
-/** Room for the longest number or length with its first byte. */
+/** A reused buffer for one format byte and a number or length of up to 8 bytes. */
 const SCRATCH = Buffer.alloc(9);
 
 export function encodeMessagePack(value: Plain, budget: CopyBudget): Buffer {
@@ -40,7 +40,7 @@ export function encodeMessagePack(value: Plain, budget: CopyBudget): Buffer {
   return Buffer.from(parts.join(''), 'latin1');
 }
 
-/** The parts are strings of bytes, because a buffer for each small value would take most of the time. */
+/** Appends the encoding of a value to `parts`. They are strings, because a Buffer per small value would be slow. */
 function encode(value: Plain, parts: string[], budget: CopyBudget): void {
   budget.countStep();
   if (value === null || value === undefined) parts.push(String.fromCharCode(NIL));
@@ -76,10 +76,10 @@ function scratchWith(first: number, size: number): string {
 
 function numberBytes(n: number): string {
   if (!Number.isInteger(n) || n < -(2 ** 63) || n >= 2 ** 63) {
-    const isShort = Math.fround(n) === n;
-    if (isShort) SCRATCH.writeFloatBE(n, 1);
+    const fitsFloat32 = Math.fround(n) === n;
+    if (fitsFloat32) SCRATCH.writeFloatBE(n, 1);
     else SCRATCH.writeDoubleBE(n, 1);
-    return isShort ? scratchWith(FLOAT_32, 4) : scratchWith(FLOAT_64, 8);
+    return fitsFloat32 ? scratchWith(FLOAT_32, 4) : scratchWith(FLOAT_64, 8);
   }
   if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return String.fromCharCode(n & 0xff);
   const isSigned = n < 0;
@@ -156,7 +156,7 @@ class Reader {
     return first >= SIGNED ? this.#bytes.readIntBE(start, size) : this.#bytes.readUIntBE(start, size);
   }
 
-  /** The length of a value of one kind; undefined if the first byte is of another one. */
+  /** Reads the length of a string, array or map. Undefined if `first` is not a format byte of the given kind. */
   #length({ short, shortLimit, long }: Lengths, first: number): number | undefined {
     if (first >= short && first < short + shortLimit) return first - short;
     const size = long.find(([byte]) => byte === first)?.[1];
@@ -169,7 +169,7 @@ class Reader {
     return this.#bytes.toString('latin1', start, this.at);
   }
 
-  /** Reads `count` values. Allocates nothing for them in advance, because the number may be false. */
+  /** Reads `count` values. Does not preallocate the array, because `count` comes from untrusted input. */
   #items<T>(count: number, read: () => T): T[] {
     const items: T[] = [];
     while (items.length < count) items.push(read());

@@ -1,16 +1,17 @@
 /**
- * Rewrites a WebAssembly module so that all its work can be interrupted. Each round of a loop, and each call of a
- * function, counts in a new global variable. Every 2,048th one calls an imported function, which may throw.
+ * Rewrites a WebAssembly module so that all its work can be interrupted. Each loop iteration and each function call
+ * increments a new global counter. Every 2,048th increment calls an imported function, which may throw.
  *
- * Lua's own hook runs only between the instructions of a script. One instruction or library function can take seconds or
- * hours: a comparison of long texts, a pattern that backtracks, the growth of a table whose keys collide.
+ * Lua's debug hook is not enough, because it runs only between the instructions of a script. A single instruction or
+ * library function can take seconds or hours: comparing long strings, a pattern that backtracks, or growing a table
+ * with colliding keys.
  *
  * Cost: 10 ms for Lua, once. Source: the binary format of WebAssembly 1.0, with the instructions for sign extension.
  */
 import { assert } from '../../../base/assert.js';
 import { Reader, Writer } from '../../../base/bytes.js';
 
-/** The encoding of the signed integer 2047. */
+/** 2047 in signed LEB128, the integer encoding of WebAssembly. */
 const ROUNDS_MASK = [0xff, 0x0f];
 /** The magic number and the version. */
 const HEADER_BYTES = 8;
@@ -22,6 +23,7 @@ const [I32_IS_ZERO, I32_ADD, I32_AND, LAST_INSTRUCTION] = [0x45, 0x6a, 0x71, 0xc
 const [I32, NO_RESULT, MUTABLE] = [0x7f, 0x40, 1];
 
 /**
+ * Returns a copy of the module with the counter and the checks inserted.
  * @param module must have global variables, and import none
  * @param check the index of a function without parameters and with one result, which is dropped
  */
@@ -31,6 +33,7 @@ export function meterLoops(module: Uint8Array, check: number): Uint8Array {
   let counter: number | undefined;
   while (!r.done) {
     const id = r.byte();
+    // A section is its ID and length-prefixed content. `view` reads such content; its argument is only an upper bound.
     const [section, rewritten] = [new Reader(r.view(r.left)), new Writer()];
     if (id === GLOBAL_SECTION) counter = addCounter(section, rewritten);
     else if (id === CODE_SECTION) meterFunctions(section, rewritten, countRound(counter as number, check));
@@ -64,9 +67,10 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
   w.uint(count);
   for (let i = 0; i < count; i++) {
     const [r, body] = [new Reader(section.view(section.left)), new Writer()];
-    // The local variables, as pairs of a count and a type.
+    // Skip the declarations of local variables, which are pairs of a count and a type.
     skipNumbers(r, 2 * r.uint());
     let copied = 0;
+    // Copies the original code up to the reader's position, and appends the inserted instructions.
     const insert = (): void => {
       body.rest(r.source.subarray(copied, r.position));
       body.rest(inserted);
@@ -83,6 +87,7 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
   }
 }
 
+/** Advances the reader past the immediate operands of an instruction. Opcodes that are not listed have none. */
 function skipOperands(r: Reader, instruction: number): void {
   const isIn = (first: number, last: number): boolean => instruction >= first && instruction <= last;
   assert(instruction <= LAST_INSTRUCTION, 'the module has only instructions whose operands are known');

@@ -18,13 +18,13 @@ export type Plain =
   | readonly Plain[]
   | ReadonlyMap<string | number, Plain>;
 
-/** The most tables within each other. */
+/** The maximum nesting depth of tables. */
 export const MAX_DEPTH = 1000;
 
 interface Limits {
-  /** A table within this many others is read as `null`. */
+  /** A table at this nesting depth is read as `null`, as `cmsgpack` requires. The outermost table has depth 0. */
   readonly maxDepth?: number;
-  /** A table within this many others is an error. */
+  /** A table at this nesting depth is an error, as `cjson` requires. */
   readonly refusedDepth?: number;
   readonly budget: CopyBudget;
 }
@@ -89,7 +89,7 @@ function takeTable(stack: LuaStack, limits: Limits, depth: number): Plain {
   while (stack.next()) {
     const value = plainAt(stack, TOP, limits, depth + 1);
     stack.pop();
-    // The position in a list is not counted as a value of its own.
+    // Read a numeric key directly, so that the indexes of a list are not charged to the budget.
     const key = stack.type(TOP) === NUMBER ? stack.number(TOP) : plainAt(stack, TOP, limits);
     if (typeof key !== 'string' && typeof key !== 'number') throw new RedisError('a key must be a number or a string');
     fields.set(key, value);
@@ -100,6 +100,7 @@ function takeTable(stack: LuaStack, limits: Limits, depth: number): Plain {
   return isList ? items : fields;
 }
 
+/** Checks the nesting depth, and reserves stack slots for one more level. */
 function checkDepth(stack: LuaStack, depth: number): void {
   if (depth > MAX_DEPTH || !stack.reserve()) throw new RedisError('too many nested tables');
 }

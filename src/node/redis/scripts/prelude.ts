@@ -7,8 +7,11 @@
  * 3. makes the libraries read-only, because all scripts share them;
  * 4. defines how scripts and libraries of functions are executed.
  *
+ * A read-only table is an empty proxy (`protect`): its metatable forwards reads to the content, and refuses writes.
+ * Functions such as `rawset`, `table.insert` and `pairs` bypass metatables, so they are wrapped to recognize proxies.
+ *
  * Functions that reach files, the process or compiled code are missing. As in Redis, a script cannot create global
- * variables. The number in `error(text, n)` selects the caller whose line the error names.
+ * variables. In `error(text, n)`, `n` is the level of the call stack from which the message takes its line number.
  */
 import { REDIS_VERSION } from '../redis-version.js';
 

@@ -25,18 +25,18 @@ import { floatIn, MAX_INT64, MIN_INT64 } from '../request.js';
 import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
 
 const LINE_END = '\r\n';
-/** The most tables within each other. Each takes a value of the stack. */
+/** The maximum nesting depth of a result. Each level takes a stack slot, so the stack size serves as the depth. */
 const MAX_DEPTH = 1000;
 const MAX_LINE_BYTES = 64 << 10;
 /** The replies that become a table with one field, by their first byte. */
 const FIELDS: Readonly<Record<string, string>> = { '+': 'ok', '-': 'err', ',': 'double', '%': 'map', '~': 'set' };
-/** Room on the stack for such a table, its field, and a pair of a map in it. */
+/** The stack slots to reserve for a wrapper such as `{ map = { … } }`, including one key and value of the map. */
 const WRAPPED_VALUES = 8;
 
 /**
  * Pushes the reply that begins at `at`, and returns the position after it. The first byte of a reply is `+` for a
- * status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string. RESP 3 adds `_` for null, `#` for
- * a boolean, `,` for a float, `%` for a map and `~` for a set.
+ * status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string. RESP 3 adds `_` for null, `#`
+ * for a boolean, `,` for a float, `%` for a map and `~` for a set.
  */
 export function pushReply(stack: LuaStack, reply: Buffer, at = 0): number {
   const lineEnd = reply.indexOf(LINE_END, at);
@@ -99,7 +99,8 @@ function pushPairs(stack: LuaStack, reply: Buffer, start: number, count: number,
  * @param hasBooleans whether the script has chosen RESP 3
  */
 export function writeResult(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
-  // A table can contain the same text many times, and the limit for all replies is too high for a small node.
+  // A small table can refer to the same string many times, and so produce a huge reply. The general size limit for
+  // replies is too high for a node with little memory, so apply the interpreter's memory limit too.
   if (reply.size > stack.maxBytes)
     throw new LongReplyError(`ERR the reply would have more than ${stack.maxBytes >> 20} MB; request less at once`);
   const type = stack.type(TOP);
@@ -129,7 +130,7 @@ function writeTable(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): 
   return undefined;
 }
 
-/** Writes the table at the top if it stands for a map, a set, a big number or a verbatim string. Returns whether. */
+/** Writes the table at the top if it wraps a map, set, big number or verbatim string. Otherwise returns false. */
 function writeWrapped(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): boolean {
   const writeText = (): void => reply.bulk(stack.bytes(TOP));
   const writePairs = (kind: 'map' | 'set'): void => {
@@ -137,7 +138,7 @@ function writeWrapped(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean)
     for (stack.pushNil(); stack.next(); stack.pop()) count++;
     reply[kind](count);
     for (stack.pushNil(); stack.next();) {
-      // The key stays on the stack for the next round.
+      // Write a copy of the key, because `writeResult` pops its value, and `next` needs the key to continue.
       stack.pushCopy(TOP - 1);
       writeResult(reply, stack, hasBooleans);
       if (kind === 'map') writeResult(reply, stack, hasBooleans);
@@ -172,7 +173,7 @@ export function textField(stack: LuaStack, name: string): string | undefined {
   return text;
 }
 
-/** The text at the top, for an error or a status. A long one is cut, because replacing its line breaks takes long. */
+/** The string at the top, for an error or status line. Truncated, because replacing many line breaks would be slow. */
 export function lineAtTop(stack: LuaStack): string {
   return Buffer.from(stack.view(TOP).subarray(0, MAX_LINE_BYTES)).toString();
 }

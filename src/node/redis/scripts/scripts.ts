@@ -22,31 +22,32 @@ import { type BusyReplies, MAX_MS, TimeLimit } from './time-limit.js';
 
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
-/** The memory of an interpreter without scripts. A small node keeps fewer of them. */
+/** The minimum memory that each idle interpreter counts towards `#maxBytes`. */
 const INTERPRETER_BYTES = 1 << 20;
-/** Beyond this share of `#maxBytes`, the least recently used scripts are forgotten. Clients then send them again. */
+/** The script cache may use this fraction of `#maxBytes`. Clients resend an evicted script after NOSCRIPT. */
 const KEPT_SHARE = 1 / 8;
 
 /** A command that uses Lua. */
 export interface ScriptRun extends BusyReplies {
-  /** That of its client. */
+  /** The credential of the client that sent the command. */
   readonly credential: string;
   readonly hasWritten: () => boolean;
 }
 
 export class Scripts {
   readonly #log: NodeLog;
-  /** The memory of the running script, and that of all idle interpreters together. */
+  /** The memory limit for the running script. The same limit applies separately to all idle interpreters together. */
   readonly #maxBytes: number;
   #lua: CompiledLua | undefined;
   #isLoading = false;
   #loadingError: Error | undefined;
   /** By credential, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
-  /** The texts by their hash, the most recently used one last. */
+  /** The script cache: sources by SHA-1, the most recently used one last. */
   readonly #sources = new Map<string, Buffer>();
+  /** The memory of `#sources`. */
   #keptBytes = 0;
-  /** The present command, and its limit. */
+  /** The running command and its time limit. Both are set only during `withinLimit`. */
   #run: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
 
@@ -56,8 +57,8 @@ export class Scripts {
   }
 
   /**
-   * Whether Lua is loaded. The first call starts loading it. Errors: a failure of loading, once; the next call tries
-   * again.
+   * Whether Lua is loaded. The first call starts loading it in the background, so callers poll. If loading has failed,
+   * one call throws the error, and the next call retries.
    */
   isReady(): boolean {
     if (this.#loadingError !== undefined) {
@@ -95,7 +96,11 @@ export class Scripts {
     return this.#run?.hasWritten() === true;
   }
 
-  /** Ends the running script for another client. Errors: NOTBUSY, UNKILLABLE; NOT_ALLOWED for a foreign script. */
+  /**
+   * SCRIPT KILL: makes the running script stop at its next time check. A long script serves other clients from within
+   * these checks, which is how this call can happen. Errors: NOTBUSY, UNKILLABLE; NOT_ALLOWED if the script has another
+   * credential and the caller is not an administrator.
+   */
   kill({ credential, permissions }: Client): void {
     if (this.#timeLimit === undefined) throw new RedisError('NOTBUSY No scripts in execution right now.');
     if (credential !== this.#run?.credential) permissions.checkAdmin();
@@ -103,7 +108,7 @@ export class Scripts {
     this.#timeLimit.isKilled = true;
   }
 
-  /** The longest reply that a script receives. Garbage may fill the other half of its memory (`Lua.isCrowded`). */
+  /** The size limit for a reply to `redis.call`: half of Lua's memory, because garbage may fill the other half. */
   get maxReplyBytes(): number {
     return Math.floor(this.#maxBytes / 2);
   }
@@ -124,7 +129,7 @@ export class Scripts {
     return this.#sources.has(hash);
   }
 
-  /** Keeps a script, and returns its hash. Errors: ERR if it is invalid. */
+  /** Compiles and caches a script, evicting old ones if needed. Returns its SHA-1. Errors: ERR if it is invalid. */
   add(credential: string, source: Buffer): string {
     const hash = sha1(source);
     if (this.#sources.has(hash)) return hash;
@@ -153,7 +158,7 @@ export class Scripts {
     this.#sources.delete(hash);
   }
 
-  /** Executes a script that is kept, and writes its result as the reply. Errors: NOSCRIPT, and those of the script. */
+  /** Executes a cached script, and writes its result as the reply. Errors: NOSCRIPT, and those of the script. */
   run(credential: string, script: ScriptCall, reply: ReplyWriter): void {
     const before = reply.size;
     try {
@@ -183,10 +188,10 @@ export class Scripts {
     try {
       return this.#use(credential, (interpreter) => interpreter.run(script, source, readResult));
     } catch (error) {
-      const isTooDeep = error instanceof RangeError;
-      if (!isTooDeep && !(error instanceof ScriptTimeout)) throw error;
+      const isStackOverflow = error instanceof RangeError;
+      if (!isStackOverflow && !(error instanceof ScriptTimeout)) throw error;
       if (this.#timeLimit?.isKilled === true) throw new RedisError(`ERR Script killed by user. script: ${hash}`);
-      const cause = isTooDeep ? 'because it needs too much stack' : `after ${MAX_MS} ms`;
+      const cause = isStackOverflow ? 'because it needs too much stack' : `after ${MAX_MS} ms`;
       throw new RedisError(`ERR script ${hash} was interrupted ${cause}; what it has written remains`);
     }
   }
@@ -215,6 +220,7 @@ export class Scripts {
    * memory.
    */
   #keep(credential: string, interpreter: Interpreter): void {
+    // Drop an interpreter that is more than half full, because its garbage could make the next script fail.
     if (interpreter.isCrowded) return;
     interpreter.clean();
     this.#interpreters.set(credential, interpreter);

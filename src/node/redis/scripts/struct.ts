@@ -17,15 +17,16 @@ import { type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TOP } from './lua
 
 interface Field {
   readonly option: string;
-  /** In bytes; 0 if the string decides. */
+  /** In bytes. 0 for `s` and `c0`, which have a variable length. */
   readonly size: number;
   /** The field begins at a multiple of this. */
   readonly alignment: number;
   readonly isBigEndian: boolean;
 }
 
+/** Matches one option of a format. Only `!`, `i`, `I` and `c` take a number. Spaces are skipped. */
 const OPTIONS = /[!iIc]\d*|[^ ]/gs;
-/** The size of each option without a number, by its small letter. */
+/** The default size of each option, by its lower-case letter. */
 const SIZES: Readonly<Record<string, number>> = { b: 1, h: 2, i: 4, l: 8, t: 8, f: 4, d: 8, x: 1, s: 0, c: 1 };
 const FIELD_OPTIONS = 'bBhHiIlLTfdxsc';
 const MAX_INTEGER_BYTES = 32;
@@ -75,7 +76,9 @@ function packField(stack: LuaStack, index: number, { option, size, isBigEndian }
 /** struct.unpack(format, data, position): the values, and the position after them. Positions count from 1. */
 function unpack(stack: LuaStack): number {
   const data = Buffer.from(stringAt(stack, 2));
-  let at = stack.type(3) > NIL ? Math.trunc(stack.checkedNumber(3)) - 1 : 0;
+  // An absent argument has the type -1, which is below NIL.
+  const hasPosition = stack.type(3) > NIL;
+  let at = hasPosition ? Math.trunc(stack.checkedNumber(3)) - 1 : 0;
   if (!(at >= 0)) throw new RedisError('bad argument #3 (offset must be 1 or greater)');
   const parameterCount = stack.size;
   for (const field of fieldsIn(stack, new CopyBudget(stack))) {
@@ -83,6 +86,7 @@ function unpack(stack: LuaStack): number {
     let { size } = field;
     at += paddingAt(at, field);
     if (option === 'c' && size === 0) {
+      // `c0` takes its length from the previously unpacked value, and removes that value from the results.
       if (stack.size === parameterCount || stack.type(TOP) !== NUMBER)
         throw new RedisError("format 'c0' needs a previous size");
       size = Math.trunc(stack.number(TOP));
@@ -93,7 +97,8 @@ function unpack(stack: LuaStack): number {
     }
     if (!(size >= 0 && at + size <= data.length)) throw new RedisError('bad argument #2 (data string too short)');
     if (!stack.reserve()) throw new RedisError('too many results');
-    const bytes = data.subarray(at, (at += size));
+    const bytes = data.subarray(at, at + size);
+    at += size;
     if (option === 'c') stack.pushBytes(bytes);
     else if (option === 's') stack.pushBytes(bytes.subarray(0, -1));
     else if (option !== 'x') stack.pushNumber(numberIn(bytes, field));
@@ -145,6 +150,7 @@ function* fieldsIn(stack: LuaStack, budget: CopyBudget): Generator<Field> {
   }
 }
 
+/** The number of bytes from `position` to the next multiple of `alignment`, if that is a power of 2. */
 function paddingAt(position: number, { alignment }: Field): number {
   return -position & (alignment - 1);
 }

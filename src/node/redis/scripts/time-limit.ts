@@ -1,40 +1,42 @@
 /**
- * The time that one command may spend in Lua. It is time of the processor: an interrupted script leaves a part of its
- * writes behind, which must not happen to a short script because the system has paused the process.
+ * Limits the time that one command may spend in Lua. The limit is on CPU time, not elapsed time. An interrupted script
+ * leaves partial writes behind, so a short script must not time out just because the system has paused the process.
  *
- * Cost: a reading of the clock per check. Only a long script also asks the system for the processor's time.
+ * Cost: one clock reading per check. Only a long script also makes a system call for the CPU time.
  */
 
-/** The longest time of a command, with the compiling of its script and the conversion of its arguments and result. */
+/** The limit for one command. It includes compiling the script, and converting its arguments and result. */
 export const MAX_MS = 1000;
-/** The first milliseconds count without being measured. */
+/** The CPU time is first read after this delay, which is assumed to have been all CPU time. */
 const UNMEASURED_MS = 10;
-/** Other clients are answered at this interval, or at ten times the duration of answering them if that is longer. */
+/** Other clients are answered every `ANSWER_MS`, or less often if that would take over a tenth of the time. */
 const ANSWER_MS = 5;
 const ANSWER_FACTOR = 10;
 
 /** How the node answers other clients during a long script (../busy-replies.ts). */
 export interface BusyReplies {
-  /** 0: never. */
+  /** Once a script has run this long, `answerOthers` is called regularly to send BUSY errors. 0 means never. */
   readonly busyAfterMs: number;
   readonly answerOthers: () => void;
 }
 
 export class TimeLimit {
-  /** Ends the time at once. */
+  /** Set by SCRIPT KILL. Makes `isOver` return true. */
   isKilled = false;
   readonly #busy: BusyReplies | undefined;
   /** The value of `performance.now()` at which other clients are answered next. */
   #answerAt = Number.POSITIVE_INFINITY;
-  /** The value of `performance.now()` before which the time cannot be used up. */
+  /** The value of `performance.now()` at which the CPU time is read next. Until then, the script has time left. */
   #checkAt = performance.now() + UNMEASURED_MS;
-  #endsAtProcessorMs: number | undefined;
+  /** The CPU time of the process at which the script times out. Undefined until the first reading. */
+  #cpuDeadlineMs: number | undefined;
 
   constructor(busy?: BusyReplies) {
     this.#busy = busy;
     if (busy !== undefined && busy.busyAfterMs > 0) this.#answerAt = performance.now() + busy.busyAfterMs;
   }
 
+  /** Whether the script must stop. The interpreter calls this regularly, so it also answers other clients when due. */
   isOver(): boolean {
     const now = performance.now();
     if (now >= this.#answerAt) {
@@ -42,14 +44,14 @@ export class TimeLimit {
       const answeringMs = performance.now() - now;
       this.#answerAt = now + Math.max(ANSWER_MS, ANSWER_FACTOR * answeringMs);
       // The answers must not use up the time of the script.
-      if (this.#endsAtProcessorMs !== undefined) this.#endsAtProcessorMs += answeringMs;
+      if (this.#cpuDeadlineMs !== undefined) this.#cpuDeadlineMs += answeringMs;
     }
     if (this.isKilled) return true;
     if (now <= this.#checkAt) return false;
     const { user, system } = process.cpuUsage();
-    const processorMs = (user + system) / 1000;
-    this.#endsAtProcessorMs ??= processorMs + MAX_MS - UNMEASURED_MS;
-    const leftMs = this.#endsAtProcessorMs - processorMs;
+    const cpuMs = (user + system) / 1000;
+    this.#cpuDeadlineMs ??= cpuMs + MAX_MS - UNMEASURED_MS;
+    const leftMs = this.#cpuDeadlineMs - cpuMs;
     this.#checkAt = now + leftMs;
     return leftMs <= 0;
   }
