@@ -3,8 +3,8 @@
  * node, leave the cluster, compare data with the peers, list slow commands, list and discard failed uploads of objects,
  * and manage access tokens and invitations.
  *
- * The listener passes on requests of administrators only. At a node without a secret that is everyone, except web pages
- * of other origins in an operator's browser.
+ * The listener passes on only the requests of administrators. At a node without a secret, every sender is an
+ * administrator, so `sameOrigin` keeps foreign web pages from sending requests through an operator's browser (CSRF).
  */
 import type { HttpBindings } from '@hono/node-server';
 import { Hono, type MiddlewareHandler } from 'hono';
@@ -28,7 +28,7 @@ import { tokenApp } from './token-routes.js';
 export interface AdminSource extends InvitationSource {
   /** Compares this node's data with every peer. */
   verify(repair: boolean): Promise<readonly Verification[]>;
-  /** Confirms that the cluster is new. */
+  /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */
   bootstrap(): void;
   /** Errors: NOT_FOUND, BAD_ARGUMENT, MEMBER_ALIVE. */
   evict(node: string, force: boolean): MemberStatus;
@@ -60,7 +60,8 @@ export const sameOrigin: MiddlewareHandler = async (c, next) => {
 export function adminApp(source: AdminSource): Hono {
   const app = new Hono();
   app.use('*', sameOrigin);
-  // Without Content-Length, `bodyLimit` copies the request, which fails for the light one of Hono's adapter.
+  // Replace the lightweight request of Hono's Node.js adapter with a real `Request`. If there is no Content-Length,
+  // `bodyLimit` copies the request, and that fails for the lightweight one.
   app.use('*', (c, next) => {
     c.req.raw = c.req.raw.clone();
     return next();
@@ -78,7 +79,8 @@ export function adminApp(source: AdminSource): Hono {
     source.bootstrap();
     return c.json({ complete: true });
   });
-  // An operator sends `node` and `force`. A node that passes the order on sends `node`, `incarnation`, `key` and `by`.
+  // An operator sends `node` and `force`. A node that forwards the order identifies the process to evict with `node`,
+  // `incarnation` and `key`, and itself with `by`.
   const evictFields = withFields({
     node: 'string',
     force: 'boolean?',
@@ -93,7 +95,7 @@ export function adminApp(source: AdminSource): Hono {
     if (!isForwarded) return answerWithProblems(() => c.json(source.evict(node, force === true)));
     if (typeof incarnation !== 'number' || typeof key !== 'string' || !isIncarnation(by))
       return problem('BAD_ARGUMENT', 400, 'a forwarded eviction needs incarnation, key, by.node and by.incarnation');
-    // Nodes repeat an order that is not carried out, so only one that changes something is logged.
+    // Nodes retry forwarded orders, so audit only an order that has changed something.
     if (!source.carryOutEviction({ node, incarnation, key, by })) omitFromAudit(c);
     return c.json({ node, incarnation });
   });

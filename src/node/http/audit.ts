@@ -37,7 +37,8 @@ const ACTIONS: Readonly<Record<string, string>> = {
 export function administrativeAction(method = 'GET', pathAndQuery = ''): string | undefined {
   const [path = ''] = pathAndQuery.split('?');
   const isChange = method === 'POST' && path.startsWith(ADMIN);
-  // Strangers choose the path too. It must neither fill the log nor bring a credential into it.
+  // An unauthenticated sender controls the path. Accept only a short word, so that the path can neither flood the log
+  // nor leak a credential into it.
   const [word = 'unknown'] = /^[a-z]{1,20}$/.exec(path.slice(ADMIN.length)) ?? [];
   return ACTIONS[`${method} ${path}`] ?? (isChange ? word : undefined);
 }
@@ -75,18 +76,20 @@ function requesterOf(access: AccessControl, request: IncomingMessage): { by: str
 }
 
 /**
- * The name of the member or token that a request concerns, and the permissions (`allow`) or the object of a successful
- * request. If a user has sent the secret text of a token in the place of its name, the name is omitted.
+ * Selects the fields of a request body to log: the name of the member or token concerned and, after a success, the
+ * granted permissions (`allow`) or the object's `bucket` and `key`. A name that looks like a secret token is omitted,
+ * because a user may have sent the token in place of its name.
  */
 function subjectOf(body: Readonly<Record<string, unknown>>, hasSucceeded: boolean): object {
   const { node, name = node, allow, bucket, key } = body;
-  // The `key` in an eviction is that of a process, not of an object.
-  if (hasSucceeded && key !== undefined && node === undefined) return { bucket, key };
+  // An eviction has a `key` too, which identifies a process. It is recognised by its field `node`.
+  const concernsObject = key !== undefined && node === undefined;
+  if (hasSucceeded && concernsObject) return { bucket, key };
   const isName = typeof name === 'string' && name.length <= MAX_NAME_BYTES && !isToken(name);
   return { ...(isName && { subject: name }), ...(hasSucceeded && allow !== undefined && { allow }) };
 }
 
-/** The error code in a problem document, or else the HTTP status. */
+/** The error code in a JSON error response (`application/problem+json`), or else the HTTP status. */
 async function codeOf(response: Response): Promise<unknown> {
   if (response.headers.get('content-type') !== 'application/problem+json') return response.status;
   return ((await response.clone().json()) as { code: string }).code;

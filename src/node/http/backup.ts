@@ -1,8 +1,9 @@
 /**
- * Backups and exports over HTTP: GET sends one, POST takes one. Bodies are streams of any length.
+ * The HTTP routes for binary backups and JSON exports: GET downloads them, and POST restores or imports them. Bodies
+ * are streams of any length.
  *
- * A node that still joins its cluster lacks keys. So it sends no backup or export, and accepts no import, which depends
- * on the keys that exist. A backup is restored by merging it, which is possible at any time.
+ * A node that is still joining its cluster lacks keys. It therefore refuses downloads, which would be incomplete, and
+ * imports, because their outcome depends on which keys exist. A restore is a merge, and is allowed at any time.
  */
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../base/error.js';
@@ -15,7 +16,7 @@ import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from './problem.js';
 
 export interface BackupSource {
-  /** The reason why the node does not have all data of its cluster yet; undefined if it has. */
+  /** The reason why the node does not have all data of its cluster yet; undefined once it has all data. */
   readonly joining: () => string | undefined;
   backup(): AsyncIterable<Uint8Array>;
   /** Resolves when the data is on disk, if the node has one. Errors: BAD_BACKUP, DISK_FAILED, and those of writes. */
@@ -71,6 +72,7 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   return app;
 }
 
+/** Streams `content` to the client. `limitPauses` aborts the download if the client stops reading for a minute. */
 function answerDownload(content: AsyncIterable<Uint8Array>, type: string): Response {
   return new Response(ReadableStream.from(limitPauses(content, realTimers)), { headers: { 'content-type': type } });
 }

@@ -1,6 +1,6 @@
 /**
- * Serves the files of the console, and the documentation as web pages. Only the files that come with the package can be
- * requested, and all are read at the first request.
+ * Serves the static files of the web console and the documentation. The first request loads all files into memory.
+ * Requests are answered only from this cache, so they cannot reach any other file.
  *
  * Browsers cache files with a content hash in their name indefinitely; the page itself is requested every time.
  */
@@ -48,7 +48,7 @@ export function consoleApp(directory: string = DIRECTORY): Hono {
   app.get('/docs', (c) => c.redirect('docs/'));
   app.get('*', async (c, next) => {
     files ??= readFiles(directory).catch((error: unknown) => {
-      // The next request tries again: the process may have lacked file descriptors only for a moment.
+      // Do not cache the failure, because it may be transient, such as a lack of file descriptors.
       files = undefined;
       throw error;
     });
@@ -61,7 +61,7 @@ export function consoleApp(directory: string = DIRECTORY): Hono {
   return app;
 }
 
-/** The available files; none if the console has not been built. */
+/** Loads all files with a known content type, by URL path. Returns an empty map if the console has not been built. */
 async function readFiles(directory: string): Promise<ReadonlyMap<string, ConsoleFile>> {
   const files = new Map<string, ConsoleFile>();
   let names: string[];

@@ -1,15 +1,15 @@
 /**
- * Ends a download that is not read for a minute, for example because a pager in a terminal waits for a key. While a
- * download is open, the node keeps earlier states of its data in memory.
+ * An idle timeout for downloads. While a download is open, the node keeps earlier states of its data in memory. So a
+ * download is aborted if it is not read for a minute, for example because it is piped into a pager.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Timers } from '../timers.js';
 
 const MAX_PAUSE_MS = 60_000;
-/** Longer parts are divided, so that a slow reader shows its progress. */
+/** Longer parts are split, so that a slow but active reader still requests the next part before the timeout. */
 const MAX_PART_BYTES = 256 << 10;
 
-/** Returns the same content, which ends with the error TIMEOUT if the reader does not request the next part in time. */
+/** Wraps `content` in an iterator that throws TIMEOUT if the reader waits more than MAX_PAUSE_MS between two parts. */
 export function limitPauses(content: AsyncIterable<Uint8Array>, timers: Timers): AsyncIterableIterator<Uint8Array> {
   const parts = content[Symbol.asyncIterator]();
   let cancelTimeout: (() => void) | undefined;

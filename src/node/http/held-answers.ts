@@ -1,35 +1,42 @@
 /**
- * Holds short answers back until the end of the present round of the event loop, and then passes them to the system
+ * Batches short HTTP answers: holds them until the end of the current round of the event loop, and then flushes them
  * together. A GET takes a quarter less CPU time if the system calls for several answers follow each other directly.
  *
  * A held answer is complete, and waits in its corked socket. It therefore precedes everything that is written to this
  * socket later, and ending the socket sends it.
  *
- * Other work can run before the end of the round, such as that of an application that embeds the node. An answer waits
- * for at most one long piece of such work. While rounds end with long work, no answer is held.
+ * Holding adds latency if slow work runs before the end of the round, for example in an application that embeds the
+ * node. Two rules limit the delay to one piece of slow work. An answer that follows slow work flushes all held answers.
+ * And if the previous round ended with slow work, answers are not held at all.
  */
 import type { ServerResponse } from 'node:http';
 
 /** Larger groups save no more time, and would keep the clients idle. */
 const MAX_HELD = 16;
-/** Work of this length counts as long, between two answers of a round or after the last one. */
+/**
+ * A gap of this length counts as slow work: between two answers, or between the last answer and the end of the round.
+ */
 const MAX_DELAY_MS = 2;
-/** All nodes of a process share the state below, so the fake timers of one test must not swallow the callback. */
+/**
+ * The real `setImmediate`, captured at load time. If a test's fake timers swallowed the callback, the state below would
+ * be stuck for all nodes of the process.
+ */
 const atEndOfRound = setImmediate;
 
 const held: ServerResponse[] = [];
 /** The time of the last answer in this round; undefined before the first one. */
 let answeredAt: number | undefined;
+/** Whether the previous round ended within MAX_DELAY_MS of its last answer. */
 let wasRoundShort = true;
 
-/** Uncorks and ends a response, now or at the end of this round. Its whole body must be written. */
+/** Ends a response, now or at the end of this round. The caller must have corked it and written its whole body. */
 export function endSoon(response: ServerResponse): void {
   if (answeredAt === undefined) atEndOfRound(endRound);
   const now = performance.now();
-  const followsLongWork = now - (answeredAt ?? now) >= MAX_DELAY_MS;
+  const followsSlowWork = now - (answeredAt ?? now) >= MAX_DELAY_MS;
   answeredAt = now;
   held.push(response);
-  if (held.length === MAX_HELD || followsLongWork || !wasRoundShort) sendHeldAnswers();
+  if (held.length === MAX_HELD || followsSlowWork || !wasRoundShort) sendHeldAnswers();
 }
 
 export function sendHeldAnswers(): void {

@@ -1,11 +1,11 @@
 /**
  * Checks the `Host` header of each request. Two kinds are refused:
  *
- * - Names of web pages, at a node that requires no credentials. A web page can let its domain name lead to the
- *   visitor's machine after it was loaded (DNS rebinding). The browser then treats the node as a part of that page, but
- *   still sends the name of the page in `Host`.
- * - Text that is no host, at every node. The URL of a request begins with its host, so a slash in it would change the
- *   path.
+ * - Foreign domain names, at a node that requires no credentials. After a web page has loaded, its owner can point its
+ *   domain at the visitor's machine (DNS rebinding). The browser then treats the node as same-origin, but still sends
+ *   the page's domain in `Host`.
+ * - Malformed hosts, at every node. The URL of a request is built from the host and the path, so a slash in the host
+ *   would change the path.
  *
  * The check costs a microsecond for each new name.
  */
@@ -27,9 +27,9 @@ const SHOWN_CHARACTERS = 200;
 /** An IPv6 address in brackets, or a name without the characters that divide a URL; then an optional port. */
 const HOST = /^(?:\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d+)?$/i;
 
-/** Returns a value of `allowHosts` in the spelling of browsers. Errors: BAD_CONFIG if it is no name or IP address. */
+/** Validates an entry of `allowHosts`, and normalises it as browsers do. Errors: BAD_CONFIG. */
 export function allowedHost(text: string): string {
-  // An empty text comes from a variable without a value.
+  // Tolerate an empty string, which comes from a variable without a value.
   if (text === '*' || text === '') return text;
   if (isIP(text) === 6) return hostName(`[${text}]`) ?? text;
   if (HOST.test(text) && !/[*,]/.test(text)) return hostName(text) ?? text;
@@ -43,8 +43,9 @@ export class Hosts {
   /** Whether the node listens on a loopback address only, so that other machines cannot reach it. */
   readonly #isLocal: boolean;
   readonly #allowed: ReadonlySet<string>;
-  /** Most requests name the same host, which then needs no further check. */
+  /** Caches the last accepted `Host` header, because most requests send the same one. */
   #lastAccepted: string | undefined;
+  /** Caches the last argument and result of `subdomain`. */
   #lastOfS3: { readonly host?: string | undefined; readonly subdomain?: string | undefined } = {};
 
   constructor(listening: ListenAddress, { allowHosts = [], advertise = [] }: HostRules) {
@@ -55,7 +56,10 @@ export class Hosts {
     this.#allowed = new Set(names.filter((name) => name !== undefined));
   }
 
-  /** Returns the error for a refused host. Requests without one are accepted, because browsers always send it. */
+  /**
+   * Returns the error for a refused `Host` header, or undefined if it is accepted. A missing header is accepted:
+   * browsers always send it, so the request cannot come from DNS rebinding.
+   */
   refusal(host: string | undefined): MerganserError | undefined {
     if (host === this.#lastAccepted || host === undefined) return undefined;
     const name = hostName(host);
@@ -88,7 +92,8 @@ export class Hosts {
 
     const dots = [...name.matchAll(/\./g)].map(({ index }) => index);
     const dot = dots.find((index) => {
-      // Only `localhost` and configured names with a dot count. A name such as `eu` is also the end of public names.
+      // The parent must be `localhost` or an allowed name with a dot. Otherwise a node called `eu` would accept every
+      // domain under `.eu`.
       const parent = name.slice(index + 1);
       return parent === 'localhost' || (parent.includes('.') && this.#allowed.has(parent));
     });
@@ -96,8 +101,8 @@ export class Hosts {
   }
 
   /**
-   * Whether a name can only mean this node. These are the names of this machine and, for a node on a network, every IP
-   * address and every name without a dot: an attacker cannot own such a name.
+   * Whether a name is safe without configuration, because an attacker cannot register it as a domain. Loopback names
+   * are always safe. If other machines can reach the node, so are IP addresses and names without a dot.
    */
   #isOwn(name: string): boolean {
     if (isLoopback(name)) return true;
@@ -106,7 +111,7 @@ export class Hosts {
   }
 }
 
-/** The name in a host with or without a port, in the spelling of browsers; undefined if there is none. */
+/** Strips the port from a host, and normalises the name as browsers do. Returns undefined if the host is malformed. */
 function hostName(host: string): string | undefined {
   return HOST.test(host) && URL.canParse(`http://${host}`) ? new URL(`http://${host}`).hostname : undefined;
 }

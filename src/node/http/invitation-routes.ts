@@ -42,8 +42,8 @@ export function invitationApp(source: InvitationSource): Hono {
 }
 
 /**
- * Answers new machines that accept an invitation. They need no credentials, because the path proves that they have the
- * code. The audit log has their addresses.
+ * The route at which a new machine redeems an invitation. It needs no credentials, because the path parameter `request`
+ * proves possession of the code. Each use is audited with the sender's IP address.
  */
 export function acceptanceApp(source: InvitationSource & { readonly log: NodeLog }): Hono {
   const app = new Hono();
@@ -64,13 +64,14 @@ export function acceptanceApp(source: InvitationSource & { readonly log: NodeLog
         throw error;
       }
     });
+    // Delay the answer to repeated wrong codes, to slow down guessing.
     if (delayMs > 0) await new Promise<void>((resolve) => access.timers.after(delayMs, resolve));
     return response;
   });
   return app;
 }
 
-/** Up to MAX_SEEDS addresses for peers: first that of this node, then those of other nodes that are up. */
+/** Up to MAX_SEEDS peer URLs for a new node to join. This node comes first, followed by other nodes that are up. */
 function seedAddresses({ node, url, members }: NodeStatus): string[] {
   const running = members.filter(({ state }) => state === 'alive');
   const own = running.find((member) => member.node === node)?.addresses[0] ?? ownAddress(url);
@@ -78,7 +79,9 @@ function seedAddresses({ node, url, members }: NodeStatus): string[] {
   return [own, ...others].filter((address) => address !== undefined).slice(0, MAX_SEEDS);
 }
 
-/** The probable address of a node that listens on all interfaces without an advertised one. */
+/**
+ * Guesses this node's peer URL from its listening URL. Needed if it listens on all interfaces and advertises no URL.
+ */
 function ownAddress(listening: string | undefined): string | undefined {
   if (listening === undefined) return undefined;
   const url = new URL('/peer', listening.replace(/^http/, 'ws'));

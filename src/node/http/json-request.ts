@@ -1,10 +1,11 @@
-/** Reads requests with a JSON body, and answers errors as problem documents with their code. */
+/** Reads and validates JSON request bodies, and turns errors into problem documents (`application/problem+json`). */
 import type { Context, MiddlewareHandler } from 'hono';
 import { isPlainObject, wrongArgument } from '../../base/argument.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { problem } from './problem.js';
 
+/** The HTTP status by error code. All other codes get 400. */
 const STATUS: Readonly<Partial<Record<ErrorCode, 400 | 404 | 409>>> = { NOT_FOUND: 404, MEMBER_ALIVE: 409 };
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -12,7 +13,10 @@ type Fields = Readonly<Record<string, unknown>>;
 /** The types of the fields of a body, as `typeof` names them. A question mark allows omitting the field. */
 type FieldTypes = Readonly<Record<string, `${'string' | 'number' | 'boolean' | 'object'}${'' | '?'}`>>;
 
-/** The body if it is a JSON object, or else an empty object. The context keeps it for later calls and the audit log. */
+/**
+ * Parses the body as a JSON object, and caches it in the context for later calls and the audit log. A malformed body
+ * yields an empty object and sets `isMalformed` in the context, so that `withFields` refuses the request.
+ */
 export async function readJsonBody(c: Context): Promise<Fields> {
   const known = c.get('body') as Fields | undefined;
   if (known !== undefined) return known;
@@ -33,8 +37,9 @@ function objectIn(text: string): Fields | undefined {
 }
 
 /**
- * Refuses a request with parameters, or whose body has other fields than these and `recipient` (admin.ts). Otherwise
- * `{"expires": 60000}` would create a token that never expires.
+ * A middleware that validates the body against `types`. It refuses unknown fields and all query parameters: if they
+ * were ignored, a wrong name like `{"expires": 60000}` would create a token that never expires. The field `recipient`,
+ * which names the intended node, is always allowed; admin.ts checks it.
  */
 export function withFields(types: FieldTypes): MiddlewareHandler {
   return async (c, next) => {

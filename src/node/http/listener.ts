@@ -8,7 +8,7 @@
  *   data (data/requests.ts)             everyone with the permission for the key
  *   status, history and metrics         the permission `monitor`
  *   all others                          the permission `admin`
- *   health checks and the console page  everyone. A node must not be restarted because the token of its supervisor ends
+ *   health checks and the console page  everyone, so that an expired token cannot make a supervisor restart the node
  *
  * Requests to host names that are not those of the node are refused (hosts.ts).
  */
@@ -51,16 +51,21 @@ export interface ListenerRules extends HostRules {
   readonly s3Port?: number | undefined;
   /** Connections are encrypted only if the credentials contain a certificate. */
   readonly credentials?: Pick<Credentials, 'certificates' | 'renewed'>;
-  /** The number of connections that clients and strangers share; undefined if the node requires no credentials. */
+  /**
+   * The connection limit, which clients share with strangers (unauthenticated connections). Undefined if the node
+   * requires no credentials.
+   */
   readonly places?: number | undefined;
 }
 
 export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
   data(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined): void;
-  /** The reason why no client can be served now. */
+  /** The reason why no client can be served now; undefined if the node serves clients. */
   unavailable(): MerganserError | undefined;
-  /** Counts the memory of an HTTP connection. Returns a function that stops the counting early. */
+  /**
+   * Counts an HTTP connection towards the memory budget. Returns a function that stops this before the socket closes.
+   */
   connected(socket: Socket): () => void;
   /** Counts the memory of a TLS handshake in the same way. */
   handshake(socket: Socket): () => void;
@@ -68,24 +73,25 @@ export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   readonly s3: (request: IncomingMessage, response: ServerResponse, sender: S3Sender) => void;
   /** Serves a Redis client. Nothing was read from its connection yet. */
   redis(socket: Socket): void;
-  /** Reports a refused host or page; called once for each. */
+  /** Logs the refusal of a host name, origin or connection. The listener filters out repetitions. */
   refused(error: MerganserError): void;
 }
 
-/** How long an answer of a public endpoint may take, so that strangers cannot keep connections. */
+/** The timeout for answers of public endpoints, so that unauthenticated clients cannot hold connections open. */
 const STRANGER_LIMIT_MS = 60_000;
 /**
- * The connections that may wait until the node accepts them; Linux allows this many by default. With the 511 of
- * Node.js, the system resets some if many clients connect to a busy node at once.
+ * The length of the TCP accept queue, set to the default maximum of Linux. With Node's default of 511, the kernel
+ * resets connections if many clients connect to a busy node at once.
  */
 const BACKLOG = 4096;
 
 export class Listener {
   readonly address: ListenAddress;
   readonly #server: Server;
+  /** The connections for which the protocol has not been detected yet. */
   readonly #newConnections: NewConnections;
-  /** The ports for Redis and S3 clients only. Their connections continue at `#server`. */
-  readonly #furtherServers: TcpServer[] = [];
+  /** The servers for the dedicated Redis and S3 ports. They hand each connection over to `#server`. */
+  readonly #dedicatedServers: TcpServer[] = [];
   readonly #s3Port: number | undefined;
   /** The connections whose memory is counted, with the function that stops the counting. */
   readonly #countedSockets = new WeakMap<Socket, () => void>();
@@ -98,11 +104,15 @@ export class Listener {
     () => performance.now(),
   );
   readonly #openFiles: OpenFiles;
+  /** Set by `serve`, and cleared by `retire`. */
   #handlers: ListenerHandlers | undefined;
+  /** While `#handlers` is undefined, distinguishes a stopping node (true) from a starting one. */
   #hasServed = false;
-  /** Answers HTTP requests. Replaced when the node begins and ends to serve. */
+  /** The current handler of HTTP requests. `answerJoining`, `serve` and `retire` each replace it. */
   #answer: RequestListener = (_, response) => this.#refuseAsUnavailable(response);
-  /** The connections that have requested a WebSocket. The HTTP server no longer closes them. */
+  /**
+   * The connections that have requested a WebSocket. The HTTP server no longer tracks them, so `close` destroys them.
+   */
   readonly #upgraded = new Set<Duplex>();
   /** Resolves once the address is free; undefined until `retire`. */
   #closed: Promise<void> | undefined;
@@ -125,6 +135,7 @@ export class Listener {
       origins: this.#origins,
       refusals: this.#refusals,
     });
+    // `inOrder` executes the pipelined requests of a connection one after the other.
     const receive = inOrder(
       (request, response) => this.#execute(request, response),
       (error) => this.#refusals.note(error),
@@ -134,7 +145,7 @@ export class Listener {
     // 10.1.1).
     server.on('checkExpectation', receive);
     server.on('checkContinue', (request, response) => {
-      // S3 clients are asked for a body after the checks of their request: a refused one may have gigabytes.
+      // For S3, `100 Continue` is sent later, once the request is authorised, because the body may have gigabytes.
       if (!this.#isS3(request)) response.writeContinue();
       receive(request, response);
     });
@@ -142,9 +153,10 @@ export class Listener {
       socket.on('error', () => socket.destroy());
       this.#upgraded.add(socket);
       socket.once('close', () => this.#upgraded.delete(socket));
-      // Stops counting the connection as one of HTTP, because the endpoint of a WebSocket counts its memory.
+      // Stop counting the socket's memory here, because the WebSocket endpoint counts it from now on.
       this.#countedSockets.get(request.socket)?.();
       if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
+      // A distinct status lets a dialling peer tell a starting node from a stopping node or a proxy, which answer 503.
       else if (!this.#hasServed && request.url === '/peer')
         refuse(socket, STARTING_STATUS, 'NOT_READY', 'the node is starting');
       else refuse(socket, 503, 'NOT_READY', 'the node is starting or stopping');
@@ -173,9 +185,11 @@ export class Listener {
     return listener;
   }
 
-  /** Errors: ADDRESS_IN_USE, BAD_CONFIG. The listener is then closed. */
+  /**
+   * Opens a dedicated port for Redis or S3. A failure closes the whole listener. Errors: ADDRESS_IN_USE, BAD_CONFIG.
+   */
   async #openPort(address: ListenAddress, option: string): Promise<void> {
-    // As at the HTTP server itself. Without `noDelay`, the end of an answer can wait for the client's delayed ACK.
+    // Use the same socket options as the HTTP server. Without `noDelay`, an answer can wait for a delayed ACK.
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       this.#server.emit('connection', socket),
     );
@@ -185,16 +199,16 @@ export class Listener {
       await this.close();
       throw error;
     }
-    this.#furtherServers.push(server);
+    this.#dedicatedServers.push(server);
   }
 
   /** Checks the host name of a request, and answers it. */
   #execute(request: IncomingMessage, response: ServerResponse): void {
-    // Otherwise, an error of one response would end the process.
+    // An `error` event without a listener would crash the process.
     response.on('error', destroyResponse);
     this.#countSocket(request.socket);
     requireMinimumRate(request);
-    // Clients of a proxy send the whole address, of which only the path is needed (RFC 9112, section 3.2.2).
+    // Reduce an absolute URL, as clients send it to proxies, to its path and query (RFC 9112, section 3.2.2).
     if (request.url?.startsWith('/') === false) request.url = request.url.replace(/^https?:\/\/[^/?]*/i, '');
     const { headers } = request;
     if (headers.host === undefined && request.httpVersion === '1.1') {
@@ -203,8 +217,9 @@ export class Listener {
     }
     const answerS3 = this.#isS3(request) ? this.#handlers?.s3 : undefined;
     const bucket = answerS3 && this.#hosts.subdomain(headers.host);
-    // A host with a bucket in it ends with a name of this node, so it needs no further check.
+    // S3 clients may name the bucket as a subdomain. `subdomain` has then verified the rest of the host already.
     const hostRefusal = bucket === undefined ? this.#hosts.refusal(headers.host) : undefined;
+    // Also refuse requests with which a foreign web page embeds content of this node, for example as an image.
     const refusal = hostRefusal ?? this.#origins.embeddingRefusal(headers);
     if (refusal !== undefined) this.#refuseRequest(response, refusal);
     else if (answerS3 === undefined) this.#answer(request, response);
@@ -224,7 +239,7 @@ export class Listener {
     };
   }
 
-  /** Starts to serve. */
+  /** Starts routing requests to the node's endpoints, by the rules at the top of this file. */
   serve(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
     this.#hasServed = true;
@@ -238,6 +253,7 @@ export class Listener {
         // Uploads and downloads can take hours. They end when their credentials expire or are revoked.
         const unfollow = handlers.access.followRequest(request, 'HTTP request', () => socket.destroy());
         response.once('close', unfollow);
+        // Other nodes use slice requests to read and store the parts of large objects.
         if (isSliceRequest(request)) void answerSlice(handlers, request, response);
         else answerOperator(request, response);
       } else if (isPublicRequest(request, refusal)) {
@@ -249,12 +265,15 @@ export class Listener {
     };
   }
 
-  /** Whether a request comes from an S3 client: it is signed, or it arrives at the port for them. */
+  /** Whether a request comes from an S3 client: it has an AWS signature, or it arrives at the S3 port. */
   #isS3(request: IncomingMessage): boolean {
     return isSigned(request) || (this.#s3Port !== undefined && request.socket.localPort === this.#s3Port);
   }
 
-  /** Begins to count the memory of a connection, once. For one opened before `serve`, at its next request. */
+  /**
+   * Counts a connection towards the memory budget. Idempotent. It is also called for each request, to catch connections
+   * that were opened before `serve`.
+   */
   #countSocket(socket: Socket): void {
     if (this.#handlers === undefined || this.#countedSockets.has(socket)) return;
     this.#countedSockets.set(socket, this.#handlers.connected(socket));
@@ -265,7 +284,7 @@ export class Listener {
     else endWith(socket, '-LOADING the node is starting or stopping\r\n');
   }
 
-  /** Problems for the operator. */
+  /** Warnings for the node's status about a lack of file descriptors. */
   problems(): string[] {
     return this.#openFiles.problems();
   }
@@ -274,14 +293,14 @@ export class Listener {
     return `${this.#certificates?.isRequired === true ? 'https' : 'http'}://${urlHost(this.address)}`;
   }
 
-  /** Accepts no more connections. Open ones continue. */
+  /** Stops accepting connections. Existing ones stay open, but new HTTP requests on them get NOT_READY. */
   retire(): void {
     this.#handlers = undefined;
     this.#answer = (_, response) => this.#refuseAsUnavailable(response);
-    this.#closed ??= Promise.all([this.#server, ...this.#furtherServers].map(closeServer)).then(() => undefined);
+    this.#closed ??= Promise.all([this.#server, ...this.#dedicatedServers].map(closeServer)).then(() => undefined);
   }
 
-  /** Resolves once the address is free. Breaks the WebSockets that are still open, such as refused ones. */
+  /** Destroys all HTTP and WebSocket connections that are still open. Resolves once the address is free. */
   async close(): Promise<void> {
     this.retire();
     this.#newConnections.destroy();
@@ -291,14 +310,14 @@ export class Listener {
     await this.#closed;
   }
 
-  /** Answers requests before `serve` and after `retire`. Allowed pages may read the answer, so that they try again. */
+  /** Answers with 503 before `serve` and after `retire`. Allowed origins get CORS headers, so that pages can retry. */
   #refuseAsUnavailable(response: ServerResponse, reason = 'the node is starting or stopping'): void {
     const { origin, host } = response.req.headers;
     if (origin !== undefined && this.#origins.refusal(origin, host) === undefined) allowPage(response, origin);
     sendProblem(response, 'NOT_READY', 503, reason);
   }
 
-  /** Returns the error for a page that may not send requests, and logs it, because browsers hide it from the page. */
+  /** Returns an error if the request's origin is not allowed. Also logs it, because browsers hide it from the page. */
   #originRefusal({ headers }: IncomingMessage): MerganserError | undefined {
     const refusal = this.#origins.refusal(headers.origin, headers.host);
     if (refusal !== undefined) this.#refusals.note(refusal);
@@ -316,7 +335,7 @@ function destroyResponse(this: ServerResponse): void {
   this.destroy();
 }
 
-/** Lets an application of Hono answer requests. */
+/** Adapts a Hono application to a request listener of Node.js. */
 function responder(app: Hono): RequestListener {
   const answer = getRequestListener(app.fetch, {
     overrideGlobalObjects: false,
@@ -344,8 +363,8 @@ function operatorRefusal(access: AccessControl, request: IncomingMessage): Merga
 }
 
 /**
- * Whether a request reads one of these paths. Hono chooses the endpoint by the whole URL, with the host. Its path must
- * be the same, so that a request with a strange host cannot reach another endpoint than the one that was checked.
+ * Whether a request is a GET or HEAD of one of `paths`. Hono routes by a URL that it builds from the `Host` header and
+ * the path. So also check the path of that URL, or a crafted host could lead to an endpoint that was not authorised.
  */
 function isReadOf({ method, url = '', headers }: IncomingMessage, paths: ReadonlySet<string>): boolean {
   const path = url.split('?')[0] as string;
@@ -355,8 +374,8 @@ function isReadOf({ method, url = '', headers }: IncomingMessage, paths: Readonl
 }
 
 /**
- * Whether to answer a refused request with the public endpoints: it is a health check, or it has no credentials and
- * requests no administrative action.
+ * Whether a request that `operatorRefusal` has rejected is passed to the public endpoints instead. This applies to
+ * health checks, and to requests without credentials that attempt no administrative action.
  */
 function isPublicRequest(request: IncomingMessage, { code }: MerganserError): boolean {
   const { method, url, headers } = request;

@@ -13,7 +13,7 @@ import type { NodeStatus } from '../status.js';
 type Labels = Readonly<Record<string, string>>;
 type Sample = readonly [value: number, labels?: Labels];
 
-/** An executed method of clients, and how often it was executed. */
+/** How often clients have called a method of a data type. */
 export interface MethodCount {
   /** Undefined for methods of the store, such as `delete`. */
   readonly type: string | undefined;
@@ -34,7 +34,7 @@ interface Family {
   readonly samples: (measured: Measured) => readonly Sample[];
 }
 
-/** The duration of requests, in seconds: from the arrival of the message to its execution. */
+/** Histogram buckets for the time from the arrival of a message to its execution, in seconds. */
 const REQUEST_BUCKETS = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 /** A metric without labels. A Boolean becomes 0 or 1. */
@@ -42,7 +42,7 @@ function singleValue(help: string, value: (status: NodeStatus) => number | boole
   return { help, samples: ({ status }) => [[Number(value(status))]] };
 }
 
-/** A value for each peer. Peers for which it is unknown are omitted. */
+/** A metric with one sample per peer. A peer is omitted if `value` returns undefined. */
 function perPeer(help: string, value: (peer: NodeStatus['peers'][number]) => number | undefined): Family {
   const samples = ({ status }: Measured): Sample[] =>
     status.peers.flatMap((peer) => {
@@ -52,12 +52,12 @@ function perPeer(help: string, value: (peer: NodeStatus['peers'][number]) => num
   return { help, labels: ['peer', 'region'], samples };
 }
 
-/** One sample for each entry, whose name becomes the value of the label. */
+/** One sample per entry of `values`, with the entry's key as the value of `label`. */
 function valuesByLabel(values: Readonly<Record<string, number>>, label: string): Sample[] {
   return Object.entries(values).map(([name, n]) => [n, { [label]: name }]);
 }
 
-/** A value for each bucket with a backing store. Buckets for which it is unknown are omitted. */
+/** A metric with one sample per bucket that has a backing store. A bucket is omitted if `value` returns undefined. */
 function perBucket(help: string, value: (queue: QueueStatus) => number | undefined): Family {
   const samples = ({ status }: Measured): Sample[] =>
     Object.entries(status.objects.uploads).flatMap(([bucket, queue]) => {

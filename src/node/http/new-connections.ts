@@ -9,10 +9,13 @@ import type { Socket } from 'node:net';
 import { MEMBER_PROTOCOLS } from '../peers/peer-socket.js';
 
 /** How long a client may take to send the first byte. */
-const SILENT_MS = 10_000;
+const FIRST_BYTE_TIMEOUT_MS = 10_000;
 /** The first byte of a TLS connection. */
 export const TLS_HANDSHAKE = 22;
-/** The protocols as a TLS handshake lists them, each after its length. A host name cannot contain these bytes. */
+/**
+ * The ALPN list that a node sends when it dials a known member of its cluster, as encoded in the TLS ClientHello: each
+ * name follows its length. A host name cannot contain these bytes, so searching the raw handshake is safe.
+ */
 const MEMBER_OFFER = MEMBER_PROTOCOLS.map((name) => String.fromCharCode(name.length) + name).join('');
 /** The character `*`, with which the commands of Redis clients begin. */
 const REDIS_ARRAY = 0x2a;
@@ -20,9 +23,9 @@ const REDIS_ARRAY = 0x2a;
 export class NewConnections {
   /** The port for Redis clients only, if there is one. */
   redisPort: number | undefined;
-  /** Receives the address of a node that begins a TLS handshake, and says in it that it dials a member. */
+  /** Called with the IP address of a node that treats this one as a member: its handshake contains MEMBER_OFFER. */
   memberDialled: ((from: string) => void) | undefined;
-  /** Connections of which nothing has arrived yet. */
+  /** Connections that have not sent a byte yet. */
   readonly #silent = new Set<Socket>();
 
   /** Whether a connection with this first byte is one of a Redis client. */
@@ -34,15 +37,15 @@ export class NewConnections {
     return localPort !== undefined && localPort === this.redisPort;
   }
 
-  /** Calls `decide` with the first byte when it has arrived. The byte can be read again after `socket.resume`. */
+  /** Peeks at the first byte and passes it to `decide`. The socket is left paused, with all its data still unread. */
   awaitFirstByte(socket: Socket, decide: (first: number) => void): void {
-    const timer = setTimeout(() => socket.destroy(), SILENT_MS);
+    const timer = setTimeout(() => socket.destroy(), FIRST_BYTE_TIMEOUT_MS);
     const stopWaiting = (): void => {
       clearTimeout(timer);
       this.#silent.delete(socket);
     };
     this.#silent.add(socket);
-    // Node.js remembers the address when it is first read, and cannot find it after the client has disconnected.
+    // Read the address now, so that Node.js caches it. It cannot be looked up after the client has disconnected.
     void socket.remoteAddress;
     socket.on('error', () => socket.destroy());
     socket.once('close', stopWaiting);
@@ -57,7 +60,7 @@ export class NewConnections {
     });
   }
 
-  /** Closes the connections of which nothing has arrived yet. */
+  /** Closes the connections that have not sent a byte yet. */
   destroy(): void {
     for (const socket of this.#silent) socket.destroy();
   }

@@ -3,8 +3,8 @@
  * once the connection is open, because an administrator's proof of the secret is bound to the keys of that connection.
  * `fetch` cannot be used: it hides these keys, and with TLS it accepts only certificates of public authorities.
  *
- * The server may be a stranger who has taken the address of a node, so no answer may end the process or fill its
- * memory.
+ * The server is not trusted, because an attacker may have taken over the address of a node. No answer may crash this
+ * process or fill its memory.
  */
 import { type Agent, type IncomingMessage, type OutgoingMessage, request as sendPlain } from 'node:http';
 import { request as sendEncrypted } from 'node:https';
@@ -13,10 +13,7 @@ import { pipeline, Readable } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
 import { channelId } from '../access/channel.js';
 
-/**
- * The system probes a connection after this time without data. Otherwise, a download from a machine that has vanished
- * would wait for ever.
- */
+/** TCP keep-alive starts after this idle time. Without it, a download from a vanished machine would hang forever. */
 const PROBE_AFTER_MS = 15_000;
 /** The status of an answer without a body. */
 const NO_CONTENT = 204;
@@ -77,7 +74,7 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
     request.once('close', () => reject(new Error('the server has closed the connection without an answer')));
     request.on('error', (error) => {
       if (signal?.aborted === true) reject(signal.reason as Error);
-      // The node has closed a kept connection meanwhile, so the request is repeated.
+      // The server has closed a pooled connection while it was idle. Retry on another connection.
       else if (request.reusedSocket && !isAnswered) resolve(sendToNode(url, nodeRequest, tls));
       else reject(error);
     });
@@ -105,8 +102,8 @@ function isInPieces(body: RequestBody | readonly Uint8Array[]): body is readonly
 }
 
 /**
- * Sends the pieces as the body of a request or an answer, without joining them. Names their length, so that the other
- * node reserves no more memory than it needs.
+ * Sends the pieces as the body of a request or response, without concatenating them. Sets `Content-Length`, so that the
+ * other node reserves no more memory than it needs.
  */
 export function endWithPieces(message: OutgoingMessage, pieces: readonly Uint8Array[]): void {
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
@@ -116,15 +113,15 @@ export function endWithPieces(message: OutgoingMessage, pieces: readonly Uint8Ar
 }
 
 /**
- * The body is received only as fast as it is read, and fails with the reason of the signal. Throws for a status that
- * `Response` does not accept.
+ * Wraps an answer in a web `Response`, with backpressure on the body. After an abort, reading the body throws the
+ * reason of `signal`. Throws for a status that `Response` does not accept.
  */
 function responseOf(answer: IncomingMessage, signal: AbortSignal | undefined): Response {
   const headers = Object.entries(answer.headers).map(([name, value]): [string, string] => [name, String(value)]);
   const status = answer.statusCode ?? 500;
   // `Response` refuses a body with this status, even an empty one.
   if (status === NO_CONTENT) return new Response(null, { status, headers });
-  // The conversion that Node.js offers would read thousands of chunks ahead.
+  // Convert by hand, because "Readable.toWeb" would read thousands of chunks ahead.
   const chunks = answer[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
   const content = new ReadableStream<Uint8Array>({
     async pull(controller) {

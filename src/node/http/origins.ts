@@ -13,12 +13,11 @@ const LOCAL_HOSTS: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::
 /** A refused origin is cut to this length in the error. */
 const SHOWN_CHARACTERS = 200;
 
-/**
- * Returns a value of `allowOrigins` in the spelling of browsers. Errors: BAD_CONFIG if no page can have that origin.
- */
+/** Normalises an entry of `allowOrigins` to the form that browsers send. Errors: BAD_CONFIG if it is not an origin. */
 export function allowedOrigin(text: string): string {
-  // `null` is the origin of sandboxed pages and of files. An empty text comes from a variable without a value.
+  // `null` is the origin of sandboxed pages and of files. '' comes from an empty environment variable.
   if (['*', 'null', ''].includes(text)) return text;
+  // Matches `scheme://host[:port]` and an optional slash, without a path, credentials or wildcards.
   const [, origin] = /^([a-z][a-z\d+.-]*:\/\/[^\s/\\?#@*,]*)\/?$/i.exec(text) ?? [];
   // Apps and browser extensions have schemes of their own, such as `capacitor:`.
   if (origin !== undefined && !/^https?:/i.test(origin)) return origin;
@@ -36,9 +35,7 @@ export class Origins {
     this.#allowed = new Set(allowed);
   }
 
-  /**
-   * Returns the error for a page that may not connect. Pages of this node, of this machine and of allowed origins may.
-   */
+  /** Returns an error unless the page comes from this node, from localhost or from an allowed origin. */
   refusal(origin: string | undefined, host: string | undefined): MerganserError | undefined {
     if (origin === undefined || this.#allows(origin, host)) return undefined;
     const page = printable(origin.slice(0, SHOWN_CHARACTERS));
@@ -49,8 +46,9 @@ export class Origins {
   }
 
   /**
-   * Returns the error for a request with which a page of another site embeds content, such as an image. Browsers send
-   * no origin with it. The page cannot read the answer, but could learn whether a key exists, and keep the node busy.
+   * Returns an error if a page of another site embeds content of this node, such as an image. `refusal` misses these
+   * requests, because they have no `Origin` header. The page cannot read the answer, but could learn whether a key
+   * exists, and keep the node busy.
    */
   embeddingRefusal(headers: IncomingHttpHeaders): MerganserError | undefined {
     const isEmbedded = headers['sec-fetch-site'] === 'cross-site' && headers['sec-fetch-mode'] === 'no-cors';
@@ -67,17 +65,17 @@ export class Origins {
   }
 }
 
-/** Whether a page comes from this node. @param host of the request */
+/** Whether a page comes from this node. @param host the `Host` header of the request */
 export function isOwnPage(origin: string, host: string | undefined): boolean {
   return URL.canParse(origin) && new URL(origin).host === host;
 }
 
-/** The headers that a page of another origin may send, besides those that every page may. */
+/** The request headers that a cross-origin page may send, besides the CORS-safelisted ones. */
 const PERMITTED_HEADERS =
   'authorization, cache-control, content-type, idempotency-key, if-match, if-none-match, last-event-id';
-/** The headers of an answer that such a page may read, besides those that every page may. */
+/** The response headers that a cross-origin page may read, besides the CORS-safelisted ones. */
 const EXPOSED_HEADERS = 'accept-ranges, allow, content-range, etag, link, location, merganser-unreachable, retry-after';
-/** How long browsers remember the permission, in seconds. */
+/** How long browsers cache the answer to a preflight request, in seconds. */
 const PERMITTED_S = 7200;
 
 /**

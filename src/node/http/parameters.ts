@@ -5,7 +5,10 @@ import { checkKnown } from '../../base/known-options.js';
 import { type Parameters, parametersIn, takeSwitch } from './data/address.js';
 import { problem } from './problem.js';
 
-/** Otherwise `?dryrun` would import the keys, and `?prefx=cart` would export all of them. */
+/**
+ * Middleware that answers 400 to unknown query parameters. Ignoring a typo is dangerous: a misspelt `?dryrun` would
+ * really import the keys, and `?prefx=cart` would export all keys.
+ */
 export function refuseOtherParameters(known: Readonly<Record<string, true>>): MiddlewareHandler {
   return async (c, next) => {
     try {
@@ -23,7 +26,7 @@ function parametersOf(c: Context): Parameters {
   return parametersIn(new URL(c.req.url).search);
 }
 
-/** Whether an option is on. Errors: BAD_ARGUMENT. */
+/** Whether the Boolean query parameter `name` is switched on. Errors: BAD_ARGUMENT. */
 export function hasOption(c: Context, name: string): boolean {
   return takeSwitch(parametersOf(c), name);
 }

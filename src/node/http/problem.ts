@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { type ErrorCode, ERRORS, type MerganserError } from '../../base/error.js';
 
-/** The status of each code in answers to requests for data; 400 for the others. */
+/** The HTTP status of each error code in the data API. Codes that are not listed get 400. */
 const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   NOT_AUTHENTICATED: 401,
   NOT_ALLOWED: 403,
@@ -36,7 +36,7 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   TIMEOUT: 504,
 };
 
-/** The `Retry-After` of a 503, in seconds. Many clients then repeat the request by themselves. */
+/** The `Retry-After` of a 503, in seconds. Many clients retry automatically. */
 const RETRY_S = 1;
 
 export const EVENTS_TYPE = 'text/event-stream';
@@ -63,8 +63,8 @@ export function problemEvent(code: ErrorCode, detail: string): string {
 }
 
 export function sendProblem(response: ServerResponse, code: ErrorCode, status: number, detail: string): void {
-  // The `EventSource` of a browser gives up for good after an error status, but connects again after the end of a
-  // stream.
+  // Report a transient error to an `EventSource` as an event in a 200 response. Browsers give up permanently after an
+  // error status, but reconnect when a stream ends.
   if (status === 503 && response.req.headers.accept === EVENTS_TYPE) {
     response.writeHead(200, { 'content-type': EVENTS_TYPE, 'cache-control': 'no-store' });
     return void response.end(problemEvent(code, detail));

@@ -1,6 +1,6 @@
 /**
- * Logs why requests are refused: each reason once in ten minutes, and at most 100 reasons in this time. Strangers can
- * therefore neither fill the log nor silence it for good.
+ * A rate-limited log of refused requests. In each period of ten minutes, it logs each distinct message once, and at
+ * most 100 messages. So an attacker can neither flood the log nor silence it permanently.
  */
 import type { MerganserError } from '../../base/error.js';
 
@@ -8,6 +8,7 @@ const MAX_LOGGED = 100;
 const PERIOD_MS = 600_000;
 
 export class RefusalLog {
+  /** The messages logged in the current period. */
   readonly #logged = new Set<string>();
   readonly #log: (error: MerganserError) => void;
   readonly #now: () => number;

@@ -10,7 +10,8 @@ import { closeWhenIdle } from './server.js';
 /**
  * Answers with 403 if the credentials lack a permission, and with 401 if they are wrong or missing. The answer to wrong
  * credentials is delayed, longer after each attempt, because the client may be guessing them.
- * @param unavailable why the node serves no clients. It may then lack a valid token, and answers with this error
+ * @param unavailable set while the node serves no clients. An unknown token gets this error instead of 401, because the
+ * token may be valid and not have replicated to this node yet
  */
 export function refuseCredentials(
   request: IncomingMessage,
@@ -19,6 +20,7 @@ export function refuseCredentials(
   { access, log }: { readonly access: AccessControl; readonly log: NodeLog },
   unavailable?: MerganserError,
 ): void {
+  // The name of the request in the audit log; undefined unless it is an administrative request.
   const action = administrativeAction(request.method, request.url);
   closeWhenIdle(response);
   const hasToken = bearerOf(request.headers.authorization) !== undefined;

@@ -3,9 +3,10 @@
  *
  * A client may send many requests at once (pipelining), and Node.js reports them in the same turn of the event loop. If
  * all were executed in that turn, 64 kB of requests could occupy the node for seconds, and fill its memory with
- * answers. Even parsing them all would delay other clients, so the parser stops at the first request beyond the limit.
- * One request per turn would be too few for a node with long turns, so the waiting requests of all connections together
- * continue for about `TURN_MS` in each.
+ * answers. So pipelined requests wait, and a connection with too many waiting requests is closed.
+ *
+ * The waiting requests of all connections share about `TURN_MS` of each turn. Executing only one per turn would be too
+ * slow on a busy node, where turns are long.
  *
  * Invariant: a request is executed only when its response is the next one that the connection sends. For other
  * responses, Node.js does not emit `close` when the connection ends, and the code that cleans up after requests relies
@@ -19,18 +20,18 @@ import { sendHeldAnswers } from './held-answers.js';
 import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from './unfinished-head.js';
 import { unreadBytes } from './unread-body.js';
 
-/**
- * The number of requests of one connection that may wait. Each takes some kilobytes, and strangers can send them too.
- */
+/** The limit for waiting requests per connection. Each takes some kilobytes, even before it is authenticated. */
 const MAX_WAITING = 100;
-/** The most memory for the addresses and headers of these requests together. */
+/** The limit for the URLs and headers of all waiting requests of a connection. */
 const MAX_HEAD_BYTES = 256 << 10;
 /** Approximate memory for a request with its response. */
 const REQUEST_BYTES = 3000;
-/** The value with which a listener tells the parser that the bytes after a request are not HTTP. */
+/**
+ * When `parser.onIncoming` returns this value, the parser treats the remaining bytes as another protocol, and stops.
+ */
 const OTHER_PROTOCOL = 2;
 
-/** The waiting requests of each connection, with the memory for their addresses and headers. */
+/** The waiting requests of each connection, with the memory for their URLs and headers. */
 const waitingAt = new WeakMap<Socket, Map<IncomingMessage, number>>();
 
 /**
@@ -41,9 +42,10 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
   const runSoon = turnLimiter();
   return (request, response) => {
     noteProgress(request.socket);
-    // A response has a socket from the time at which all earlier ones were sent.
+    // Node.js assigns the socket to a response once all earlier responses are sent. If it has, there is no need to
+    // wait.
     if (response.socket !== null) return execute(request, response);
-    // A held answer would keep the later requests of its connection waiting.
+    // Flush the short answers that are held back for batching, because this request may be waiting behind one of them.
     sendHeldAnswers();
     const { socket } = request;
     const waiting = waitingAt.get(socket) ?? new Map<IncomingMessage, number>();
@@ -67,8 +69,8 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
 }
 
 /**
- * Returns a function that runs work after the present callback. From `TURN_MS` after its first call in a turn, the work
- * waits for a later turn instead, so that other connections are served in between.
+ * Returns a scheduler with a time budget of `TURN_MS` per turn, counted from its first call in that turn. Within the
+ * budget, work runs in the next tick. Later work is deferred, so that other connections are served in between.
  */
 function turnLimiter(): (work: () => void) => void {
   let endsAt: number | undefined;
@@ -97,7 +99,7 @@ export function requestBytes(socket: Socket & { readonly _httpMessage?: ServerRe
   return bytes;
 }
 
-/** The memory for the head of a request: its address and its headers. */
+/** The memory for the head of a request: its URL and its headers. */
 function headBytes({ url = '', rawHeaders }: IncomingMessage): number {
   return rawHeaders.reduce((sum, text) => sum + TEXT_BYTES + text.length, url.length);
 }

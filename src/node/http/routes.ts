@@ -36,7 +36,7 @@ export interface HttpSource extends AdminSource, BackupSource {
   digest(): Promise<ExactDigest>;
 }
 
-/** Made at the first request for it. */
+/** The OpenAPI document as JSON, built on first use. */
 let apiDescription: string | undefined;
 /** The console and the documentation. Shared by all nodes of the process, because it keeps the files in memory. */
 const webPages = consoleApp().get('/openapi.json', (c) => {
@@ -44,7 +44,7 @@ const webPages = consoleApp().get('/openapi.json', (c) => {
   return c.body(apiDescription, 200, { 'content-type': 'application/json' });
 });
 
-/** All endpoints except those for data and slices, for administrators and monitoring programs. */
+/** The endpoints for administrators and monitoring. Requests for data and for slices of objects bypass this app. */
 export function httpApp(source: HttpSource): Hono {
   const app = new Hono();
   app.use('/v1/*', auditRequests(source.access, source.log));

@@ -18,17 +18,17 @@ import { MAX_HEADER_BYTES } from './unfinished-head.js';
 import { JoiningRequest } from './unread-body.js';
 
 /** The longest time for receiving a request: a backup of many gigabytes over a slow connection. */
-const UPLOAD_MS = 21_600_000;
+const REQUEST_TIMEOUT_MS = 21_600_000;
 /** How long a client may take to send the headers of a request, and for the handshake of TLS. */
 const HEADERS_MS = 10_000;
 /** How long a client may take to read a refusal. */
 const REFUSAL_MS = 2_000;
 /**
  * How long a connection may be idle. Longer than common load balancers keep theirs (600 s): if the node closed the
- * connection first, a request that is on its way would fail.
+ * connection first, a request in flight would fail.
  */
 const IDLE_MS = 620_000;
-/** How long a connection may be idle after a refused request, so that strangers do not occupy the connections. */
+/** The idle timeout after a refused request. It is short, so that unauthenticated clients cannot hoard connections. */
 const STRANGER_IDLE_MS = 5_000;
 
 /** The texts of HTTP status codes. */
@@ -47,29 +47,30 @@ const REASONS: Readonly<Record<number, string>> = {
 /** The status for errors of the parser of Node.js; 400 for all others. */
 const STATUS_OF_ERROR: Readonly<Record<string, number>> = { HPE_HEADER_OVERFLOW: 431, ERR_HTTP_REQUEST_TIMEOUT: 408 };
 const PERCENT_ENCODE = '; percent-encode the address';
-/** The end of the message for some of these errors. */
+/** Advice that is appended to the message of a parser error. */
 const REMEDY_OF_ERROR: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '; the address and the headers are too long',
   HPE_INVALID_URL: PERCENT_ENCODE,
-  // The address contains a space, after which the parser expects the version of HTTP.
+  // The URL contains a space, after which the parser expects the version of HTTP.
   HPE_INVALID_CONSTANT: PERCENT_ENCODE,
 };
 
 const OPTIONS = {
   IncomingMessage: JoiningRequest as typeof IncomingMessage,
   maxHeaderSize: MAX_HEADER_BYTES,
-  requestTimeout: UPLOAD_MS,
+  requestTimeout: REQUEST_TIMEOUT_MS,
   headersTimeout: HEADERS_MS,
   keepAliveTimeout: IDLE_MS,
   connectionsCheckingInterval: HEADERS_MS / 2,
-  // The listener refuses requests without this header, so that they count towards the limit of request-order.ts.
+  // listener.ts refuses requests without `Host` itself. If Node.js did, they would bypass the limit on pipelined
+  // requests (request-order.ts).
   requireHostHeader: false,
 };
 
 /** `_parent` is the TCP connection below TLS. After a disconnect, only it knows the address of the client. */
 type EncryptedSocket = Socket & { readonly _parent?: Socket };
 
-/** What becomes of new connections. */
+/** Callbacks for new connections. */
 export interface ServerEvents {
   /** Receives the reason for each connection that fails because of TLS. */
   refused(this: void, error: MerganserError): void;
@@ -100,6 +101,7 @@ export function createHttpServer(
   // Called again whenever the certificates are renewed.
   const useContexts = (): void => {
     server.setSecureContext(certificates.context);
+    // The command line on this machine connects with the server name NODE_NAME, which has a certificate of its own.
     const { commandContext } = certificates;
     if (commandContext !== undefined) server.addContext(NODE_NAME, commandContext);
   };
@@ -120,17 +122,19 @@ function separateUnencrypted(
   connections: NewConnections,
   { refused, handshake }: ServerEvents,
 ): void {
-  // The server's own listener, which begins the handshake.
-  const [decrypt] = server.listeners('connection') as [(socket: Socket) => void];
+  // Take over the server's built-in listener, in order to call it only for TLS connections.
+  const [beginHandshake] = server.listeners('connection') as [(socket: Socket) => void];
   /** By TCP connection: the function to call when its handshake has succeeded. */
   const handshakeEnds = new WeakMap<Socket, (() => void) | undefined>();
-  server.on('secureConnection', ({ _parent }: EncryptedSocket) => _parent && handshakeEnds.get(_parent)?.());
+  server.on('secureConnection', ({ _parent: tcp }: EncryptedSocket) => {
+    if (tcp) handshakeEnds.get(tcp)?.();
+  });
   server.removeAllListeners('connection');
   server.on('connection', (socket: Socket) => {
     connections.awaitFirstByte(socket, (first) => {
       if (first === TLS_HANDSHAKE) {
         handshakeEnds.set(socket, handshake?.(socket));
-        decrypt.call(server, socket);
+        beginHandshake.call(server, socket);
       } else if (isWithinMachine(socket)) {
         // Skips the handshake: this event passes a connection on to the HTTP server.
         server.emit('secureConnection', socket);
@@ -154,13 +158,14 @@ function reportTlsFailures(server: TlsServer, { refused }: ServerEvents): void {
     const cause = `a client at ${socket._parent?.remoteAddress} disconnected when it had received the certificate of this node`;
     refused(new MerganserError('BAD_CERTIFICATE', `${cause}; if that repeats, check its authority (ca) and its clock`));
   });
-  // Also after the handshake, because a client can refuse the certificate then.
+  // Keep listening after the handshake, because a client's rejection of the certificate can arrive that late.
   server.on('secureConnection', (socket) => socket.on('error', (error) => explain(error, socket)));
 }
 
 /**
- * Whether the client has closed the connection instead of completing the handshake. Programs in Node.js refuse a
- * certificate in this way, without an alert. Health checks complete the handshake, or do not begin one.
+ * Whether the client has disconnected in mid-handshake, after this node had sent its certificate. Node.js clients
+ * reject a certificate in this way, without a TLS alert. Health checks do not match, because they either complete the
+ * handshake or never begin it.
  */
 function hasLeftAfterCertificate({ code, syscall }: NodeJS.ErrnoException, socket: EncryptedSocket): boolean {
   const isClosedByClient = code === 'ECONNRESET' && (socket.readableEnded || syscall === 'read');
@@ -197,7 +202,7 @@ function separateRedis<S extends Server>(
       }
       process.nextTick(() => socket.resume());
     };
-    // A pool may open a connection long before its first command.
+    // At the Redis port, skip the wait for the first byte and its timeout: a pooled connection may stay idle for long.
     if (connections.isAtRedisPort(socket)) serve(true);
     else connections.awaitFirstByte(socket, (first) => serve(connections.isRedis(socket, first)));
   });
@@ -219,8 +224,8 @@ function tlsFailure(
 }
 
 /**
- * Closes the connection soon after this answer, unless the request has ended and another one follows. Used for requests
- * that are refused, whose bodies Node.js would otherwise read for hours.
+ * Limits how long a refused request keeps its connection. After the response, the idle timeout becomes short. If the
+ * body is still arriving after REFUSAL_MS, the connection is destroyed, because Node.js would read it for hours.
  */
 export function closeWhenIdle(response: ServerResponse): void {
   const { req: request } = response;
@@ -251,7 +256,7 @@ export function refuse(
   endWith(socket, `${head.join('\r\n')}\r\n\r\n${body}`);
 }
 
-/** Sends a refusal in any protocol, and closes the connection, whatever the other side does. */
+/** Sends a refusal in any protocol, and closes the connection, even if the other side does not cooperate. */
 export function endWith(socket: Duplex, refusal: string): void {
   socket.end(refusal);
   // Destroys the socket if the other side does not close its half of the connection.

@@ -2,7 +2,7 @@
  * Answers the requests with which nodes exchange slices: pieces of objects of up to 4 MB. A slice travels "sealed" with
  * its checksum, and encrypted if the cluster has a secret. node/slice-exchange.ts sends the requests.
  *
- * They do not pass through Hono, whose `Request` and `Response` would delay each write of an object.
+ * These requests bypass the Hono router, because creating its `Request` and `Response` would slow down object writes.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
@@ -31,7 +31,10 @@ export function isSliceRequest({ method, url = '' }: IncomingMessage): boolean {
   return (method === 'GET' || method === 'PUT' || method === 'DELETE') && url.startsWith(SLICES_PATH);
 }
 
-/** The caller must have checked that the sender is a node or an administrator. */
+/**
+ * Reads (GET), stores (PUT) or releases (DELETE) the slice named in the URL. The caller must have checked that the
+ * sender is a node or an administrator.
+ */
 export async function answerSlice(
   source: SlicesSource,
   request: IncomingMessage,
@@ -45,21 +48,18 @@ export async function answerSlice(
     if (request.method === 'DELETE') {
       release(source, name, request);
       response.end();
-    } else
-      endWithPieces(
-        response,
-        await (request.method === 'GET' ? read(source, name, request) : keep(source, name, request, response)),
-      );
+    } else if (request.method === 'GET') endWithPieces(response, await read(source, name, request));
+    else endWithPieces(response, await keep(source, name, request, response));
   } catch (error) {
     const { code, message } = source.reportError(error);
-    // A damaged slice counts as a failure of the transfer, which the other node may repeat.
+    // BAD_ARGUMENT means that the slice arrived damaged. Answer 503 instead of 400, because a retry may succeed.
     sendProblem(response, code, code === 'BAD_ARGUMENT' ? 503 : statusOf(code), message);
   }
 }
 
 /**
- * Allows the eviction of a slice. Only the node whose upload has failed knows that no record will refer to it, so an
- * access token does not suffice. Errors: NOT_ALLOWED.
+ * Allows this node to evict a slice of a failed upload. Only the uploading node knows that no object will refer to the
+ * slice, so the request must prove the secret of the cluster; an access token does not suffice. Errors: NOT_ALLOWED.
  */
 function release({ objects, access }: SlicesSource, name: string, { headers }: IncomingMessage): void {
   if (!access.isOpen && !isAdministratorProof(headers.authorization))
@@ -78,7 +78,10 @@ async function read(
   return encryptSlice(access.secret, name, sealed, sharedFingerprint(access.secret, request));
 }
 
-/** Stores the slice in a request, and returns the receipt. Errors: MESSAGE_TOO_LARGE, BAD_ARGUMENT, and those of `keepSlice`. */
+/**
+ * Stores the slice in the body of a PUT. Returns a receipt, which is encrypted like a slice and bound to this node and
+ * this body. Errors: MESSAGE_TOO_LARGE, BAD_ARGUMENT, and those of `keepSlice`.
+ */
 async function keep(
   { node, objects, access }: SlicesSource,
   name: string,
@@ -97,6 +100,8 @@ async function keep(
     throw new MerganserError('BAD_ARGUMENT', 'the slice is damaged, or encrypted with a secret that this node lacks');
   const receipt: Buffer[] = [];
   if (name === KEPT_NAMES) {
+    // Under this special name, a node that is shutting down sends a list of slice names. This node keeps the listed
+    // slices that it already has, and names them in the receipt.
     const kept = await objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE));
     await objects.syncKept(kept);
     receipt.push(Buffer.from(kept.join()));
@@ -110,8 +115,8 @@ async function keep(
 }
 
 /**
- * Returns a function that sends `102 Processing` every few seconds. The sender of a slice cannot see the progress on a
- * slow link by itself, because its system buffers megabytes.
+ * Returns a callback for the progress of a body, which sends `102 Processing` at most every few seconds. The sender
+ * cannot observe progress on a slow link by itself, because its operating system buffers megabytes.
  */
 function progressReporter(response: ServerResponse): () => void {
   let reportedAt = performance.now();

@@ -1,6 +1,6 @@
 /**
- * Closes the connection of a request whose body arrives too slowly. An unfinished body holds a connection, and memory or
- * room for objects. Without a minimum rate, a few bytes per minute would keep these from other clients for hours.
+ * Closes the connection of a request whose body arrives too slowly. An unfinished body holds a connection, and memory
+ * or room for objects. Without a minimum rate, a few bytes per minute would tie up these resources for hours.
  *
  * Cost: a timer for each request with a body.
  */
@@ -15,15 +15,15 @@ const CHECK_MS = 5_000;
 export function requireMinimumRate(request: IncomingMessage): void {
   const { headers, socket } = request;
   if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined) return;
-  let dueBytes = socket.bytesRead + PROGRESS_BYTES;
+  let targetBytesRead = socket.bytesRead + PROGRESS_BYTES;
   let waitedMs = 0;
   const check = (): void => {
     if (request.complete || socket.destroyed) return;
     // While the buffer of the request is full, the node reads nothing. That time is not the client's fault.
     const isNodeBusy = request.readableLength >= request.readableHighWaterMark;
     waitedMs += CHECK_MS;
-    if (isNodeBusy || socket.bytesRead >= dueBytes) {
-      dueBytes = socket.bytesRead + PROGRESS_BYTES;
+    if (isNodeBusy || socket.bytesRead >= targetBytesRead) {
+      targetBytesRead = socket.bytesRead + PROGRESS_BYTES;
       waitedMs = 0;
     }
     if (waitedMs >= PROGRESS_MS) socket.destroy();

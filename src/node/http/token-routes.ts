@@ -5,7 +5,9 @@ import type { AccessControl } from '../access/access-control.js';
 import type { Tokens } from '../access/tokens.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
-/** A thousand years. `merganser token list` fails for a time beyond the range of dates. */
+/**
+ * The longest `ttl` or `overlap`: 1,000 years. An expiry beyond the range of `Date` would break `merganser token list`.
+ */
 const MAX_MS = 1000 * 365 * 86_400_000;
 
 export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
@@ -24,6 +26,7 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
       return answerToken(c, tokens().create(String(name), allow, checkMilliseconds('ttl', ttl)));
     });
   });
+  // Replaces a token. The old one stays valid for `overlap` milliseconds.
   app.post('/rotate', withFields({ name: 'string', overlap: 'number?', ttl: 'number?' }), async (c) => {
     const { name, overlap, ttl } = await readJsonBody(c);
     return answerWithProblems(() => {
@@ -35,6 +38,7 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
   app.post('/s3', withFields({ name: 'string' }), async (c) => {
     const { name } = await readJsonBody(c);
     return answerWithProblems(() => {
+      // A token can have several valid keys, for example during a rotation. Return the first one.
       const secretKey = tokens().signers(String(name))[0]?.secretKeys[0];
       if (secretKey === undefined) throw new MerganserError('NOT_FOUND', `there is no valid token ${String(name)}`);
       c.header('cache-control', 'no-store');

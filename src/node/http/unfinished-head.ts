@@ -1,5 +1,5 @@
 /**
- * Estimates the memory for the head (the address and the headers) of a request that has not arrived completely. Node.js
+ * Estimates the memory for the head (the URL and the headers) of a request that has not arrived completely. Node.js
  * emits no event for such a head. So the estimate counts the received bytes of a connection that are not known to
  * belong to earlier requests.
  *
@@ -9,8 +9,8 @@
 import type { Socket } from 'node:net';
 
 /**
- * Browsers send the cookies of all programs on `localhost` to each of them, whatever its port. The 16 KB that Node.js
- * accepts by default are not enough for that.
+ * The size limit for a head. The default of Node.js, 16 KB, is too small on `localhost`: cookies ignore ports, so
+ * browsers send the cookies of all local programs.
  */
 export const MAX_HEADER_BYTES: number = 1 << 16;
 /** Approximate memory for the name or value of a header, besides its characters. */
@@ -20,7 +20,7 @@ export const TEXT_BYTES = 32;
 interface Progress {
   /** No unfinished head begins before this offset. */
   finished: number;
-  /** The end of the read that has last completed a head or continued a body. */
+  /** The value of `socket.bytesRead` at the last call of `noteProgress`. */
   lastRead: number;
 }
 
@@ -32,15 +32,19 @@ const progressOf = new WeakMap<Socket, Progress>();
  */
 export function noteProgress(socket: Socket, bodyBytes = 0): void {
   let progress = progressOf.get(socket);
-  if (progress === undefined) progressOf.set(socket, (progress = { finished: 0, lastRead: 0 }));
+  if (progress === undefined) {
+    progress = { finished: 0, lastRead: 0 };
+    progressOf.set(socket, progress);
+  }
   const { bytesRead } = socket;
-  // A head or a piece has ended in a new read of the socket, so no unfinished head began in the earlier reads.
+  // If the socket was read again since the last call, the head or piece has ended in the new bytes. The next head can
+  // only begin after it, so all bytes up to `lastRead` are finished.
   if (bytesRead > progress.lastRead) progress.finished = progress.lastRead;
   progress.finished += bodyBytes;
   progress.lastRead = bytesRead;
 }
 
-/** The estimate, in bytes. The parser of Node.js has the names and values that it has completed in `_headers`. */
+/** The estimated memory of an unfinished head: its bytes, plus overhead for each name and value parsed so far. */
 export function unfinishedHeadBytes(
   socket: Socket & { readonly parser?: { readonly _headers?: readonly string[] } | null },
 ): number {

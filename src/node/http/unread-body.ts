@@ -1,8 +1,9 @@
 /**
  * Keeps the memory for the body of a request proportional to its length.
  *
- * The sender chooses the pieces in which a body arrives. Node.js makes a buffer of each, and stops reading only after
- * some kilobytes of content: with chunks of one byte, these take megabytes, before anybody has checked credentials.
+ * The sender chooses the pieces in which a body arrives. Node.js allocates a buffer for each piece, and applies
+ * backpressure only after some kilobytes of content. With chunks of one byte, these buffers take megabytes before the
+ * request is even authenticated. So short pieces are joined into one buffer.
  */
 import { IncomingMessage } from 'node:http';
 import { unpooled } from '../unpooled.js';
@@ -23,8 +24,8 @@ export class JoiningRequest extends IncomingMessage {
    * The short pieces that wait to be joined. Undefined before the first piece, which is passed on at once, because most
    * bodies have no other.
    */
-  #short: Buffer[] | undefined;
-  /** Not a private field, because the constructor of `IncomingMessage` sets `upgrade`. */
+  #pending: Buffer[] | undefined;
+  /** Backs `upgrade`. It cannot be a #private field: the base constructor sets `upgrade` before such fields exist. */
   declare private offersUpgrade: boolean | null;
 
   /**
@@ -41,23 +42,23 @@ export class JoiningRequest extends IncomingMessage {
 
   /** The parser calls this with each piece, and with null at the end. Returns whether there is room for more. */
   override push(piece: Buffer | null): boolean {
-    const short = this.#short;
+    const short = this.#pending;
     if (piece !== null) noteProgress(this.socket, piece.length + FRAMING_BYTES);
     // The end, the first piece and long pieces are passed on at once, after the pieces that wait.
     if (piece === null || short === undefined || piece.length >= SHORT_BYTES) {
-      if (piece !== null) this.#short ??= [];
-      this.#join();
+      if (piece !== null) this.#pending ??= [];
+      this.#flush();
       return super.push(piece);
     }
-    if (short.length === 0) setImmediate(() => this.#join());
+    if (short.length === 0) setImmediate(() => this.#flush());
     short.push(piece);
-    if (short.length >= MAX_JOINED) return this.#join();
+    if (short.length >= MAX_JOINED) return this.#flush();
     return this.readableLength < this.readableHighWaterMark;
   }
 
   /** Passes on the waiting pieces. Returns whether there is room for more. */
-  #join(): boolean {
-    const short = this.#short;
+  #flush(): boolean {
+    const short = this.#pending;
     if (short === undefined || short.length === 0) return true;
     return super.push(unpooled(Buffer.concat(short.splice(0))));
   }

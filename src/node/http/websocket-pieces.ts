@@ -1,9 +1,10 @@
 /**
- * Keeps the memory for an unfinished WebSocket message proportional to its length, and the work at its end short.
+ * Limits the memory and time that incoming WebSocket messages cost, by reaching into the internals of the library ws.
  *
- * The sender chooses the fragments of a message, and the pieces in which each of them arrives. The library ws keeps a
- * buffer for each, which takes up to 200 bytes of the heap, even for one byte of content. Its own limits are fixed
- * numbers, which must be high enough for the longest message.
+ * A message consists of fragments (WebSocket frames), and each fragment arrives in pieces (TCP reads). The sender
+ * chooses both sizes. ws keeps a buffer for each fragment and piece, which takes up to 200 bytes of the heap even for
+ * one byte of content. The limits of ws do not help, because they are fixed counts that must allow for the longest
+ * message.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -12,33 +13,36 @@ import type { WebSocket } from 'ws';
 const FREE_PIECES = 64;
 const AVERAGE_BYTES = 256;
 
-/** The part of ws that collects a message. */
+/** The private state in which ws assembles a message. The "current" fragment is the one that is still arriving. */
 interface Receiver {
   /** The complete fragments, and their length. */
   _fragments: Buffer[];
   _messageLength: number;
-  /** The pieces of the next fragment, and their length. */
+  /** The received pieces of the current fragment, and their total length. */
   _buffers: readonly Buffer[];
   _bufferedBytes: number;
-  /** Removes bytes from these pieces. */
+  /** Removes and returns the first `length` bytes of `_buffers`. */
   consume(length: number): Buffer;
-  /** The four bytes with which that fragment is masked; undefined until its header is read. */
+  /** The four-byte XOR mask of the current fragment; undefined until its header is read. */
   readonly _mask: Buffer | undefined;
+  /** The length of the current fragment. */
   _payloadLength: number;
-  /** The kind of that fragment, and that of the message if it has several. */
+  /** The opcode of the current fragment. */
   _opcode: number;
+  /** The opcode of the whole message, if it has several fragments. */
   _fragmented: number;
   /** Whether the library has paused the socket, because earlier messages are not delivered yet. */
   readonly writableNeedDrain: boolean;
 }
 
-/** Kinds of messages (RFC 6455). */
+/** Opcodes (RFC 6455). */
 const TEXT = 1;
 const BINARY = 2;
-/** This many bytes of an unfinished fragment are unmasked at once. */
-const UNMASKED_BYTES = 1 << 15;
-/** An unfinished message is long from this size on. After TURN_BYTES of such messages, their sockets pause. */
+/** An unfinished fragment is unmasked whenever this many bytes of it are buffered. */
+const UNMASK_BATCH_BYTES = 1 << 15;
+/** An unfinished message counts as long from this size on. */
 const LONG_BYTES = 1 << 15;
+/** Sockets with long messages pause once they have together received this many bytes in one turn of the event loop. */
 const TURN_BYTES = 1 << 19;
 
 /**
@@ -51,11 +55,13 @@ export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Re
   if (receiver === undefined) return;
   socket.binaryType = 'fragments';
   tcp.on('data', () => {
+    // Relabel text as binary, so that ws neither concatenates the fragments nor validates them as UTF-8.
     if (receiver._opcode === TEXT) receiver._opcode = BINARY;
     if (receiver._fragmented === TEXT) receiver._fragmented = BINARY;
     const { _mask: mask, _bufferedBytes: buffered } = receiver;
-    if (mask === undefined || buffered < UNMASKED_BYTES || buffered >= receiver._payloadLength) return;
-    // The mask continues with its first byte after a multiple of four.
+    if (mask === undefined || buffered < UNMASK_BATCH_BYTES || buffered >= receiver._payloadLength) return;
+    // Split the buffered bytes off as a complete fragment. Take a multiple of four, so that the rest stays aligned with
+    // the mask.
     const part = receiver.consume(buffered - (buffered % 4));
     for (let i = 0; i < part.length; i++) part[i] = (part[i] as number) ^ (mask[i & 3] as number);
     receiver._fragments.push(part);
@@ -65,13 +71,13 @@ export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Re
 }
 
 /**
- * Limits how much of their long messages all WebSockets together receive in one turn of the event loop. Node.js reads up
- * to 2 MB from each socket, so thirty senders would keep all other clients waiting for half a second.
+ * Limits how much of their long messages all WebSockets together receive in one turn of the event loop. Node.js reads
+ * up to 2 MB from each socket, so thirty senders would keep all other clients waiting for half a second.
  */
 export class LongMessagePace {
   #bytesInTurn = 0;
 
-  /** @param tcp its TCP connection */
+  /** Applies the limit to a WebSocket. @param tcp its TCP connection */
   add(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {
     const receiver = socket._receiver;
     if (receiver === undefined) return;
@@ -82,7 +88,7 @@ export class LongMessagePace {
       if (this.#bytesInTurn < TURN_BYTES) return;
       tcp.pause();
       setImmediate(() => {
-        // The owner of the WebSocket, or the library, may have paused it as well, and then resumes it.
+        // If the owner of the WebSocket or the library has paused it too, leave resuming to them.
         if (!socket.isPaused && !receiver.writableNeedDrain) tcp.resume();
       });
     });
@@ -90,16 +96,16 @@ export class LongMessagePace {
 }
 
 /**
- * Frees the unfinished message of a WebSocket when it closes. No budget counts a closed WebSocket, but its owner may
- * keep it, as a room does while it waits for an editor to return.
+ * Frees the unfinished message of a WebSocket when it closes. A closed WebSocket counts towards no memory budget, but
+ * may stay referenced: a Yjs room keeps it while waiting for the editor to reconnect.
  */
 export function freePiecesOnClose(socket: WebSocket): void {
   socket.on('close', () => freePieces(socket));
 }
 
 /**
- * Frees a long unfinished message of a WebSocket that is closing, which then receives nothing more. A thousand other
- * connections can be read before the event `close`.
+ * If a closing WebSocket has a long unfinished message, frees the message now and stops reading. The `close` event
+ * would be too late, because a thousand other connections can be read before it.
  * @param tcp its TCP connection
  */
 export function dropLongMessage(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {

@@ -38,7 +38,9 @@ export interface WebSocketHandlers {
    * @param token the access token, if the editor has sent one
    */
   doc(socket: WebSocket, refusal: MerganserError | undefined, tcp: Socket, key: string, token?: string): void;
-  /** Reports that the node at this address claims to know this one as a member. It has proved nothing yet. */
+  /**
+   * Called when the node at `from` claims that this node is a member of its cluster. The claim is not authenticated.
+   */
   memberDialled(from: string): void;
   /** Counts the memory of a connection of another node, which may not have proved the secret yet. */
   peerConnected(socket: WebSocket, tcp: Socket): void;
@@ -73,7 +75,10 @@ export class WebSocketEndpoints {
     handleProtocols: (offered) => [...offered].find((name) => !isToken(name)) ?? false,
   });
   readonly #rules: WebSocketRules;
-  /** By request of another node: this node's proof that it has the secret, which is sent in a header of the answer. */
+  /**
+   * This node's proof of the secret for each upgrade request. `#upgradePeer` sets it, and the `headers` listener sends
+   * it.
+   */
   readonly #proofs = new WeakMap<IncomingMessage, Answer>();
 
   constructor(rules: WebSocketRules) {
@@ -93,7 +98,8 @@ export class WebSocketEndpoints {
     }
     const path = new URL(target, 'http://node').pathname;
     const { origin, host } = request.headers;
-    // The host name of a peer is not checked: nodes may use any name. A web page is no peer, and always has an origin.
+    // Peers skip the check of the host name, because nodes may dial any name. A web page cannot take this path, because
+    // browsers always send an origin.
     if (path === '/peer' && origin === undefined) return this.#upgradePeer(request, socket, head, handlers);
     const { hosts, origins, refusals } = this.#rules;
     const refusal = hosts.refusal(host) ?? origins.refusal(origin, host);
@@ -127,7 +133,7 @@ export class WebSocketEndpoints {
     const from = request.socket.remoteAddress ?? '?';
     if (request.headers[MEMBER_HEADER] !== undefined) handlers.memberDialled(from);
     const isPlain = !(request.socket instanceof TLSSocket);
-    // The other node can show its certificate only after this answer has made it use TLS.
+    // Mutual TLS needs the peer's certificate. This refusal makes the peer retry with TLS.
     if (isPlain && credentials.certificates?.isMutual === true)
       return refuse(socket, TLS_REQUIRED_STATUS, 'TLS_REQUIRED', 'nodes with --tls-ca link with wss://');
     let certifiedNodes: ReadonlySet<string> | undefined;
@@ -144,7 +150,9 @@ export class WebSocketEndpoints {
         opened(peer);
       });
     const admit = (peer: WebSocket): void => {
+      // Exempt the connection from the limits for unauthenticated connections.
       noteCredentials(request.socket);
+      // Remember that this peer links without TLS, which allows dialling it without TLS too.
       if (isPlain && secret !== undefined) handlers.access.notePlainPeer(from);
       handlers.peer(peer, from, certifiedNodes);
     };
@@ -168,7 +176,7 @@ export class WebSocketEndpoints {
     }
   }
 
-  /** Refuses another node. If TLS has found a fault in its certificate, tells it to that node and to the log. */
+  /** Refuses a peer's certificate. If TLS verification has found the fault, logs it and reports it to the peer. */
   #refuseCertificate(socket: Socket, from: string, { code, message }: MerganserError): void {
     const fault = verificationCode(socket);
     if (fault === undefined) return refuse(socket, CERTIFICATE_STATUS, code, message);
@@ -205,7 +213,7 @@ function editorToken({ headers }: IncomingMessage): string | undefined {
 
 /**
  * The key in `/doc/KEY`. Yjs providers do not encode the name of a doc in the URL, so a percent sign that is not part
- * of a valid code is kept.
+ * of a valid escape sequence is kept.
  */
 function documentKey(path: string): string | undefined {
   if (!path.startsWith('/doc/')) return undefined;

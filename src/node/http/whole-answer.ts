@@ -1,9 +1,9 @@
-/** Sends an answer whose body is at hand, in the way that costs Node.js the least time. */
+/** Sends a response with a body that is completely in memory, in the way that costs Node.js the least time. */
 import type { ServerResponse } from 'node:http';
 import { endNow, endSoon } from './held-answers.js';
 
 /**
- * The headers of an answer, as names and values in turn. Node.js writes such a list faster than an object, and adding
+ * The headers of an answer, as `[name, value, name, …]`. Node.js writes such a list faster than an object, and adding
  * to it costs less than spreading objects into each other.
  */
 export type HeaderList = string[];
@@ -21,8 +21,8 @@ export function shortText(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * Sends the status, the headers and the body, and ends the answer. A short answer to a GET may wait for others
- * (held-answers.ts).
+ * Sends the status, the headers and the body, and ends the answer. A short answer to a GET may be held back briefly, to
+ * be flushed together with other answers (held-answers.ts).
  * @param headers must include the length of the body
  * @param text the result of `shortText` for a body of bytes, if the caller has kept it
  */
@@ -33,7 +33,8 @@ export function sendWhole(
   body: string | Uint8Array,
   text: string | undefined = typeof body === 'string' ? undefined : shortText(body),
 ): undefined {
-  // `end(body)` would add an empty piece, and Node.js allocates memory for a write of several pieces.
+  // Use `cork` and `write` instead of `end(body)`, which would append an empty piece. Node.js allocates extra memory
+  // for a write of several pieces.
   response.writeHead(status, headers).cork();
   if (text === undefined) response.write(body);
   else response.write(text, 'latin1');

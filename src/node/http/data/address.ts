@@ -11,9 +11,10 @@ import { checkKnown } from '../../../base/known-options.js';
 
 /** The beginning of the paths of data. */
 export const DATA_PATH = '/v1/';
-/** Paths that begin in the same way, but belong to administration (http/routes.ts). */
+/** The paths under `/v1/` that are not part of the data API. */
 const ADMINISTRATION = /^\/v1\/(?:admin|join|backup|export|import|slices)(?:[/?]|$)/;
 
+/** A run of percent-encoded bytes. */
 const ESCAPES = /(?:%[\da-f]{2})+/gi;
 
 /** The parameters of the query. Code that reads a parameter removes it, so those that remain can be refused. */
@@ -25,7 +26,7 @@ export interface Address {
   readonly key: string | undefined;
   readonly element: string | undefined;
   readonly parameters: Parameters;
-  /** The query as it was sent. Only there does `?has=` differ from `?has`. */
+  /** The raw query string. Needed to distinguish `?has=` from `?has`, which are equal in `parameters`. */
   readonly query: string;
 }
 
@@ -72,7 +73,9 @@ function decodePart(text: string): string {
   }
 }
 
-/** Removes a parameter that is on or off, and returns whether it is on: `?watch`, `?watch=true`. Errors: BAD_ARGUMENT. */
+/**
+ * Removes a parameter that is on or off, and returns whether it is on: `?watch`, `?watch=true`. Errors: BAD_ARGUMENT.
+ */
 export function takeSwitch(parameters: Parameters, name: string): boolean {
   const text = parameters.get(name) ?? 'false';
   parameters.delete(name);
@@ -81,9 +84,9 @@ export function takeSwitch(parameters: Parameters, name: string): boolean {
   throw wrongArgument(`${name} must be true or false`, text);
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** Parses a query string. Errors: BAD_ARGUMENT for invalid UTF-8 or a repeated parameter. */
 export function parametersIn(query: string): Parameters {
-  // `URLSearchParams` would replace bytes that are not UTF-8, so that different names would become one.
+  // Validate the escapes first. `URLSearchParams` silently replaces invalid UTF-8, so different names could collide.
   for (const escapes of query.match(ESCAPES) ?? []) decodePart(escapes);
   const parameters: Parameters = new Map();
   for (const [name, value] of new URLSearchParams(query)) {
@@ -99,7 +102,8 @@ export function parametersIn(query: string): Parameters {
  * @param known the parameters that the request can have, for the error
  */
 export function refuseParameters(parameters: Parameters, known: readonly string[]): void {
-  // A remaining parameter is wrong here even if its name is known, such as an operand that was given twice.
+  // `checkKnown` throws for every name that is not listed. Take the remaining parameters off the list, because they are
+  // wrong even if their names are known. Example: an operand that was given twice.
   const others = known.filter((name) => !parameters.has(name));
   checkKnown(Object.fromEntries(parameters), Object.fromEntries(others.map((name) => [name, true])), 'parameter');
 }

@@ -2,7 +2,7 @@
  * Requests to the backing store of a collection: the bucket, for example in S3, in which its documents are saved. These
  * requests wait for the network, so they are not executed like the other reads and writes of data.
  *
- *   POST /v1/backing/NAME/ID?save   writes a document there; without an id, all documents
+ *   POST /v1/backing/NAME/ID?save   saves a document to the backing store; without an id, all documents
  *   GET  /v1/backing/NAME/ID        loads a document, and returns it
  *   POST /v1/backing/NAME?load      loads all documents
  */
@@ -25,7 +25,10 @@ export function isBackingUrl(url = ''): boolean {
   return url.startsWith(PATH);
 }
 
-/** Errors: BAD_ARGUMENT, NOT_ALLOWED, NOT_FOUND, and those of the method. */
+/**
+ * Executes a request and sends its answer. Errors: BAD_ARGUMENT, NOT_ALLOWED, NOT_FOUND, and those of saving or
+ * loading.
+ */
 export async function answerBacking(
   { waits }: Gateway,
   memory: ConnectionMemory,
@@ -45,11 +48,12 @@ export async function answerBacking(
   send(response, body, JSON_TYPE, ['cache-control', 'no-store']);
 }
 
-/** Errors: BAD_ARGUMENT, BAD_KEY. */
+/** Parses a request into one of the forms listed at the top of this file. Errors: BAD_ARGUMENT, BAD_KEY. */
 function requestIn({ method: verb, url = '' }: IncomingMessage): BackingRequest {
   const { key = '', element: id, parameters } = addressIn(url);
   const name = checkCollectionName(key);
-  // For example 'POST one save'. `?load=false` matches no form.
+  // Summarise the request as a string, such as 'POST one save'. A switch that is off, as in `?load=false`, appears as
+  // 'false', so the request matches no form and is refused.
   const methods = [...parameters.keys()].map((method) => takeSwitch(parameters, method) && method);
   const form = [verb, id === undefined ? 'all' : 'one', ...methods].join(' ');
   if (form === 'GET one') return { method: 'fresh', name, id };

@@ -1,7 +1,7 @@
 /**
  * Blobs over HTTP: byte sequences that the node names by their checksum, for programs without an S3 client.
  *
- *   POST /v1/blobs          stores the body; the header `Location` of the answer contains its name
+ *   POST /v1/blobs          stores the body; the header `Location` of the answer contains the ID (the checksum)
  *   GET, HEAD /v1/blobs/ID  returns it, also in parts (`Range`)
  *   DELETE /v1/blobs/ID
  *
@@ -91,6 +91,7 @@ async function storeBlob(
   await store.buckets.create(BUCKET);
   const hash = createHash(algorithm);
   const { 'content-type': type = DEFAULT_TYPE, 'content-length': length, 'content-md5': md5 } = request.headers;
+  // The key is passed as a callback, because the checksum is known only after the whole body has been read.
   const { key, size } = await store.put(BUCKET, () => hash.digest('hex'), hashed(bodyOf(request), hash), {
     headers: { 'content-type': type },
     signal,
@@ -100,7 +101,7 @@ async function storeBlob(
   send(response, `${JSON.stringify({ id: key, size })}\n`, JSON_TYPE, ['location', `/v1/blobs/${key}`], 201);
 }
 
-/** Errors: BAD_ARGUMENT. @param announced in Base64 @param actual in hexadecimal */
+/** Compares the header `Content-MD5` (Base64) with the body's actual digest (hexadecimal). Errors: BAD_ARGUMENT. */
 function checkMd5(announced: string, actual: string): void {
   if (Buffer.from(actual, 'hex').toString('base64') !== announced)
     throw new MerganserError('BAD_ARGUMENT', 'the body does not match its header Content-MD5; send it again');

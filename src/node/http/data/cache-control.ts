@@ -1,9 +1,10 @@
 /**
- * Reads the time to live of a write from its `Cache-Control` header, which a page cache copies from the origin server.
- * The node refuses a write if it cannot obey the header; otherwise the value would never expire.
+ * Reads the time to live of a write from its `Cache-Control` header, so that an application that caches web pages can
+ * forward the header of the origin server. If the node cannot obey the header, it refuses the write instead of storing
+ * a value that never expires.
  *
  *   `max-age=60`, `s-maxage=60`          the value expires after 60 seconds
- *   `no-store`, `private`, `max-age=0`   refused. A silent success would lose writes, because browsers send
+ *   `no-store`, `private`, `max-age=0`   refused. Silently skipping the write would lose data, because browsers send
  *                                        `max-age=0` for `fetch` with `cache: 'no-cache'`
  *   `no-cache`                           ignored, because many tools send it with every request
  *
@@ -33,7 +34,10 @@ export function ttlIn({ headers }: IncomingMessage): number | undefined {
   return Math.min(1000 * Number(seconds), Number.MAX_SAFE_INTEGER);
 }
 
-/** Checks a write that cannot set an expiry. Errors: BAD_ARGUMENT if the header sets a time or forbids storing. */
+/**
+ * For writes that cannot set an expiry: throws BAD_ARGUMENT if the header sets a time or forbids storing.
+ * @param write describes the write in the error message
+ */
 export function refuseTtl(request: IncomingMessage, write: string): void {
   if (ttlIn(request) === undefined) return;
   throw new MerganserError('BAD_ARGUMENT', `Cache-Control cannot set an expiry for ${write}; leave the header out`);

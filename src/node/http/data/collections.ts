@@ -32,7 +32,7 @@ import { type Command, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS 
 import { type PageOptions, readPlace } from './pages.js';
 import { MethodRefused, type Verb } from './resources.js';
 
-/** Reads of a collection, by the parameter that selects them. Without one, the documents are read. */
+/** The operations that a parameter such as `?count` selects. The default is `find`, which returns the documents. */
 const READS: Readonly<Record<string, number>> = {
   unique: Op.store.findUnique,
   count: Op.store.count,
@@ -46,8 +46,8 @@ const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
 const COMPARISON = /^(.+):(gt|gte|lt|lte|in|startsWith)$/s;
 /**
- * The name of a field that needs no comparison. Any other character may belong to a comparison of another database, as
- * in `at:ne`, `at[gte]` or the `at>` of `at>=5`.
+ * Matches a parameter name that is certainly just a field. Other characters suggest a comparison in the syntax of
+ * another database: `at:ne`, `at[gte]`, or `at>=5`, which is parsed as the name `at>`.
  */
 const PLAIN_FIELD = /^(?:[\p{L}\p{M}\p{N}_.@-]|\[\])*$/u;
 /** A number as in JSON. */
@@ -58,7 +58,7 @@ const CONSTANTS: ReadonlyMap<string, Scalar> = new Map([
   ['null', null],
 ]);
 
-/** Whether the result of a read without a data type (`Op.store`) can be watched. */
+/** Whether an operation of `Op.store` (the operations that belong to no data type) supports `?watch`. */
 export function hasLiveResult(code: number): boolean {
   return code === Op.store.find || code === Op.store.findUnique || code === Op.store.count;
 }
@@ -67,12 +67,12 @@ export function hasLiveResult(code: number): boolean {
 export function readCollection({ key = '', element, parameters }: Address): Command {
   const name = checkCollectionName(key);
   if (element !== undefined) return readDocument(name, element, parameters);
-  // With a value, `take` is a condition on a field of this name.
+  // A bare `?take` is the write of that name. `?take=x` is allowed, as a condition on a field called `take`.
   if (parameters.get('take') === '')
     throw new MethodRefused('GET', ['POST'], 'take changes a document, so send it with POST');
-  const prefix = takeParameter(parameters, 'keys');
+  const prefix = consumeParameter(parameters, 'keys');
   if (prefix !== undefined) return collectionCommand(Op.store.ids, { name, prefix, options: pageIn(parameters) });
-  const [read, otherRead] = Object.keys(READS).filter((candidate) => takeMethod(parameters, candidate));
+  const [read, otherRead] = Object.keys(READS).filter((candidate) => consumeMethod(parameters, candidate));
   if (otherRead !== undefined)
     throw new MerganserError('BAD_ARGUMENT', `a request has ${read} or ${otherRead}, not both`);
   if (read === 'policy') refuseParameters(parameters, []);
@@ -96,7 +96,7 @@ function* findUnique(store: Engine, name: string, query: object): Steps<object> 
 function readDocument(name: string, id: string, parameters: Parameters): Command {
   refuseParameters(parameters, READ_PARAMETERS);
   const { target, operation } = documentCommand(Op.map.entries, name, id, []);
-  // Opened once, because the command is kept for further requests of the document (recent-reads.ts).
+  // Open the collection only once: the command is cached, and reused for further GETs of this URL (recent-reads.ts).
   let collection: Collection | undefined;
   const open = (store: Engine): Collection => (collection ??= store.collection(name));
   return { target, operation, read: (store) => open(store).getInSteps(id), stamp: (store) => open(store).stampOf(id) };
@@ -107,20 +107,23 @@ export function writeCollection(verb: Verb, address: Address, body: unknown, sto
   const { key = '', element, parameters } = address;
   const name = checkCollectionName(key);
   if (element !== undefined) return writeDocument(verb, name, element, parameters, body);
-  if (verb === 'POST' && takeMethod(parameters, 'take')) return takeDocument(name, parameters, body);
+  if (verb === 'POST' && consumeMethod(parameters, 'take')) return takeDocument(name, parameters, body);
   if (verb === 'POST') {
     const id = store.collection(name).newId();
     const path = `/v1/collections/${encodeURIComponent(name)}/${id}`;
     return { ...writeDocument('PUT', name, id, parameters, body), created: { id, path } };
   }
-  if (verb !== 'PUT' || !takeMethod(parameters, 'policy'))
+  if (verb !== 'PUT' || !consumeMethod(parameters, 'policy'))
     throw new MethodRefused(verb, ['GET', 'POST'], 'send a document with POST to add it, or a policy with PUT ?policy');
   refuseParameters(parameters, ['durable']);
   const operand = { ...checkKnown(objectIn(body), POLICY_FIELDS), name, replaces: true };
   return collectionCommand(Op.store.declareCollection, encodedLikeBody(body, operand));
 }
 
-/** Takes a document and changes it, or deletes it if there is no body. */
+/**
+ * Translates `POST ?take`, which claims one matching document as from a work queue. The body holds the changes to that
+ * document; without a body, the document is deleted.
+ */
 function takeDocument(name: string, parameters: Parameters, body: unknown): Command {
   const atLeastOnce = takeSwitch(parameters, 'atLeastOnce');
   const changes = body === undefined ? {} : changesIn(body);
@@ -156,7 +159,7 @@ function encodedLikeBody(body: unknown, operand: object): object {
   return EncodedValue.is(body) ? new EncodedValue(joinBytes(finish(new ValueEncoder().encode(operand)))) : operand;
 }
 
-/** The fields to set, and those to remove, which are null. */
+/** Splits the body of an update into fields to set and fields to remove. The value null removes a field. */
 function changesIn(body: unknown): { readonly set: object; readonly remove: readonly string[] } {
   const fields = Object.entries(objectIn(body));
   return {
@@ -185,7 +188,9 @@ function collectionCommand(code: number, operand: object): Command {
   return { target: new Target('register', ' ', {}), operation, hasNoKey: true };
 }
 
-/** Errors: BAD_KEY, and those of the operands. */
+/**
+ * A command for one document, which is stored as a map under its own key. Errors: BAD_KEY, and those of the operands.
+ */
 function documentCommand(
   code: number,
   name: string,
@@ -198,23 +203,25 @@ function documentCommand(
   return { target: new Target('map', documentKey(documentPrefix(name), id), {}), operation };
 }
 
-/** The query: the options `order`, `limit`, `after` and `scan`, and all other parameters as conditions. */
+/** Builds a query. `order`, `limit`, `after` and `scan` are options, and all other parameters are conditions. */
 function queryIn(parameters: Parameters): object {
-  const [order, limit, after] = ['order', 'limit', 'after'].map((name) => takeParameter(parameters, name));
+  const [order, limit, after] = ['order', 'limit', 'after'].map((name) => consumeParameter(parameters, name));
   const scan = takeSwitch(parameters, 'scan');
-  // A map, because an object would ignore a condition on `__proto__`, which must be refused.
+  // Collect in a Map. A plain object would silently drop a condition on `__proto__`, which must be refused instead.
   const where = new Map<string, Condition<Scalar>>();
   for (const [name, text] of parameters) {
     const [, field, comparison] = COMPARISON.exec(name) ?? [];
     if (field === undefined || comparison === undefined) where.set(checkPlainField(name), equalTo(text));
     else {
-      if (parameters.has(field) && !COMPARISON.test(field))
+      // Example: `at=5&at:gte=3`.
+      const hasEqualityToo = parameters.has(field) && !COMPARISON.test(field);
+      if (hasEqualityToo)
         throw new MerganserError(
           'BAD_ARGUMENT',
           `${describeValue(field)} has a value and a comparison; omit one of them`,
         );
       const otherComparisons = where.get(field) as object | undefined;
-      const value = comparison === 'in' ? listedTexts(text).flatMap(scalarsIn) : limitIn(text, comparison);
+      const value = comparison === 'in' ? splitList(text).flatMap(scalarsIn) : comparisonOperand(text, comparison);
       where.set(field, { ...otherComparisons, [comparison]: value });
     }
   }
@@ -227,7 +234,9 @@ function queryIn(parameters: Parameters): object {
   };
 }
 
-/** Errors: BAD_ARGUMENT if the name may contain an unknown comparison, because the query would silently find nothing. */
+/**
+ * Errors: BAD_ARGUMENT if the name may contain an unknown comparison, because the query would silently find nothing.
+ */
 function checkPlainField(name: string): string {
   if (PLAIN_FIELD.test(name)) return name;
   throw new MerganserError(
@@ -236,8 +245,8 @@ function checkPlainField(name: string): string {
   );
 }
 
-/** Divides a list at its commas, except those of a text in quotes. */
-function listedTexts(list: string): string[] {
+/** Splits a list at the commas outside quotes: `a,"b,c"` has two items. */
+function splitList(list: string): string[] {
   return Array.from(`${list},`.matchAll(/("[^"]*"|[^,]*),/g), ([, text]) => text as string);
 }
 
@@ -256,7 +265,7 @@ function scalarsIn(text: string): Scalar[] {
 }
 
 /** The operand of a comparison. It must have a single type, so `5` is only the number, except for `startsWith`. */
-function limitIn(text: string, comparison: string): Scalar {
+function comparisonOperand(text: string, comparison: string): Scalar {
   const quoted = quotedText(text);
   const isNumber = isExactNumber(text) || /^-?Infinity$/.test(text);
   return quoted ?? (comparison !== 'startsWith' && isNumber ? Number(text) : text);
@@ -272,6 +281,7 @@ function isExactNumber(text: string): boolean {
   return Number.isFinite(number) && (!Number.isInteger(number) || Number.isSafeInteger(number));
 }
 
+/** The paging options of `?keys`. Errors: BAD_ARGUMENT for any other parameter. */
 function pageIn(parameters: Parameters): object {
   const { limit, ...rest } = checkKnown(Object.fromEntries(parameters), PAGE_PARAMETERS, 'parameter') as Record<
     string,
@@ -281,24 +291,25 @@ function pageIn(parameters: Parameters): object {
 }
 
 /**
- * Removes a parameter that selects a method, and returns whether it was there. Errors: BAD_ARGUMENT for `count=3`, which
- * is probably meant as a condition.
+ * Removes a parameter that selects a method, and returns whether it was there. Errors: BAD_ARGUMENT for `count=3`,
+ * which is probably meant as a condition.
  */
-function takeMethod(parameters: Parameters, name: string): boolean {
-  const text = takeParameter(parameters, name);
-  if (text === undefined || text === '' || text === 'true') return text !== undefined;
+function consumeMethod(parameters: Parameters, name: string): boolean {
+  const text = consumeParameter(parameters, name);
+  if (text === undefined) return false;
+  if (text === '' || text === 'true') return true;
   const remedy = `write a condition on a field of this name as ${name}:in=VALUE`;
   throw new MerganserError('BAD_ARGUMENT', `${name} takes no value; ${remedy}`);
 }
 
 /** Removes a parameter and returns it. */
-function takeParameter(parameters: Parameters, name: string): string | undefined {
+function consumeParameter(parameters: Parameters, name: string): string | undefined {
   const text = parameters.get(name);
   parameters.delete(name);
   return text;
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** The fields of a body. In a long body, nested values stay encoded. Errors: BAD_ARGUMENT if it is not an object. */
 function objectIn(body: unknown): Readonly<Record<string, unknown>> {
   const value = EncodedValue.is(body) ? openValue(body) : fromJson(body);
   if (isPlainObject(value)) return value;

@@ -1,7 +1,7 @@
 /**
  * Translates HTTP requests into operations on a key. One scheme covers all types, and follows from their methods:
  *
- *   GET /v1/sets/online           calls the method for GET of the type (resources.ts)
+ *   GET /v1/sets/online           calls the method that resources.ts assigns to GET for this type
  *   GET /v1/sets/online?size      calls another read by its name
  *   PUT /v1/sets/online/ann       calls the method for PUT
  *   POST /v1/counters/visits      {"increment": 1} calls any write by its name
@@ -39,7 +39,7 @@ export interface Command {
   readonly operation: Operation;
   /** Whether the command concerns a collection or several keys, so that its target has no meaning. */
   readonly hasNoKey?: boolean;
-  /** Computes the result of a read, if no operation returns it. `operation` then only decides who may read. */
+  /** If set, runs instead of `operation`, which still serves for the permission check and the metrics. */
   readonly read?: (store: Engine) => unknown;
   /** Returns a number that changes whenever the result does, so that an answer can be reused (recent-reads.ts). */
   readonly stamp?: (store: Engine) => number | undefined;
@@ -84,15 +84,18 @@ export function readCommand(address: Address): Command {
   const unnamed = parameters.get(name);
   parameters.delete(name);
   const method = reads[name] as Method;
-  // An element or member can be the empty text. For other operands, `?METHOD=` is the same as `?METHOD`.
+  // `?METHOD` and `?METHOD=` both parse as '', which normally means that the operand is omitted. But the name of an
+  // element can be empty: `?has=` tests whether a set contains ''.
   const takesName = element === undefined && (method.takes === 'element' || method.takes === 'names');
-  const isOmitted = unnamed === '' && !(takesName && hasEmptyName(address, name, method));
+  const isEmptyName = unnamed === '' && takesName && hasEmptyName(address, name, method);
+  const isOmitted = unnamed === '' && !isEmptyName;
   const operands = operandsOf(method, {
     element,
     unnamed: isOmitted ? undefined : unnamed,
     named: parameters,
     convert: (text, kind) => parameterOf(text as string, kind),
   });
+  // The method and its operands have been removed from `parameters`, so any remaining read is a second one.
   const otherRead = namedRead();
   if (otherRead !== undefined)
     throw new MerganserError('BAD_ARGUMENT', `a request has ${name} or ${otherRead}, not both`);
@@ -121,7 +124,8 @@ export function writeCommand(verb: Verb, address: Address, body: unknown): Comma
       verbsAt(type, element),
       `send POST {"METHOD": OPERAND}, with one of ${writesOf(type)}`,
     );
-  // PUT with `false` turns a flag off, because GET returns that value for such a flag.
+  // PUT normally enables a flag. With the body `false` it disables the flag, so that a client can write back a GET
+  // result.
   const isOff = name === 'enable' && body === false;
   const method = type.methods.writes?.[isOff ? 'disable' : name] as Method;
   const unnamed = isOff ? undefined : body;
@@ -135,6 +139,7 @@ export function writeCommand(verb: Verb, address: Address, body: unknown): Comma
 
 /** The write that a request calls if its body names none; undefined if the address has no such write. */
 function writeNameFor(verb: Verb, type: TypeResource, element: string | undefined): string | undefined {
+  // A POST gets here only with a binary body.
   if (verb === 'POST') return type.resource.bytes;
   return verb === 'PATCH' ? undefined : verbsOf(type, element)[verb];
 }
@@ -190,7 +195,9 @@ function commandOf(type: TypeResource, { key, parameters }: Address, method: Met
   return { target: new Target(type.type, key ?? '', settings), operation };
 }
 
-/** Converts the operands of the two methods for which the client protocol has another form than HTTP. */
+/**
+ * Converts operands from their HTTP form to that of the client protocol. Only scaled counters and log entries differ.
+ */
 function protocolOperands(method: Method, operands: unknown[], settings: HandleOptions): unknown[] {
   const [first, at] = operands;
   // A counter with a scale counts in units of its last decimal place: with the scale 2, 1.5 is sent as 150.
@@ -211,6 +218,7 @@ function settingsIn(
   // A type that the application has registered checks its settings itself.
   if (!isBuiltIn(type)) return settings;
   const { settings: names = [] } = resource;
+  // Refuse every parameter that is not a setting. `others` only supplies valid names for the error message.
   const others = isWrite(method.code)
     ? WRITE_PARAMETERS
     : [...Object.keys(methods.reads ?? {}), ...namesOf(method).slice(1), ...READ_PARAMETERS];
@@ -253,7 +261,7 @@ export function parameterOf(text: string, kind: Kind): unknown {
   return kind === 'bytes' ? bytesIn(text) : text;
 }
 
-/** Numbers as in JSON, and the ends of ranges without a limit. */
+/** A decimal number, or `Infinity` and `-Infinity` for open-ended ranges. */
 const NUMBER = /^-?(?:\d+(?:\.\d+)?(?:e[+-]?\d+)?|Infinity)$/i;
 
 /** Reads an operand from a body: bytes, parsed JSON, or long JSON as an `EncodedValue`. Errors: BAD_ARGUMENT. */

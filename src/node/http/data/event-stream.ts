@@ -1,8 +1,8 @@
 /**
  * Sends live values as server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html).
  *
- * Invariant: a change only marks the stream, and the value is read when the client has taken the previous one. So a
- * client that reads slowly skips intermediate values, and one that never reads costs no more than its connection.
+ * Backpressure: a change only sets a flag, and the value is read once the previous event has drained. So a slow client
+ * skips intermediate values, and no events pile up for a client that never reads.
  */
 import type { ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
@@ -44,7 +44,7 @@ const END_LIMIT_MS = 2000;
 
 const HEADERS = {
   'content-type': EVENTS_TYPE,
-  // Prevents proxies from collecting events: to compress them, or as nginx does by default.
+  // Keep proxies from buffering events: `no-transform` forbids compression, and the second header is for nginx.
   'cache-control': 'no-store, no-transform',
   'x-accel-buffering': 'no',
 };
@@ -54,7 +54,9 @@ export class EventStream {
   readonly #response: ServerResponse;
   readonly #turns: RequestTurns;
   readonly #source: LiveSource;
+  /** Whether the source must be read again. Initially true, so that the stream begins with the current value. */
   #hasChanged = true;
+  /** Whether a `#send` is scheduled or running. */
   #isSending = false;
 
   /**
@@ -105,7 +107,8 @@ export class EventStream {
     const { writableNeedDrain, writableEnded, closed } = this.#response;
     if (writableNeedDrain || writableEnded || closed) return;
     this.#isSending = true;
-    // In a later turn, so that one event covers all changes until then. `#turns` limits the time of this connection.
+    // Defer to a later turn, so that one event coalesces several changes. `#turns` pauses a long send for other
+    // clients.
     this.#host.turnQueue.add(() => this.#turns.execute(() => this.#send()));
   }
 
@@ -113,7 +116,8 @@ export class EventStream {
     this.#hasChanged = false;
     try {
       const event = yield* this.#source.next();
-      // The empty id makes a client forget its last one, so that it receives that value again after a reconnect.
+      // An error clears the client's `Last-Event-ID` with an empty id. Otherwise, if the previous value returned, a
+      // reconnecting client would seem to have it already, and would keep showing the error.
       if (event instanceof MerganserError) this.#write(`id: \n${problemEvent(event.code, event.message)}`);
       else if (event !== undefined) {
         this.#write(`id: ${event.id}\ndata: `);
@@ -124,7 +128,7 @@ export class EventStream {
     } catch (error) {
       const { code, message } = this.#host.internalErrors.report(error);
       this.#write(problemEvent(code, message));
-      // The client lacks the event. It connects again, and continues after the last one that it has.
+      // The event is lost. End the stream, so that the client reconnects and resumes after its last event.
       this.end();
     } finally {
       this.#isSending = false;

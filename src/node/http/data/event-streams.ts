@@ -42,9 +42,10 @@ export class EventStreams {
       operation.code === Op.log.since
         ? new LiveLog(store, this.#memory, target, operation, changed, lastId)
         : new LiveValue(topics, this.#memory, command, changed, lastId);
+    // A large event counts towards the backpressure on long reads until it has been sent.
     const onEvent = (): void => this.#memory.readPace.noteUnsentIn(request.socket, response);
     const stream = new EventStream({ internalErrors, turnQueue, onEvent }, response, requestTurns, open);
-    // The stream ends when the credentials of its request do.
+    // End the stream if its access token expires or is revoked.
     const unfollow = access.followRequest(request, 'event stream', () => stream.end());
     this.#open.add(stream);
     response.once('close', () => {
@@ -65,7 +66,7 @@ export class EventStreams {
     for (const stream of this.#open) stream.end();
   }
 
-  /** Sends a heartbeat on each stream, now and then every HEARTBEAT_MS. */
+  /** Sends a heartbeat on each stream, and schedules the next round. */
   #sendHeartbeats(): void {
     for (const stream of this.#open) stream.sendHeartbeat();
     this.#stopHeartbeats = this.#gateway.access.timers.after(HEARTBEAT_MS, () => this.#sendHeartbeats());

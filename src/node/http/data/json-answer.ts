@@ -15,10 +15,11 @@ import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, knownBytes } from '../../memory/read-pace.js';
 
-/** Approximate characters that are encoded in one step, and how many of them a value counts at least. */
+/** The approximate number of characters that are encoded in one step. */
 const STEP_CHARACTERS = 16 << 10;
+/** The estimated length of any value, in addition to its string or byte content. */
 const ITEM_CHARACTERS = 32;
-/** The encoder pauses when it has collected so many characters from short values. */
+/** The encoder flushes its buffered text and pauses once the text has this length. */
 const FLUSHED_CHARACTERS = 1 << 10;
 
 /** The JSON of a short result; undefined if it must be encoded in steps. */
@@ -26,7 +27,7 @@ export function shortJson(value: unknown): string | undefined {
   return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : stringify(toJson(value));
 }
 
-/** Whether a value can be decoded, and then be answered by `shortJson`. That is faster than translating it in steps. */
+/** Whether an encoded value is a scalar that fits `shortJson`. Decoding it is faster than converting it in steps. */
 export function isShortScalar(value: EncodedValue): boolean {
   return !value.isNested && value.encoded.length <= STEP_CHARACTERS - ITEM_CHARACTERS;
 }
@@ -54,7 +55,7 @@ export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = fal
   return jsonAttempt(memory, value, isMap).steps;
 }
 
-/** Like `encodeJson`, for a read that waits for room (memory/read-pace.ts). */
+/** Like `encodeJson`, but also reports the size so far, with which `ReadPace` applies backpressure to long answers. */
 export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = false): Attempt<Pieces> {
   const encoder = new JsonEncoder();
   const known = knownBytes(value);
@@ -69,27 +70,31 @@ class JsonEncoder {
   readonly #pieces = new PieceWriter();
   /** The JSON that was not added to the pieces yet. */
   #text = '';
-  /** The length of the large value that is being encoded. The store may no longer have it, or have it on disk. */
+  /**
+   * The length of the large value that is being encoded. It counts towards `size`, because the encoder may hold the
+   * only copy in memory: the store may have deleted the value or moved it to disk.
+   */
   #valueBytes = 0;
 
   /** Errors: VALUE_TOO_LARGE, and those of the value's own steps. */
   *encode(value: unknown): Steps<Pieces> {
-    yield* this.#encodeAny(value);
+    yield* this.#writeValue(value);
     return this.#finish();
   }
 
   /** Encodes names and values as one object. Errors: as `encode`. */
   *encodeFields(fields: Batches<readonly [string, unknown]>): Steps<Pieces> {
     let separator = '{';
-    /** A first field that must be escaped if it stays the only one. */
-    let ambiguous: readonly [string, unknown] | undefined;
+    // An object with `$bytes` or `$object` as its only field looks like a special JSON form, and must be escaped. So a
+    // first field with such a name is held back until it is known whether a second field follows.
+    let heldBack: readonly [string, unknown] | undefined;
     try {
       for (const part of fields) {
-        // A part that is no array only marks a pause.
+        // `fields` yields arrays of fields, and other values to request a pause.
         for (const field of Array.isArray(part) ? part : []) {
-          if (ambiguous !== undefined) yield* this.#field('{', ambiguous);
-          ambiguous = separator === '{' && isAmbiguous([field[0]]) ? field : undefined;
-          if (ambiguous === undefined) yield* this.#field(separator, field);
+          if (heldBack !== undefined) yield* this.#writeField('{', heldBack);
+          heldBack = separator === '{' && isAmbiguous([field[0]]) ? field : undefined;
+          if (heldBack === undefined) yield* this.#writeField(separator, field);
           separator = ',';
         }
         yield part === LATER ? LATER : undefined;
@@ -97,14 +102,14 @@ class JsonEncoder {
     } finally {
       fields.return();
     }
-    if (ambiguous !== undefined) yield* this.#object(Object.fromEntries([ambiguous]));
+    if (heldBack !== undefined) yield* this.#writeObject(Object.fromEntries([heldBack]));
     else this.#add(separator === '{' ? '{}' : '}');
     return this.#finish();
   }
 
-  *#field(separator: string, [name, value]: readonly [string, unknown]): Steps<void> {
+  *#writeField(separator: string, [name, value]: readonly [string, unknown]): Steps<void> {
     this.#add(`${separator}${JSON.stringify(name)}:`);
-    yield* this.#encodeAny(value);
+    yield* this.#writeValue(value);
   }
 
   /** Ends the text with a line break, for terminals. */
@@ -119,26 +124,28 @@ class JsonEncoder {
     return this.#pieces.size + this.#text.length + this.#valueBytes;
   }
 
-  *#encodeAny(value: unknown): Steps<void> {
+  *#writeValue(value: unknown): Steps<void> {
     const short = shortJson(value);
     if (short !== undefined) this.#add(short);
-    else if (isSteps(value)) yield* this.#computed(value);
-    else if (EncodedValue.is(value)) yield* this.#encoded(value);
+    else if (isSteps(value)) yield* this.#writeGenerated(value);
+    else if (EncodedValue.is(value)) yield* this.#writeEncoded(value);
     else if (typeof value === 'string' || isBytes(value)) {
+      // Convert a long string or byte array to the store's binary encoding, which can be turned into JSON piece by
+      // piece.
       const w = new Writer();
       w.any(value);
-      yield* this.#encoded(new EncodedValue(w.buffer));
+      yield* this.#writeEncoded(new EncodedValue(w.buffer));
     } else if (Array.isArray(value)) {
       this.#add('[');
-      yield* this.#items(value, true);
+      yield* this.#writeItems(value, true);
       this.#add(']');
-    } else yield* this.#object(value as Readonly<Record<string, unknown>>);
+    } else yield* this.#writeObject(value as Readonly<Record<string, unknown>>);
     if (this.#text.length < FLUSHED_CHARACTERS) return;
     this.#flush();
     yield;
   }
 
-  *#encoded(value: EncodedValue): Steps<void> {
+  *#writeEncoded(value: EncodedValue): Steps<void> {
     this.#flush();
     this.#valueBytes = value.encoded.length;
     for (const piece of jsonPieces(value)) {
@@ -148,25 +155,26 @@ class JsonEncoder {
     this.#valueBytes = 0;
   }
 
-  *#object(fields: Readonly<Record<string, unknown>>): Steps<void> {
+  *#writeObject(fields: Readonly<Record<string, unknown>>): Steps<void> {
     const names = namesOf(fields);
+    // Escape an object that looks like a special form, such as `{"$bytes": …}`, by wrapping it in `{"$object": …}`.
     const isWrapped = isAmbiguous(names);
     if (isWrapped) this.#add(`{"${OBJECT}":`);
     this.#add('{');
     let separator = '';
     for (const name of names) {
       if (fields[name] === undefined) continue;
-      yield* this.#field(separator, [name, fields[name]]);
+      yield* this.#writeField(separator, [name, fields[name]]);
       separator = ',';
     }
     this.#add(isWrapped ? '}}' : '}');
   }
 
   /** Encodes the items of a list, or of a part of it. @param isFirst whether the list has no items before these */
-  *#items(items: readonly unknown[], isFirst: boolean): Steps<void> {
+  *#writeItems(items: readonly unknown[], isFirst: boolean): Steps<void> {
     for (const [i, item] of items.entries()) {
       if (i > 0 || !isFirst) this.#add(',');
-      yield* this.#encodeAny(item);
+      yield* this.#writeValue(item);
     }
   }
 
@@ -174,19 +182,19 @@ class JsonEncoder {
    * Encodes the result of a generator. If the generator yields arrays, these are the parts of a list. Otherwise, its
    * return value is the result. All other yields are pauses, and are passed on.
    */
-  *#computed(steps: Steps<unknown> | Batches<unknown>): Steps<void> {
+  *#writeGenerated(steps: Steps<unknown> | Batches<unknown>): Steps<void> {
     let isList = false;
     let isEmpty = true;
     try {
       for (;;) {
         const { done, value } = steps.next();
-        if (done === true) return isList ? this.#add(']') : yield* this.#encodeAny(value);
+        if (done === true) return isList ? this.#add(']') : yield* this.#writeValue(value);
         if (Array.isArray(value)) {
           if (!isList) this.#add('[');
           isList = true;
-          yield* this.#items(value, isEmpty);
+          yield* this.#writeItems(value, isEmpty);
           isEmpty &&= value.length === 0;
-          // Computing a part can take long, also if it has few items.
+          // Pause after each part, because even a part with few items can have taken long to compute.
           yield;
         } else yield value as undefined;
       }

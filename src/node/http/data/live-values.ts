@@ -32,8 +32,8 @@ const EVENTS = new WeakMap<Pieces, LiveEvent>();
 const ID_CHARACTERS = 16;
 const NOT_FOUND = new MerganserError('NOT_FOUND', 'nothing exists at this address');
 
-/** What a topic has returned, and what its streams send for that. */
-type Shown = readonly [value: Pieces | MerganserError, event: LiveEvent | MerganserError];
+/** The encoded value that a topic has returned, and the event that its streams send for this value. */
+type ValueAndEvent = readonly [value: Pieces | MerganserError, event: LiveEvent | MerganserError];
 
 /** The value of any read. The constructor throws the errors of the key and its options. */
 export class LiveValue implements LiveSource {
@@ -46,7 +46,7 @@ export class LiveValue implements LiveSource {
   readonly #isDocument: boolean;
   /** The id of the last event that the client has. */
   #lastId: string | undefined;
-  /** What the topic returned last. While the value is unchanged, it returns the identical object. */
+  /** The last result of the topic. A topic returns the identical object for as long as its value is unchanged. */
   #lastRead: Pieces | MerganserError | undefined;
 
   constructor(
@@ -61,6 +61,8 @@ export class LiveValue implements LiveSource {
     this.#topic = topics.open(target, operation);
     this.#subscriber = { changed };
     this.#topic.add(this.#subscriber);
+    // Subscriptions of closed connections are freed in the background. Free as much now as this topic takes, so that
+    // the cleanup keeps up with new subscriptions.
     topics.cleanups.free(this.#topic.bytes);
     this.#isMap = operation.code === Op.map.entries;
     this.#isDocument = this.#isMap && read !== undefined;
@@ -68,18 +70,19 @@ export class LiveValue implements LiveSource {
   }
 
   *next(): Steps<LiveEvent | MerganserError | undefined> {
-    const attempt = (): Attempt<Shown> => ({ ...this.#topic.attempt(), steps: this.#read() });
+    // If memory for long answers is short, `readPace` discards the first attempt, and calls `attempt` again later.
+    const attempt = (): Attempt<ValueAndEvent> => ({ ...this.#topic.attempt(), steps: this.#read() });
     const [value, event] = yield* this.#memory.readPace.run(attempt(), attempt);
     if (value === this.#lastRead) return undefined;
     this.#lastRead = value;
-    // After an error, the next value is sent even if it is equal to the one before the error.
+    // Skip an event that the client already has. An error clears `#lastId`, so the value after an error is always sent.
     const id = event instanceof MerganserError ? undefined : event.id;
     if (id !== undefined && id === this.#lastId) return undefined;
     this.#lastId = id;
     return event;
   }
 
-  *#read(): Steps<Shown> {
+  *#read(): Steps<ValueAndEvent> {
     const value = yield* this.#topic.read();
     if (value instanceof MerganserError) return [value, value];
     if (isMissing(value) || (this.#isDocument && isEmptyList(value))) return [value, NOT_FOUND];
@@ -88,7 +91,7 @@ export class LiveValue implements LiveSource {
     return [value, event];
   }
 
-  /** Subscribers of one topic share its memory. */
+  /** This stream's part of the topic's memory, which is divided equally among the subscribers. */
   usedBytes(): number {
     const value = this.#lastRead;
     const isValue = value !== undefined && !(value instanceof MerganserError);
@@ -107,7 +110,9 @@ function isMissing(value: Pieces): boolean {
   return piece?.length === 1 && new EncodedValue(piece).decode() === undefined;
 }
 
-/** Whether an encoded list has no items. It then consists of its tag and its length. */
+/**
+ * Whether an encoded list is empty: two bytes, for its tag and its length. The first test avoids joining a long list.
+ */
 function isEmptyList(list: Pieces): boolean {
   return list.length <= 2 && joinBytes(list).length === 2;
 }
@@ -125,7 +130,7 @@ function* eventOf(memory: ConnectionMemory, value: Pieces, isMap: boolean): Step
   return { id: hash.digest('base64url').slice(0, ID_CHARACTERS), json };
 }
 
-/** Opens the encoded fields of a map, each a name and a value. Long values stay encoded. */
+/** Decodes the fields of a map into batches of one `[name, value]` pair each. Long values stay encoded. */
 function* namesAndValues(fields: Generator<unknown, void>): Batches<unknown> {
   for (const field of fields) {
     const [name, value] = openValue(field) as readonly unknown[];
@@ -165,8 +170,10 @@ export class LiveLog implements LiveSource {
     >;
     const page = yield* read;
     const entries = yield* listInSteps(page.entries);
+    // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.
     if (entries.length === 0 && !page.missed) return undefined;
     this.#operation.value = page.cursor;
+    // Schedule another event for the entries that did not fit into this page.
     if (page.more === true) this.#changed();
     return { id: page.cursor, json: yield* encodeJson(this.#memory, { ...page, entries }) };
   }

@@ -1,12 +1,12 @@
 /**
  * Limits how many writes with long bodies are executed at the same time. A body takes several times its length while it
- * is parsed and written, and a write that is half done cannot be given up to free that memory. Further writes wait, and
+ * is parsed and written, and a write that is half done cannot be aborted to free that memory. Further writes wait, and
  * their bodies count towards the memory of connections (memory/connection-memory.ts).
  */
 import { LATER, type Steps } from '../../../base/steps.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 
-/** A write with a body up to this length usually ends without a pause, and does not wait. */
+/** Bodies up to this length bypass the limit, because their writes usually complete in one step. */
 export const SHORT_BODY_BYTES: number = 16 << 10;
 /** The share of the budget for connections that the bodies of the executing writes may have together. */
 const EXECUTING_SHARE = 1 / 16;
@@ -27,7 +27,8 @@ export class LongBodies {
     if (!this.#hasRoomFor(bytes)) yield* this.#memory.countSteps(name, () => bytes, this.#waitForRoom(bytes));
     this.#executingBytes += bytes;
     try {
-      yield* write() ?? [];
+      const remainingSteps = write();
+      if (remainingSteps !== undefined) yield* remainingSteps;
     } finally {
       this.#executingBytes -= bytes;
     }
@@ -37,7 +38,7 @@ export class LongBodies {
     while (!this.#hasRoomFor(bytes)) yield LATER;
   }
 
-  /** A body of any length has room while no other one is executed. */
+  /** If no other write is executing, any body is admitted, so that a body above the limit does not wait forever. */
   #hasRoomFor(bytes: number): boolean {
     return this.#executingBytes === 0 || this.#executingBytes + bytes <= EXECUTING_SHARE * this.#memory.budgetBytes;
   }

@@ -39,13 +39,14 @@ const CONDITIONS: Json = {
   explode: true,
 };
 
+/** The options of a DELETE, which all other writes have too. */
 const DELETE_OPTIONS: Json = {
   durable: inQuery('durable', TEXT, 'Answer a write when so many other regions have it, or the disk'),
   ifMatch: inHeader('If-Match', 'Write only if the key has this version'),
   ifNew: inHeader('If-None-Match', 'With *, write only if the key does not exist'),
   idempotencyKey: inHeader('Idempotency-Key', 'Execute writes with the same text once'),
 };
-/** Options of all other writes. */
+/** The options of PUT, POST and PATCH. */
 const WRITE_OPTIONS: Json = {
   ...DELETE_OPTIONS,
   ttl: inQuery('ttl', NUMBER, 'Milliseconds until the written key expires'),
@@ -58,7 +59,7 @@ const READ_OPTIONS: Json = {
   fresh: inHeader('Cache-Control', 'With no-cache, ask the other regions for their writes before reading'),
 };
 
-/** @param version of the package */
+/** Builds the OpenAPI document. @param version the version of the package */
 export function openApi(version: string): Json {
   return {
     openapi: '3.1.0',
@@ -100,15 +101,15 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   const settings = (RESOURCES[type].settings ?? []).map((name) => inQuery(name, NUMBER, 'A setting of the key'));
   const parameters = [inPath('key'), ...(isElement ? [inPath('element')] : []), ...settings];
   const nameOf = (verb: string): string => `${verb} ${type}${isElement ? ' element' : ''}`;
-  const change = (verb: 'PUT' | 'DELETE'): Json => {
+  const describeWrite = (verb: 'PUT' | 'DELETE'): Json => {
     const name = verbs[verb];
     if (name === undefined) return {};
     // The body of a PUT is the first operand.
-    const [[, firstSchema] = []] = operandsOf(writes[name] as Method, isElement);
-    const body = verb === 'PUT' ? firstSchema : undefined;
+    const [firstOperand] = operandsOf(writes[name] as Method, isElement);
+    const body = verb === 'PUT' ? firstOperand?.[1] : undefined;
     return { [verb.toLowerCase()]: writeOperation(type, nameOf(verb), `Calls ${name}`, body) };
   };
-  // Without the writes of gauges and presences: only clients with a session can change their shares.
+  // Omit the writes of gauges and presences (`writesShares`). Their data belongs to a client session, which HTTP lacks.
   const calls = Object.entries(writesShares ? {} : writes)
     .filter(isAtThisPath)
     .map(([name, method]) => callOf(name, operandsOf(method, isElement)));
@@ -125,8 +126,8 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
         distinct(readParameters),
       ),
     }),
-    ...change('PUT'),
-    ...change('DELETE'),
+    ...describeWrite('PUT'),
+    ...describeWrite('DELETE'),
     ...(calls.length > 0 && {
       post: writeOperation(type, nameOf('POST'), 'Calls a method by its name', { oneOf: calls }),
     }),
@@ -169,7 +170,7 @@ function collectionPaths(): Json {
   const take = inQuery('take', NO_VALUE, 'Hand out one of the documents that fulfil the conditions');
   const save = inQuery('save', NO_VALUE, 'Write to the backing store now');
   const load = inQuery('load', NO_VALUE, 'Load from the backing store, and return the number of documents');
-  // Without the options of other reads and writes.
+  // Requests to a backing store accept none of the common options, so `parameters` replaces the default list.
   const backing = (id: string, summary: string, parameters: readonly Json[]): Json => ({
     ...writeOperation(tag, id, summary),
     parameters,
@@ -204,6 +205,7 @@ function collectionPaths(): Json {
 
 function otherPaths(): Json {
   const page = [inQuery('prefix', TEXT), inQuery('after', TEXT), inQuery('limit', NUMBER)];
+  // The operands need no names, because `callOf` lists the first operand under the name of the method.
   const expiry = [callOf('expire', [['', NUMBER]]), callOf('expireAt', [['', NUMBER]]), callOf('persist', [])];
   const request = objectOf({ method: TEXT, path: TEXT, body: ANY, ifMatch: TEXT, ifNoneMatch: TEXT }, [
     'method',
@@ -284,7 +286,8 @@ function inHeader(name: string, description: string): Json {
   return { name, in: 'header', schema: TEXT, description };
 }
 
-/** Removes parameters with the name of an earlier one. Several methods have operands of the same name. */
+/** Keeps the first parameter of each name. Duplicates arise because several methods have operands of the same name. */
 function distinct(parameters: readonly Json[]): Json[] {
+  // A Map keeps the last value for each key, hence the reversal.
   return [...new Map(parameters.toReversed().map((parameter) => [parameter['name'], parameter])).values()].toReversed();
 }

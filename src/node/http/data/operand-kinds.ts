@@ -9,7 +9,7 @@ import { type ShapeName, SHAPES } from '../../../protocol/operands.js';
 /** The kinds of operands, which decide how the text of a parameter is read. */
 export type Kind = 'text' | 'number' | 'numbers' | 'bytes' | 'value' | 'object';
 
-/** The kinds of the operands of a method, by the shape that the method `takes` (protocol/operands.ts). */
+/** The kinds of the operands, in order, for each signature ("shape"). A method names its shape in `Method.takes`. */
 export const KINDS: Readonly<Record<ShapeName, readonly Kind[]>> = {
   none: [],
   integer: ['number'],
@@ -39,7 +39,10 @@ export function concernsElement(method: Method): boolean {
   return method.takes === 'element' || namesOf(method)[0] === AN_ELEMENT;
 }
 
-/** The names of a method's operands. */
+/**
+ * The names of a method's operands. In HTTP, a log entry has its time `at` as an operand instead of in an options
+ * object.
+ */
 export function namesOf({ takes = 'none', operandNames }: Method): readonly string[] {
   return takes === 'entry' ? ['value', 'at'] : (operandNames ?? SHAPES[takes].map(({ label }) => label));
 }

@@ -1,8 +1,7 @@
 /**
- * Divides the result of a query into pages. If the query has the parameter `after` and a limit, the header `Link` of
- * the answer has the address of the next page (RFC 8288). This address contains the place of the last document, which
- * is its id and the value by which it is ordered, and not a count. So documents that are written meanwhile move no
- * others to another page.
+ * Keyset pagination for queries. If a query has `order`, `limit` and `after`, the `Link` header of the answer holds the
+ * URL of the next page (RFC 8288). That URL contains a cursor, here called a place: the id and the sort value of the
+ * last document. Unlike an offset, a place stays correct when other documents are written between two pages.
  *
  *   GET /v1/collections/calls?order=at&limit=10&after      the first ten documents, and the header
  *   Link: </v1/collections/calls?order=at&limit=10&after=PLACE>; rel="next"
@@ -23,8 +22,9 @@ export interface PageOptions {
 }
 
 /**
- * Passes the documents on. If the page is full, adds the address of the next one to the headers.
- * @param url of this page
+ * Yields `entries` unchanged. Afterwards, if the page is full, appends the link to the next page to `headers`. So the
+ * caller must send the headers only after it has consumed the entries.
+ * @param url the URL of this page
  */
 export function* withNextPage(
   entries: Batches<Entry<AnyDocument>>,
@@ -42,19 +42,20 @@ export function* withNextPage(
     yield part;
   }
   if (last === undefined || count < limit) return;
-  // Sets the value of `after`, which may have none so far.
+  // Replaces `after=PLACE`, or the bare `after` of the first page.
   const next = url.replace(/([?&]after)(?:=[^&]*)?(?=&|$)/, `$1=${placeOf(last, order)}`);
   headers.push('link', `<${next}>; rel="next"`);
 }
 
-/** The text for the parameter `after`: the id of a document, the order, and the document's value in it. */
+/** Encodes the place of a document for the parameter `after`: its id, its sort value, and the order. */
 function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
   // A minus sign before the field means a descending order.
   const field = parseField(order.replace(/^-/, ''));
   const value = valueWithin(field, doc[field.path[0]]);
-  // Values can be large, so the place contains only what decides the order. Lists and objects have none.
-  const unlessObject = kindOf(value) === UNORDERED ? {} : value;
-  const orderedValue = typeof value === 'string' ? orderedPart(value) : unlessObject;
+  // Keep the URL short. A string is cut to the prefix that determines its order. Lists and objects are not ordered by
+  // their content, so `{}` stands for all of them.
+  const valueOrPlaceholder = kindOf(value) === UNORDERED ? {} : value;
+  const orderedValue = typeof value === 'string' ? orderedPart(value) : valueOrPlaceholder;
   // A document with only this field: for `order=user.age` it is { user: { age: 30 } }.
   const fields = field.path.reduceRight<Value | undefined>((inner, name) => ({ [name]: inner }) as Value, orderedValue);
   return toBase64url(utf8(JSON.stringify({ id, doc: fields, order })));

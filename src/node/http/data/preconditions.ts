@@ -1,7 +1,7 @@
 /**
  * Conditional requests (RFC 9110, section 13). Example: `If-Match: "10833c409afbd6f4"` lets a write succeed only if the
  * key still has this version. The entity tag of a key is its version (store/key-version.ts), also in the answers for
- * its elements. There is none for keys with too many elements, and for types whose value changes without a write.
+ * its elements. Keys with too many elements have no tag, and neither do types that change without a write.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
@@ -31,8 +31,8 @@ export function entityTag(store: Engine, type: TypeName, key: string): string | 
 }
 
 /**
- * Text around the version in an entity tag: the form of bytes (value-answers.ts), and what proxies add when they
- * compress the answer: `W/` before it, or a suffix such as `-gzip`.
+ * Matches everything in an entity tag except the version: the quotes, the suffix `-bytes` or `-json` of binary values,
+ * and the prefix `W/` or a suffix such as `-gzip` that a compressing proxy adds.
  */
 const AROUND_VERSION = /^W\/|"|[-;].*/g;
 
@@ -76,7 +76,10 @@ export function preconditionOf(
   throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
 }
 
-/** For a write that cannot test a condition, and must not be executed without it. Errors: BAD_ARGUMENT. */
+/**
+ * For writes that support no preconditions: throws BAD_ARGUMENT if the request has one, instead of ignoring it.
+ * @param write describes the write in the error message
+ */
 export function refuseConditions(headers: IncomingHttpHeaders, write: string): void {
   if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return;
   throw new MerganserError('BAD_ARGUMENT', `If-Match and If-None-Match cannot be used for ${write}`);

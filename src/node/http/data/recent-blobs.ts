@@ -1,8 +1,8 @@
 /**
  * Remembers the last small blobs (blobs.ts) that were read, by their URL. The next request for such a blob is answered
- * without parsing the address, opening the object and making the headers again.
+ * without parsing the URL, opening the object and making the headers again.
  *
- * Cost: at most 5 MB, because only the shortest blobs are copied.
+ * Cost: at most 5 MB, because the cache copies the content of a blob only up to 4 KB.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ObjectReader } from '../../../objects/object-store.js';
@@ -25,11 +25,12 @@ const MAX_URL_CHARACTERS = 256;
 export class RecentBlobs {
   readonly #blobs = new Map<string, RecentBlob>();
 
-  /** Returns false if the request must be answered in the usual way. */
+  /** Answers an unconditional GET of a whole blob from the cache. Returns false, with nothing sent, if it cannot. */
   answer(request: IncomingMessage, response: ServerResponse, permissions: Permissions): boolean {
     const blob = this.#blobs.get(request.url as string);
     if (blob === undefined || !isPlainRead(request) || !permissions.allows('read', blob.key)) return false;
     const { reader } = blob;
+    // Since it was cached, the blob may have been deleted, or its bytes may have left the memory.
     if (reader.isCurrent?.() !== true) return false;
     const bytes = reader.readNow?.(0, reader.info.size);
     if (bytes === undefined) return false;

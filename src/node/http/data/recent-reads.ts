@@ -1,8 +1,8 @@
 /**
- * Remembers the last GET requests by their URL, because many clients repeat the same ones. For each URL, it has the
- * translated read, and for a document also the last answer. That answer is sent again if the document's stamp is still
- * the same: a hash that changes with every write (store/collections/documents.ts). This saves most of the time of a
- * read: making the JSON and the entity tag.
+ * Caches recent GET requests by URL, because many clients repeat the same requests. An entry holds the parsed command,
+ * and for a document also the last answer. That answer is reused while the document has the same stamp: a hash that
+ * changes with every write (store/collections/documents.ts). This skips building the JSON and the entity tag, which is
+ * most of the work of a read.
  *
  * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered.
  */
@@ -24,10 +24,12 @@ export interface UrlRead {
   readonly command: Command;
   /** Whether the URL asks for an event stream. */
   readonly isLive: boolean;
+  /** The last answer, if value-answers.ts has cached it with `remember`. */
   answer: StampedAnswer | undefined;
 }
 
 const MAX_READS = 1000;
+/** The limit for the URL and the answer of one entry together. */
 const MAX_CHARACTERS = 4096;
 
 export class RecentReads {
@@ -54,6 +56,7 @@ export class RecentReads {
 /** Errors: BAD_ARGUMENT for `?fresh`, which users try because the SDK has a method of this name. */
 function refuseFresh({ resource, element, parameters }: Address): void {
   const text = parameters.get('fresh');
+  // In a query of a collection, `?fresh=x` is a valid condition on a field called `fresh`.
   const isCondition = resource === 'collections' && element === undefined && text !== '';
   if (text === undefined || isCondition) return;
   const remedy = 'to read the latest writes of all regions, send the header Cache-Control: no-cache';

@@ -1,6 +1,6 @@
 /**
- * Reads the bodies of requests: JSON, whatever type the client declares, because `curl -d` declares a form; or bytes,
- * as application/octet-stream.
+ * Reads the bodies of requests. A body of the type application/octet-stream is taken as bytes. Any other body is parsed
+ * as JSON regardless of its declared type, because `curl -d` labels JSON as a form.
  *
  * A body that has not arrived completely counts towards the memory of connections (memory/connection-memory.ts).
  */
@@ -17,7 +17,10 @@ const BYTES_TYPE = 'application/octet-stream';
 const BYTE_ORDER_MARK = '\u{feff}';
 /** Up to this length, `JSON.parse` is used. It then takes less than a millisecond, even for deeply nested values. */
 const SHORT_CHARACTERS = 1 << 10;
-/** What `JSON.parse` accepts and the encoder may refuse: an integer that would be rounded, and a surrogate. */
+/**
+ * Matches JSON that needs the stricter parser `encodeJson`: a long integer, which `JSON.parse` might silently round, or
+ * an escaped surrogate, which might be unpaired.
+ */
 const NEEDS_CHECK = /\d{16}|\\u[dD][89a-fA-F]/;
 
 /** The error for a body that is not the value itself, but a compressed form or a part of it; otherwise undefined. */
@@ -57,7 +60,7 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
       if (bytes > MAX_OPERAND_BYTES) refuse();
     });
     request.once('end', () => {
-      // The listeners would keep the body in memory while the request waits for its copies.
+      // Remove the listeners, which would keep the body in memory while a durable write waits for replication.
       request.removeAllListeners('data');
       resolve(Buffer.concat(parts));
     });
@@ -68,7 +71,7 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
   return connectionMemory
     .countDuring(`a request of ${request.socket.remoteAddress}`, () => bytes + PIECE_BYTES * parts.length, body)
     .catch((error: unknown) => {
-      // Continues to read the body, but keeps nothing: many clients read the answer only after they have sent
+      // Discard the rest of the body, but keep reading it: many clients read the answer only after they have sent
       // everything.
       request.off('data', keep);
       parts = [];
@@ -93,12 +96,13 @@ function parseJson(text: string): unknown {
     try {
       return JSON.parse(text);
     } catch {
-      // Read again below: the error of the encoder names the place.
+      // Fall through to `encodeBody`, because its error reports the position of the mistake.
     }
   }
   return encodeBody(text);
 }
 
+/** Parses JSON in steps, directly into the store's binary encoding (an `EncodedValue`). */
 function* encodeBody(text: string): Steps<unknown> {
   try {
     return yield* encodeJson(text);

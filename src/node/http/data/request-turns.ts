@@ -1,9 +1,10 @@
 /**
- * Executes the HTTP requests of one connection. After a few milliseconds of work, the connection pauses until others
- * were served (clients/turn-queue.ts).
+ * Time-slices the HTTP requests of one connection. After a few milliseconds of work, the connection pauses: it joins
+ * the `TurnQueue` that all clients share, and resumes in a later turn of the event loop.
  *
- * A connection has one request at a time (../request-order.ts), so at most one has to wait for the end of a pause.
- * When the connection closes, its request is given up, unless it is a write that is half done (clients/long-writes.ts).
+ * A connection executes one request at a time (../request-order.ts), so at most one request waits for the end of a
+ * pause. When the connection closes, its request is aborted. The exception is a write that has already changed data
+ * ("half done"), which runs to its end.
  */
 import type { Socket } from 'node:net';
 import { LATER, type Steps } from '../../../base/steps.js';
@@ -19,7 +20,7 @@ export class RequestTurns {
   readonly #turns: TurnQueue;
   /** Measures the working time that this connection has used since its last pause. */
   readonly #share: TurnShare;
-  /** Whether this connection waits for others. `#interrupted` and `#next` hold work only for the end of a pause. */
+  /** Whether a call of `#resume` is queued. Only during a pause does work wait in `#interrupted` or `#next`. */
   #isPaused = false;
   /** The rest of the request that was interrupted. */
   #interrupted: Steps<void> | undefined;
@@ -39,13 +40,17 @@ export class RequestTurns {
     });
   }
 
-  /** Executes a request now, or after the pause or a full turn. Does nothing if the connection has closed. */
+  /**
+   * Executes a request now, or defers it if this connection is paused or all clients together have used up the current
+   * turn. Does nothing if the connection has closed.
+   */
   execute(work: RequestWork): void {
     if (this.#socket.destroyed) return;
     if (!this.#isPaused && !this.#turns.isFull) return this.#run(work);
     this.#next = work;
     if (this.#isPaused) return;
     this.#isPaused = true;
+    // A new request may be short, so `addArrived` queues it ahead of the long work that has been interrupted.
     this.#turns.addArrived(() => this.#resume());
   }
 
@@ -56,6 +61,7 @@ export class RequestTurns {
       this.#continue(this.#interrupted);
       this.#share.endWork();
     } else {
+      // The request is complete. If it has used up the time slice, pause anyway, so that the next request waits.
       const isUsedUp = this.#share.endWorkAndRenew();
       if (isUsedUp) this.#pause();
     }

@@ -1,7 +1,7 @@
 /**
- * Reads and writes data over HTTP, for programs without an SDK. docs/http.md describes the interface, and command.ts
- * how it follows from the data types. This file decides who sends a request, and when it is executed; value-answers.ts,
- * event-streams.ts and write-request.ts execute it.
+ * The entry point of the HTTP data API, for programs without an SDK (docs/http.md). This file authenticates each
+ * request and schedules it. The execution is in value-answers.ts for reads, event-streams.ts for watches, and
+ * write-request.ts for writes.
  *
  * The same rules hold as for SDK clients: permissions, durability, fairness and the memory of connections.
  *
@@ -46,28 +46,28 @@ export interface DataHost {
   fresh(options: WaitOptions): Promise<Fresh>;
 }
 
-/** A request whose sender is known. */
+/** An authenticated request with its response. */
 interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly permissions: Permissions;
-  /** Arranges that the request is executed again after this error. Returns false if it is not. */
+  /** Called with each error. Returns true if it has scheduled a retry, in which case the error is not sent. */
   readonly retry?: (error: MerganserError) => boolean;
 }
 
-/** How long a write waits for its copies. */
+/** How long a write with `?durable` waits to reach other regions or the disk. */
 const DURABLE_MS = 30_000;
 /** How long a read waits for the writes of other regions. */
 const FRESH_MS = 2000;
 /** Approximate memory of a wait for other regions, with its request and response. */
 const WAIT_BYTES = 9000;
-/** Ends the wait of a closed connection, so no client receives it. */
+/** The reason with which a wait is aborted when its connection closes. It never reaches a client. */
 const CLIENT_LEFT = new MerganserError('TIMEOUT', 'the client has closed its connection');
 
 export class DataRequests {
   readonly #host: DataHost;
   readonly #turns = new WeakMap<Socket, RequestTurns>();
-  /** The requests that end with their credentials. */
+  /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
   readonly #blobs = new RecentBlobs();
   readonly #reads = new RecentReads();
@@ -99,7 +99,7 @@ export class DataRequests {
     if (refusal !== undefined) return sendError(response, refusal);
     if (headers.origin !== undefined) allowPage(response, headers.origin);
     if (method === 'OPTIONS') return void response.writeHead(204).end();
-    // Before the credentials are checked, because a node that is joining may lack the tokens.
+    // Check availability before credentials: a joining node may not have the tokens yet, and would reject valid ones.
     const unavailable = gateway.refusal;
     if (unavailable !== undefined) {
       if (!gateway.access.isOpen) closeWhenIdle(response);
@@ -140,7 +140,7 @@ export class DataRequests {
 
   /** For requests that can take long: closes the connection if the token is revoked or expires before the answer. */
   #closeWhenCredentialsEnd({ request, response }: Exchange): void {
-    // A write that waits for rights is executed many times.
+    // Register only once, although a write that `#beginWrite` retries gets here with each attempt.
     if (this.#followed.has(request)) return;
     this.#followed.add(request);
     const unfollow = this.#host.gateway.access.followRequest(request, 'HTTP request', () => request.socket.destroy());
@@ -150,8 +150,8 @@ export class DataRequests {
   #answerRead(exchange: Exchange): void {
     const { headers } = exchange.request;
     if (Number(headers['content-length'] ?? 0) > 0) return sendError(exchange.response, refusalOfBody());
-    // `Cache-Control: no-cache` requests the writes of other regions first. That does not apply to event streams:
-    // browsers send it with each, and a stream shows the writes of others anyway.
+    // With `Cache-Control: no-cache`, the node first catches up with the other regions. Event streams ignore the
+    // header: browsers send it with every stream, and a stream delivers the writes of other regions anyway.
     const isFresh = headers.accept !== EVENTS_TYPE && headers['cache-control']?.includes('no-cache') === true;
     if (isFresh) void this.#readFresh(exchange);
     else this.#execute(exchange, () => this.#read(exchange));
@@ -165,7 +165,7 @@ export class DataRequests {
   }
 
   /**
-   * Executes a request when its connection may work (request-turns.ts). Every error is answered.
+   * Executes a request in the time slice of its connection (request-turns.ts). Every error is answered.
    * @param work returns the rest of a long request as a generator, or undefined if the request is done
    */
   #execute(exchange: Exchange, work: () => Steps<void> | undefined): void {
@@ -183,7 +183,10 @@ export class DataRequests {
   #turnsOf({ request: { socket } }: Exchange): RequestTurns {
     const { turns: queue, longWrites } = this.#host.gateway;
     let turns = this.#turns.get(socket);
-    if (turns === undefined) this.#turns.set(socket, (turns = new RequestTurns(socket, queue, longWrites)));
+    if (turns === undefined) {
+      turns = new RequestTurns(socket, queue, longWrites);
+      this.#turns.set(socket, turns);
+    }
     return turns;
   }
 
@@ -195,7 +198,7 @@ export class DataRequests {
     }
   }
 
-  /** Answers with an error, unless the request is executed again. */
+  /** Answers with an error, unless the request is retried. If the answer has already begun, closes the connection. */
   #fail({ response, retry }: Exchange, error: unknown): void {
     if (error instanceof MerganserError && retry?.(error) === true) return;
     if (response.headersSent) {
@@ -211,11 +214,12 @@ export class DataRequests {
   async #readFresh(exchange: Exchange): Promise<void> {
     const { request, permissions } = exchange;
     try {
-      // Refuses an invalid or forbidden read before other regions are asked.
+      // Refuses an invalid or forbidden read before other regions are contacted.
       this.#checkedRead(request, permissions);
       const { unreachable } = await this.#wait(exchange, 0, (signal) =>
         this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
       );
+      // The token may have expired or been revoked during the wait. '' is the body of the GET.
       this.#host.gateway.access.recheckRequest(request, '');
       if (unreachable.length > 0)
         exchange.response.setHeader('merganser-unreachable', unreachable.map(encodeURIComponent).join(', '));
@@ -226,8 +230,8 @@ export class DataRequests {
   }
 
   /**
-   * Counts a wait as memory of its connection, and ends it when that closes.
-   * @param heldBytes what the request keeps meanwhile
+   * Runs `wait`, and aborts it if the connection closes. Meanwhile, the request counts as memory of its connection.
+   * @param heldBytes the memory that the request holds in addition to WAIT_BYTES
    */
   async #wait<T>(
     { request: { socket } }: Exchange,
@@ -266,9 +270,13 @@ export class DataRequests {
     return read;
   }
 
-  /** Executes a write, and again while other nodes may still hand over the rights that it needs. */
+  /**
+   * Executes a write, and retries it after INSUFFICIENT_RIGHTS for up to RIGHTS_MS. That error is often transient: this
+   * node has, for example, used up its part of a bounded counter (its "rights"), and other nodes may hand over more.
+   */
   #beginWrite(exchange: Exchange, body: Buffer): void {
     const deadline = performance.now() + RIGHTS_MS;
+    // Between two attempts, the body counts as memory of the connection.
     let stopCounting: (() => void) | undefined;
     const retry = ({ code }: MerganserError): boolean => {
       const mayReceiveRights = code === 'INSUFFICIENT_RIGHTS' && performance.now() < deadline;
@@ -299,12 +307,15 @@ export class DataRequests {
     return finishWith(reply, confirm);
   }
 
-  /** Answers a write that was executed in this turn, once it has its copies. */
+  /**
+   * Answers a write once it is as durable as `copies` requires. Must be called in the same turn as the write, because
+   * `waitForCopies` waits for the node's last write.
+   */
   async #confirm(exchange: Exchange, copies: number | 'disk', reply: Reply): Promise<void> {
     try {
       const { status, location, json } = reply;
       const body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
-      // The result is kept as a value and as JSON.
+      // The length counts twice, because the result is held both as a value and as JSON during the wait.
       if (copies !== 0)
         await this.#wait(exchange, 2 * (body?.length ?? 0), (signal) =>
           this.#host.waitForCopies(copies, { timeoutMs: DURABLE_MS, signal }),
@@ -313,7 +324,8 @@ export class DataRequests {
       const headers = location === undefined ? [] : ['location', location];
       send(exchange.response, body, JSON_TYPE, headers, status);
     } catch (error) {
-      // Any other code would say that nothing was done, and many clients repeat a request by themselves after a 503.
+      // The write has happened, so always report TIMEOUT. Any other code would imply that nothing was written, and many
+      // clients automatically retry after a 503.
       const { message } = this.#host.gateway.internalErrors.report(error);
       this.#fail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
     }

@@ -84,13 +84,14 @@ export interface TypeResource {
 }
 
 /**
- * The type for the first part of a path. A registered type has its own name there, and is only called by the names of
- * its methods. Errors: NOT_FOUND.
+ * Looks up the type for the first segment of a path. A custom type that the application has registered uses its name as
+ * the segment. It has no defaults for GET, PUT and DELETE, so requests must name a method. Errors: NOT_FOUND.
  */
 export function typeAt(path: string): TypeResource {
   const type = TYPES.get(path);
   if (type !== undefined) return { type, resource: RESOURCES[type], methods: methodsOf(type) };
-  // The name of a built-in type is no path: `/v1/counter` must not be taken for a registered type.
+  // `methodsOf` also knows the built-in types. Exclude them, or `/v1/counter` (for `/v1/counters`) would pass as
+  // custom.
   const methods = Object.hasOwn(RESOURCES, path) ? {} : methodsOf(path);
   if (Object.keys(methods).length > 0) return { type: path, resource: { path, key: {} }, methods };
   const paths = [...TYPES.keys(), 'collections'];
@@ -106,15 +107,15 @@ export function isVerb(method: unknown): method is Verb {
   return method === 'PUT' || method === 'POST' || method === 'PATCH' || method === 'DELETE';
 }
 
-/** The methods of HTTP that the address of a key or element has. */
+/** The HTTP methods that the URL of a key or element supports. */
 export function verbsAt({ resource }: TypeResource, element: string | undefined): string[] {
   const verbs = element === undefined ? resource.key : resource.element;
   return [...Object.keys(verbs ?? {}), 'POST'];
 }
 
-/** The error for a method of HTTP that an address does not have. */
+/** The error for an HTTP method that a URL does not support. It is answered with the status 405. */
 export class MethodRefused extends MerganserError {
-  /** The methods that the address has, for the header `Allow`. */
+  /** The value of the `Allow` header. */
   readonly allow: string;
 
   constructor(verb: string, verbs: readonly string[], remedy: string) {

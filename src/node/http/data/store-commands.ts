@@ -1,6 +1,9 @@
 /**
  * Requests that concern keys of any type: `/v1/keys` lists them, and `/v1/keys/KEY` shows, expires or deletes one.
  * `/v1/transaction` executes several writes together, each written like a request of its own.
+ *
+ * `anyRead` and `anyWrite` are the entry points for translating a request into a `Command`. They dispatch by the path
+ * to this file, collections.ts or command.ts.
  */
 import { checkArray, checkString, isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { openValue } from '../../../base/encoded-items.js';
@@ -48,7 +51,7 @@ function readKeys({ key, element, parameters }: Address): Command {
     const ttl = store.ttl(key);
     return { type, ...(ttl !== Number.POSITIVE_INFINITY && { ttl }) };
   };
-  // `describe` returns the result. The operation only decides about the permission, and is counted in the metrics.
+  // `describe` computes the result. The operation `ttl` serves only for the permission check and the metrics.
   return { ...storeCommand(key, Op.store.ttl, [key]), read: describe };
 }
 
@@ -113,7 +116,10 @@ function transactionPart(
   if (address.parameters.has('durable'))
     throw new MerganserError('BAD_ARGUMENT', 'durable applies to the whole transaction: /v1/transaction?durable=1');
   if (method === 'GET' && body !== undefined) throw wrongArgument('GET takes no body', body);
-  const headers = { 'if-match': textOf(decoded(ifMatch)), 'if-none-match': textOf(decoded(ifNoneMatch)) };
+  const headers = {
+    'if-match': optionalVersion(decoded(ifMatch)),
+    'if-none-match': optionalVersion(decoded(ifNoneMatch)),
+  };
   const isConditionOnly = method === 'GET' && (ifMatch ?? ifNoneMatch) !== undefined;
   if (!isVerb(method) && !isConditionOnly)
     throw wrongArgument('method must be PUT, POST, PATCH or DELETE, or GET with ifMatch or ifNoneMatch', method);
@@ -136,18 +142,18 @@ export function anyWrite(store: Engine, verb: Verb, address: Address, body: unkn
   return writeCommand(verb, address, body);
 }
 
-/** One write of the store that executes all commands if the conditions hold, or none. */
+/** Combines commands into one atomic command, which is executed only if all conditions hold. */
 export function transactionOf(commands: readonly Command[], conditions: readonly VersionCondition[]): Command {
   const writer = new TransactionWriter(conditions);
   for (const { target, operation } of commands) writer.add(target, operation);
   return storeCommand(NO_KEY, Op.store.transaction, [writer.finish()]);
 }
 
-function textOf(value: unknown): string | undefined {
+function optionalVersion(value: unknown): string | undefined {
   return value === undefined ? undefined : checkString('a version', value);
 }
 
-/** An operation of the store, for which the type of the target has no meaning. */
+/** A command for an operation that works on keys of any type. The type 'register' is only a placeholder. */
 function storeCommand(key: string, code: number, operands: readonly unknown[]): Command {
   return { target: new Target('register', key, {}), operation: operationOf(code, operands) };
 }

@@ -28,8 +28,8 @@ const BYTES_TYPE = 'application/octet-stream';
 /** The end of the entity tag of a binary value: whether the client receives it as JSON or as bytes. */
 type Form = '-json' | '-bytes';
 /**
- * Caches must ask the node each time, because a value can change at any moment. Browsers must not run values as
- * programs.
+ * The headers of every value. `no-cache` makes caches revalidate, because a value can change at any moment. `nosniff`
+ * keeps browsers from treating a value as a script or a page.
  */
 const HEADERS: Readonly<HeaderList> = ['cache-control', 'no-cache', 'x-content-type-options', 'nosniff'];
 
@@ -42,14 +42,20 @@ export class ValueAnswers {
     this.#memory = memory;
   }
 
-  /** Returns the rest of the work if the value is large. Errors: NOT_FOUND, VERSION_CHANGED, and those of the read. */
+  /**
+   * Sends a short value at once. For a long value, returns the steps that send it, which the caller must run. Errors:
+   * NOT_FOUND, VERSION_CHANGED, and those of the read.
+   */
   answer(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Steps<void> | undefined {
     const first = this.#begin(request, response, urlRead);
     if (first === undefined) return undefined;
+    // If memory for long answers is short, `readPace` discards `first`, and calls `again` later. The value may have
+    // become short by then. In that case `#begin` sends it at once, and an empty attempt remains.
     const again = (): Attempt<void> => this.#begin(request, response, urlRead) ?? inOneStep(0, () => undefined);
     return this.#countUnsent(request, this.#memory.readPace.run(first, again));
   }
 
+  /** Runs `answering`, and then reports the bytes still buffered in the socket to `readPace`, for backpressure. */
   *#countUnsent({ socket }: IncomingMessage, answering: Steps<void>): Steps<void> {
     yield* answering;
     this.#memory.readPace.noteUnsentIn(socket);
@@ -65,6 +71,7 @@ export class ValueAnswers {
       return sendWhole(response, 200, last.headers, last.body);
 
     const { target, operation, read, page } = command;
+    // Only the methods of a data type get an entity tag. Queries and listings of keys have no version.
     const isReadOfType = typeOf(operation.code) !== undefined;
     const tag = isReadOfType ? entityTag(this.#store, target.type, target.name) : undefined;
     // `*` holds for any value, even one without a tag. If there is no value, the answer is NOT_FOUND.
@@ -75,6 +82,8 @@ export class ValueAnswers {
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();
 
     const result = read === undefined ? performRead(this.#store, target, operation) : read(this.#store);
+    // The store may return a value in its binary encoding. Decode byte arrays, which may be sent raw, and short
+    // scalars. All other values are converted to JSON directly from the encoding.
     const needsDecoding = EncodedValue.is(result) && (result.encoded[0] === ANY_BYTES || isShortScalar(result));
     const value = needsDecoding ? result.decode() : result;
     const isBinary = isBytes(value);
@@ -85,6 +94,7 @@ export class ValueAnswers {
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
     if (isBinary && form === '-bytes') return sendBytes(response, value, headers);
+    // The entries of a map arrive as batches of pairs, which only the stepwise encoder turns into a JSON object.
     const isMap = read === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
     if (json === undefined) return sendInSteps(response, jsonAttempt(this.#memory, value, isMap), headers);
@@ -109,6 +119,7 @@ function notModifiedHeaders(knownTags: string, tag: string | undefined, form: Fo
 }
 
 /**
+ * The headers for a value, with its entity tag if it has one.
  * @param form undefined unless the value is binary. It goes inside the quotes of the tag: `"10833c409afbd6f4-bytes"`
  */
 function headersWith(tag: string | undefined, form: Form | undefined): HeaderList {
@@ -135,6 +146,7 @@ function sendBytes(response: ServerResponse, bytes: Uint8Array, headers: HeaderL
   return inOneStep(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
 }
 
+/** Wraps `work` as an attempt with an answer of a known size. The attempt pauses once, and then does all its work. */
 function inOneStep(bytes: number, work: () => void): Attempt<void> {
   function* steps(): Steps<void> {
     yield;
@@ -143,6 +155,9 @@ function inOneStep(bytes: number, work: () => void): Attempt<void> {
   return { steps: steps(), bytes: () => bytes };
 }
 
+/**
+ * Extends `encoding` with a last step that sends the JSON. Nothing is sent earlier, so the attempt can be discarded.
+ */
 function sendInSteps(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
   function* steps(): Steps<void> {
     const pieces = yield* encoding.steps;

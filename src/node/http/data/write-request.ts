@@ -47,13 +47,15 @@ export interface Reply {
 const DONE: Reply = { status: 204 };
 /** The number of the only write in the session of a request. */
 const ONLY_WRITE = 1;
-/** Takes the place of a connection in such a session while the request is executed. */
+/**
+ * A dummy connection. It is attached to the session while the request is in flight, so that a duplicate is detected.
+ */
 const EXECUTING = { superseded: (): void => undefined };
 
 const MERGE_PATCH = /^application\/merge-patch\+json/i;
 
 export class WriteRequest {
-  /** How many other regions must have the write before it is answered, or the disk. */
+  /** The parameter `durable`: how many other regions must have the write before it is answered, or 'disk'. */
   readonly copies: number | 'disk';
   readonly #gateway: Gateway;
   readonly #request: IncomingMessage;
@@ -69,15 +71,15 @@ export class WriteRequest {
     this.#body = body;
     this.#address = addressIn(request.url as string);
     applyCacheControl(request, this.#address);
-    this.copies = copiesIn(this.#address);
+    this.copies = takeDurable(this.#address);
   }
 
   /**
-   * Returns the reply, or for long work a generator that pauses and then returns it. Errors: those of the address, the
-   * body, the conditions, durability and the write; then nothing has changed.
+   * Executes the write. Returns the reply, or for long work a generator that returns the reply. Throws, with nothing
+   * changed, if the URL, the body, a precondition, the requested durability or the write itself is refused.
    */
   execute(): Steps<Reply> | Reply {
-    const body = this.#readBody();
+    const body = this.#parseBody();
     return isSteps(body) ? this.#executeAfterParsing(body as Steps<unknown>) : this.#executeWith(body);
   }
 
@@ -89,23 +91,24 @@ export class WriteRequest {
   #executeWith(body: unknown): Steps<Reply> | Reply {
     this.#checkServing();
     const key = idempotencyKeyOf(this.#request);
-    return key === undefined ? this.#perform(this.#command(body)) : this.#executeOnce(key, body);
+    return key === undefined ? this.#perform(this.#checkedCommand(body)) : this.#executeOnce(key, body);
   }
 
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
   #executeOnce(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
     const { sessions } = this.#gateway;
-    const { session, isCurrent } = sessions.find(this.#sessionIdOf(idempotencyKey));
+    const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
     if (session.done >= ONLY_WRITE) {
+      // This is a retry of a completed write. Only replies with content are saved, so no result means DONE.
       const result = session.results.get(ONLY_WRITE, this.#permissions);
-      if (this.copies !== 0 && !isCurrent) this.#adopt(session);
+      if (this.copies !== 0 && !wasServedHere) this.#adopt(session);
       return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);
     }
     if (session.connection !== undefined)
       throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
     // Translated first, because a refused request must not leave a session in the store.
-    const command = this.#command(body);
-    // Stores the session before the write. If that failed afterwards, the write could be repeated.
+    const command = this.#checkedCommand(body);
+    // Store the session before the write. If storing failed after the write, a retry would execute the write twice.
     session.ensureStored();
     sessions.attach(session, EXECUTING);
     const detach = (): void => sessions.detach(session, EXECUTING);
@@ -122,19 +125,20 @@ export class WriteRequest {
   }
 
   /**
-   * Saves a session that another process has executed. `durable` waits for the last write of this node, and whoever has
-   * this one also has the write of the session.
+   * Prepares a durable retry of a write that another process has executed. `durable` only waits for this node's last
+   * write, so the session is saved again as a new local write. A replica that has this new write also has the original.
    */
   #adopt(session: ClientSession): void {
     const { sessions } = this.#gateway;
     session.save();
+    // Attaching registers the session in this process, and detaching starts the grace period after which it ends.
     sessions.attach(session, EXECUTING);
     sessions.detach(session, EXECUTING);
   }
 
   /**
-   * Requests of one client for the same write have the same session, also after its token was rotated. `durable` and the
-   * order of the parameters do not change the write.
+   * Derives the session id from the idempotency key, the request and its sender, so that all retries share a session.
+   * The id does not depend on `durable`, on the order of the parameters, or on a rotation of the sender's token.
    */
   #sessionIdOf(idempotencyKey: string): string {
     const { method, url } = this.#request;
@@ -152,7 +156,10 @@ export class WriteRequest {
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Errors: those of the write; SHUTTING_DOWN; NOT_READY if another node executes the same request meanwhile. */
+  /**
+   * Executes a command. A long write is aborted between two steps with SHUTTING_DOWN if the node stops before the write
+   * has changed data, and with NOT_READY if another node has executed the same request meanwhile.
+   */
   #perform(command: Command, session?: ClientSession): Steps<Reply> | Reply {
     const reply = this.#begin(command, session);
     if (!isSteps(reply)) return reply;
@@ -165,11 +172,13 @@ export class WriteRequest {
     });
   }
 
+  /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
   #begin({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
     const { store } = this.#gateway;
     this.#gateway.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);
     const isTransaction = operation.code === Op.store.transaction;
+    // With 'refuse', an update of a missing document fails the whole transaction.
     const result = isTransaction
       ? performTransaction(store, operation, 'refuse')
       : performWrite(store, target, operation);
@@ -184,7 +193,10 @@ export class WriteRequest {
     return isSteps(result) ? finishWith(result as Steps<unknown>, finish) : finish(result);
   }
 
-  /** Hands out a document of a collection, and keeps it as the session's result in the same transaction. */
+  /**
+   * Executes `?take`, which claims a document. Saves the reply in the same transaction, so a retry gets the same
+   * document.
+   */
   #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
     const keep = (json: object | undefined, prefix: string): Reply => {
       if (json === undefined) return DONE;
@@ -196,12 +208,12 @@ export class WriteRequest {
   }
 
   /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */
-  #readBody(): unknown {
+  #parseBody(): unknown {
     const { method = '', headers } = this.#request;
     if (!isVerb(method))
       throw new MethodRefused(method, ['GET', 'PUT', 'POST', 'PATCH', 'DELETE'], 'the header Allow has the others');
-    // Reading a large body takes long, so it must not happen for clients that may change nothing. A transaction can
-    // consist of conditions, which only need the permission to read.
+    // Check for some write permission first, because parsing a large body is expensive. For a transaction, the
+    // permission to read is enough, because it may consist only of conditions.
     const isTransaction = this.#address.resource === 'transaction';
     this.#permissions.checkAny(isTransaction ? ['read', 'write', 'delete'] : ['write', 'delete']);
     return bodyValue(this.#body, headers['content-type']);
@@ -211,7 +223,7 @@ export class WriteRequest {
    * Translates and checks a request that was not executed before. Errors: those of durability, address, body and
    * conditions; NOT_ALLOWED.
    */
-  #command(body: unknown): Command {
+  #checkedCommand(body: unknown): Command {
     const level = this.copies === 'disk' ? ON_DISK : this.copies;
     const refusal = level === 0 ? undefined : this.#gateway.checkDurability(level);
     if (refusal !== undefined) throw refusal;
@@ -264,8 +276,9 @@ function saveDone(session: ClientSession): void {
 }
 
 /**
- * An empty key, as from a variable that is not set, would make separate writes count as one. A repeated header would
- * make one write count as two, if the next attempt has it once. Errors: BAD_ARGUMENT for both.
+ * Returns the header `Idempotency-Key`, if present. Throws BAD_ARGUMENT for an empty key, as from an unset variable,
+ * because separate writes would count as one. Also throws for a repeated header, because a retry with a single header
+ * would count as a new write.
  */
 function idempotencyKeyOf(request: IncomingMessage): string | undefined {
   if (request.headers['idempotency-key'] === undefined) return undefined;
@@ -278,7 +291,7 @@ function idempotencyKeyOf(request: IncomingMessage): string | undefined {
 function applyCacheControl(request: IncomingMessage, { resource, parameters }: Address): void {
   if (request.method === 'DELETE') return;
   if (resource === 'transaction') return refuseTtl(request, 'a whole transaction');
-  // There, `ttl` would be a condition of the query.
+  // With `?take`, a parameter `ttl` would be mistaken for a condition of the query.
   if (resource === 'collections' && parameters.has('take')) return refuseTtl(request, 'take');
   if (parameters.has('ttl') || parameters.has('expireAt')) return;
   const ttl = ttlIn(request);
@@ -286,7 +299,7 @@ function applyCacheControl(request: IncomingMessage, { resource, parameters }: A
 }
 
 /** Removes and returns the parameter `durable`: a number of other regions, or `disk`. Errors: BAD_ARGUMENT. */
-function copiesIn({ parameters }: Address): number | 'disk' {
+function takeDurable({ parameters }: Address): number | 'disk' {
   const text = parameters.get('durable') ?? '0';
   parameters.delete('durable');
   if (text === 'disk') return text;

@@ -1,16 +1,19 @@
-/** Lets the work for a request end with its connection, and finds the memory that this work holds. */
+/**
+ * Cancels the work of a request when its connection closes. The abort signal also identifies the request: the object
+ * store records held memory by signal (objects/held-memory.ts), which lets `objectBytes` find it for a connection.
+ */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../../base/error.js';
 import { heldBytes } from '../../../objects/held-memory.js';
 
-/** The signal of the last request of each connection that has needed one. */
+/** The most recently created signal of each connection. */
 const signals = new WeakMap<Socket, AbortSignal>();
 
 /**
- * Returns a signal that is aborted, with the reason DISCONNECTED, when the connection closes before the answer was
- * sent, or has closed already. A complete answer does not abort it, because that would cost a tenth of the time for a
- * small object.
+ * Returns a signal that is aborted with DISCONNECTED if the connection closes, or has closed, before the answer is
+ * sent. It is not aborted after a complete answer, because aborting costs a tenth of the time of serving a small
+ * object.
  */
 export function connectionSignal(response: ServerResponse): AbortSignal {
   const aborter = new AbortController();

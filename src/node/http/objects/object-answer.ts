@@ -2,9 +2,9 @@
  * Answers GET and HEAD with an object, as RFC 9110 defines it: conditions (section 13), and one range (section 14). S3
  * clients and plain HTTP share it.
  *
- * Memory: an object is sent only as fast as the client takes it, so at most two reads of the store are in memory. A
- * connection also buffers unsent bytes up to its window. Large windows are faster, so the downloads divide a fixed
- * amount: up to 16 downloads have 1 MB each, and 64 downloads have 256 kB each.
+ * Backpressure: an object is read only as fast as the client receives it, so at most two reads of the object store are
+ * in memory. In addition, a download may buffer unsent bytes up to a limit, its "window". Large windows are faster but
+ * take memory, so all downloads share 16 MB: up to 16 downloads get 1 MB each, and 64 downloads get 256 kB each.
  */
 import { once } from 'node:events';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
@@ -36,11 +36,10 @@ interface Range {
 }
 
 /**
- * Resolves once the answer was sent. Errors: VERSION_CHANGED, BAD_RANGE; all others close the connection if a part of
- * the object was sent, so that the client does not take it for the whole.
- *
- * @param headers of the answer, besides those that follow from the object and the request
- * @param part the bytes to send, in place of the header `Range`
+ * Sends an object, and resolves when it is sent. Errors: VERSION_CHANGED, BAD_RANGE, and those of the reader. An error
+ * in mid-body also closes the connection, so that the client does not mistake a part for the whole object.
+ * @param headers additional response headers
+ * @param part the range to send; overrides the `Range` header
  */
 export async function sendObject(
   response: ServerResponse,
@@ -51,7 +50,7 @@ export async function sendObject(
   const { req: request } = response;
   const { info } = reader;
   const isChanged = checkConditions(info, conditionsIn(request.headers));
-  // Without the headers of the body, such as its checksum (RFC 9110, section 15.4.5).
+  // A 304 omits the headers that describe the body, such as its checksum (RFC 9110, section 15.4.5).
   if (!isChanged) return void response.writeHead(304, validatorsOf(info)).end();
   const range = part ?? rangeIn(request.headers, info);
   const { start, end } = range ?? { start: 0, end: info.size };
@@ -60,11 +59,12 @@ export async function sendObject(
   const status = range === undefined || start === end ? 200 : 206;
   if (status === 206) headerList.push('content-range', `bytes ${start}-${end - 1}/${info.size}`);
   if (request.method === 'HEAD' || start === end) return void response.writeHead(status, headerList).end();
+  // Fast path for a short range that is already in memory.
   const bytes = reader.readNow?.(start, end);
   if (bytes !== undefined) return sendWhole(response, status, headerList, bytes);
   const signal = connectionSignal(response);
   const parts = reader.read(start, end, signal)[Symbol.asyncIterator]();
-  // Read before the head is sent, so that the client learns why an object cannot be read now.
+  // Read the first part before sending the status, so that an unreadable object still gets a proper error response.
   const first = await parts.next();
   response.writeHead(status, headerList);
   downloads++;
@@ -88,7 +88,7 @@ function validatorsOf({ etag, modified }: ObjectInfo): HeaderList {
   return ['etag', `"${etag}"`, 'last-modified', httpDate(modified)];
 }
 
-/** Whether a request asks for the whole object, whichever version it has. */
+/** Whether a request is a GET without a range and without preconditions. */
 export function isPlainRead({ method, headers }: IncomingMessage): boolean {
   const { ifMatch, ifNoneMatch, ifModifiedSince, ifUnmodifiedSince } = conditionsIn(headers);
   return (
@@ -109,12 +109,14 @@ async function sendBytes(
     left -= part.value.length;
     if (left === 0) return void response.end(part.value);
     const hasRoom = response.write(part.value);
-    // Node.js would hold the first bytes back until the next ones are ready, if those are at hand.
+    // Flush the first part now. If further parts are available at once, Node.js would hold it back to send them
+    // together.
     if (part === first) response.socket?.uncork();
     const windowBytes = Math.min(MAX_WINDOW_BYTES, SHARED_WINDOW_BYTES / downloads);
     if (hasRoom || response.writableLength < windowBytes) continue;
     await once(response, 'drain', { signal });
-    // A fast client can drain the connection within this turn. Other clients would then wait for the whole object.
+    // Yield to the event loop. With a fast client, `drain` can fire within this turn, and the loop would starve other
+    // clients.
     await nextTurn();
   }
   throw new MerganserError('INTERNAL_ERROR', 'the store returned another number of bytes than the size of the object');
@@ -176,13 +178,16 @@ export function parseRange(text: string, size: number): Range | undefined {
   return { start, end };
 }
 
-/** Types that browsers never execute. All others count as dangerous: even `text/xsl` and `video/a+xml` are XML. */
+/**
+ * Content types in which browsers never run scripts. This is an allowlist, because even `text/xsl` and `video/a+xml`
+ * are treated as XML, which can contain scripts.
+ */
 const HARMLESS =
   /^(?:(?:audio|video)\/[\w.-]+|image\/(?:avif|gif|jpeg|png|webp)|application\/pdf|text\/plain)(?:; *charset=[\w-]+)?$/i;
 
 /**
- * Adds headers with which a browser executes no script in an object that it shows: the script would have the rights of
- * the console, which has the same origin.
+ * Returns `headers` plus the headers that keep a browser from running scripts in an uploaded object. Such a script
+ * would have the privileges of the node's web console, which has the same origin.
  */
 export function safeHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   const headerList = ['x-content-type-options', 'nosniff'];
@@ -191,7 +196,7 @@ export function safeHeaders(headers: Readonly<Record<string, string>>): HeaderLi
   return headerList;
 }
 
-/** The last date that was formatted, because the same object is often requested many times. */
+/** Caches the last result of `httpDate`, because the same object is often requested many times in a row. */
 let lastDate = { time: Number.NaN, text: '' };
 
 export function httpDate(time: number): string {

@@ -1,8 +1,8 @@
-/** The body of a request that is stored as an object. It is read as fast as the store takes it. */
+/** Streams the body of an upload to the object store, with backpressure. */
 import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 
-/** The largest body, as in S3: larger objects are uploaded in parts. Also ends an upload that would never end. */
+/** The size limit of one request, as in S3. Larger objects need a multipart upload. It also stops an endless body. */
 export const MAX_BODY_BYTES: number = 5 * 2 ** 30;
 
 /**
