@@ -48,7 +48,7 @@ export function connectionBudget(maxMemory: number, releasableBytes: number): nu
   return Math.min(Math.max(free / 4, limit / 32), heapLimit() / 8);
 }
 
-/** Uploads and downloads have a budget of their own, because each needs megabytes, and none of them in the heap. */
+/** The memory for uploads and downloads of objects. Each needs megabytes outside the heap, hence a separate budget. */
 export function transferBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 4;
 }
@@ -59,16 +59,17 @@ export function snapshotBudget(maxMemory: number): number {
 }
 
 /**
- * The memory that snapshots may keep however short memory is, so that exports and small reads continue: once for
- * earlier states, and once for copies of keys. Larger copies borrow free memory (store/snapshots/snapshot-copies.ts).
+ * The memory that snapshots may keep even on a full node, so that exports and small reads continue. It is granted
+ * twice: for the earlier states of changed data, and for copies of keys. Larger copies must borrow free memory
+ * (store/snapshots/snapshot-copies.ts).
  */
 export function leastSnapshotBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 32;
 }
 
 /**
- * The memory that the removed keys of the journal may take when the node starts again (storage/journal-files.ts). The
- * data takes up to three quarters of the limit, so both fit.
+ * The memory that ghosts (the traces of removed keys) may take while a restarting node replays its journal
+ * (storage/journal-files.ts). Live data takes at most three quarters of the limit, so data and ghosts fit together.
  */
 export function ghostBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 10;
@@ -95,8 +96,8 @@ export function notificationBudget(maxMemory: number): number {
 }
 
 /**
- * The memory of a Lua script. The other limits of scripts follow from it (redis/scripts/scripts.ts), also that for
- * copies of their values in the heap.
+ * The memory of a Lua script. redis/scripts/scripts.ts derives the other limits of scripts from it, including the limit
+ * for Lua values that are copied into the JavaScript heap.
  */
 export function scriptBudget(maxMemory: number): number {
   return Math.min(oldGenerationLimit() / 4, processLimit(maxMemory) / 8, 128 << 20);

@@ -19,7 +19,7 @@ import type { MemoryUse } from './process-memory.js';
 /** The distance between the memory use at which evictions begin and their target, as a share of the limit. */
 const MARGIN = 0.05;
 /** Bytes to release before the time is checked again. */
-const PORTION_BYTES = 32 << 10;
+const BATCH_BYTES = 32 << 10;
 /** Time that evictions may take during a write, and between two turns of the event loop, in milliseconds. */
 const WRITE_MS = 0.25;
 const TURN_MS = 4;
@@ -29,9 +29,9 @@ export class CacheEviction {
   readonly #memory: MemoryLimit;
   /** Evictions begin when this share of the limit is in use. */
   readonly #startShare: number;
-  /** The measurement that was considered last. */
+  /** The measurement that `#updateAllowance` has last seen. Each new measurement is a new object. */
   #lastMeasurement: MemoryUse | undefined;
-  /** The allowance of the store. */
+  /** The allowance: values are evicted while the store uses more bytes than this. */
   #allowedBytes = Number.POSITIVE_INFINITY;
 
   constructor(engine: Engine, memory: MemoryLimit, hasDisk: boolean) {
@@ -59,17 +59,18 @@ export class CacheEviction {
     const end = performance.now() + ms;
     let excess = this.#engine.usedBytes - this.#allowedBytes;
     while (excess > 0) {
-      const hasEvicted = caches.evict(Math.min(excess, PORTION_BYTES));
+      const hasEvicted = caches.evict(Math.min(excess, BATCH_BYTES));
       if (!hasEvicted || performance.now() >= end) return;
       excess = this.#engine.usedBytes - this.#allowedBytes;
     }
   }
 
-  /** Considers a new measurement. If the heap is the problem, evictions do not help: it has no values of caches. */
+  /** Recomputes the allowance from a new measurement. */
   #updateAllowance(use: MemoryUse): void {
     this.#lastMeasurement = use;
     if (use.kind === 'heap') {
-      // The heap is the closest limit, so the process has at least as much room.
+      // Cached values live outside the heap, so evictions cannot relieve it. But a measurement reports the fullest
+      // limit: if even the heap is below `#startShare`, the process is too, and evictions can stop.
       if (shareOf(use) < this.#startShare) this.#allowedBytes = Number.POSITIVE_INFINITY;
       return;
     }

@@ -4,11 +4,12 @@
  * exceeded, the largest consumers are released with OVER_BUDGET, which usually closes their connections. Example: three
  * clients use 60, 30 and 20 MB, and the budget is 100 MB. The first client is disconnected.
  *
- * Strangers (access/strangers.ts) are released before all others, as long as they use more than a sixteenth of the budget.
- * Otherwise many small ones could fill it, and the node would disconnect every client that needs more than one of them.
+ * Strangers are connections that have not authenticated yet (access/strangers.ts). While they use more than a sixteenth
+ * of the budget, they are released first. Otherwise many small strangers could fill the budget, and the node would
+ * disconnect legitimate clients because these are larger.
  *
- * Each consumer is asked for its size about once a second or more often, so it need not report each change. Each of ten
- * checks per second measures only a portion of the consumers, because measuring 50,000 at once would delay all clients.
+ * Sizes are polled, so a consumer need not report each change. `check` runs ten times per second and measures the
+ * consumers round-robin, at least a tenth of them each time. Measuring 50,000 at once would delay all clients.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -28,13 +29,16 @@ export interface Consumer {
   readonly name: string;
   /** Whether it only caches data that the store has. Caches are released first, which disconnects no client. */
   readonly isCache?: boolean;
-  /** Its TCP or TLS connection, if a stranger can have opened it. */
+  /** Its TCP or TLS connection, which is used to look up whether the consumer is a stranger. */
   readonly connection?: object;
   /** Memory that it uses, in bytes. */
   usedBytes(): number;
   /** Further memory that does not count towards the budget, in bytes. */
   readonly exempt?: () => number;
-  /** When a consumer with a rank above 0 is the largest, the one with the highest rank is released in its place. */
+  /**
+   * Overrides the order of release among the consumers with a rank above 0: the highest rank goes first instead of the
+   * largest size. Only uploads and downloads have a rank (`countTransfers`).
+   */
   readonly rank?: () => number;
   /** Frees its memory. */
   release(reason: MerganserError): void;
@@ -50,9 +54,9 @@ export interface Owner {
   /** Memory used beyond the socket's buffers, in bytes. */
   usedBytes(): number;
   /**
-   * Closes the WebSocket with the reason; by default with close code 1013.
-   * @param isReachable false if the connection is terminated, so that the client may not receive the reason. Such a
-   * call can follow one with true
+   * Closes the WebSocket and reports the reason to the client. Without this method, close code 1013 is sent.
+   * @param isReachable true for a graceful close; false if the connection is terminated, so that the client may not
+   * receive the reason. If a graceful close times out, a second call with false follows
    */
   release?(reason: MerganserError, isReachable: boolean): void;
 }
@@ -61,37 +65,38 @@ export interface Owner {
 const CHECK_MS = 100;
 /** Approximate memory of an HTTP connection, with an event stream, besides unread answers. */
 const HTTP_BYTES = 2000;
-/** An event stream that begins with more memory is counted at once. Many could begin before the next check. */
+/** An event stream that starts larger than this is measured at once, because many could start before the next check. */
 const LARGE_STREAM_BYTES = 64 << 10;
-/** A WebSocket that receives this much in one read is measured at once. It could receive megabytes until the next check. */
+/** A WebSocket is measured at once after a read of this size, because megabytes could arrive before the next check. */
 const LARGE_READ_BYTES = 8 << 10;
-/** Such reads cause releases only beyond this multiple of the budget, because each release sorts all consumers. */
+/** A large read triggers releases only above this multiple of the budget, because releasing sorts all consumers. */
 const TOLERATED_FACTOR = 1.25;
 /** Approximate memory of a TLS handshake, besides the bytes that it has received. */
 const HANDSHAKE_BYTES = 40_000;
 /** The least number of consumers that one check measures. It measures at least a tenth of all. */
-const MEASURED_TOGETHER = 1000;
+const MIN_MEASURED_PER_CHECK = 1000;
 /** The share of the budget up to which strangers are treated like clients, because every client begins as one. */
 const STRANGER_SHARE = 1 / 16;
-/** How long `status` reports a release. */
+/** How long `problems` reports a release. */
 const REPORTED_MS = 600_000;
 /** How long a released connection may take to close by itself. */
 const CLOSE_MS = 100;
-/** With more unread data, a WebSocket is terminated without a close frame. */
+/** A WebSocket with more unsent bytes than this is terminated without a close frame. */
 const REACHABLE_BYTES = 64 << 10;
 /** WebSocket close code: try again later. */
 const TRY_AGAIN = 1013;
 
 export class ConnectionMemory {
-  /** Keeps the answers of clients that read them within the budget. */
+  /** Applies backpressure to large reads, so that their answers stay within the budget without any release. */
   readonly readPace: ReadPace = new ReadPace(() => this.#lastBudget);
   readonly #budget: () => number;
   readonly #log: NodeLog;
   readonly #limit: ConnectionLimit | undefined;
   /** The consumers, with their sizes when they were last measured. */
   readonly #consumers = new Map<Consumer, number>();
-  /** The consumer of each HTTP connection, and the memory of the event stream that it is sending, or of its wait. */
+  /** The consumer of each HTTP connection. */
   readonly #httpConsumers = new WeakMap<Socket, Consumer>();
+  /** By HTTP connection: measures its current event stream or waiting request (`countStream`). */
   readonly #streamBytes = new WeakMap<Socket, () => number>();
   /** The sum of the sizes in `#consumers`. */
   #totalBytes = 0;
@@ -146,7 +151,7 @@ export class ConnectionMemory {
     ];
   }
 
-  /** Returns a function that removes the consumer. */
+  /** Registers a consumer, with size 0 until it is first measured. Returns a function that unregisters it. */
   add(consumer: Consumer): () => void {
     this.#consumers.set(consumer, 0);
     return () => {
@@ -214,7 +219,7 @@ export class ConnectionMemory {
    * function is called.
    */
   countHttp(socket: Socket, requestBytes: () => number, order?: Pick<Consumer, 'rank'>): () => void {
-    // The stream of a released connection ends in a moment, and must not cause further releases.
+    // The stream of a destroyed socket is about to end. Count it as 0, so that it causes no further releases.
     const streamBytes = (): number => (socket.destroyed ? 0 : (this.#streamBytes.get(socket)?.() ?? 0));
     const consumer: Consumer = {
       ...order,
@@ -230,7 +235,7 @@ export class ConnectionMemory {
     return remove;
   }
 
-  /** Adds the memory of an event stream or a wait to its HTTP connection, until the returned function is called. */
+  /** Charges an HTTP connection for its event stream or waiting request, until the returned function is called. */
   countStream(socket: Socket, usedBytes: () => number): () => void {
     this.#streamBytes.set(socket, usedBytes);
     const consumer = this.#httpConsumers.get(socket);
@@ -241,9 +246,8 @@ export class ConnectionMemory {
   }
 
   /**
-   * Like `countHttp`, for uploads and downloads. Among them, those that hold the most memory per transferred byte are
-   * released first. By size alone, many stalled transfers would stay, and each fast one that needs a little more would
-   * end.
+   * Like `countHttp`, for uploads and downloads. The transfer that holds the most memory per recently transferred byte
+   * is released first. Releasing by size would keep stalled transfers, and abort fast ones that are slightly larger.
    */
   countTransfers(socket: Socket, heldBytes: () => number): () => void {
     const traffic = new RecentTraffic(socket);
@@ -276,17 +280,19 @@ export class ConnectionMemory {
     });
   }
 
-  /** Checks the budget at most ten times a second. @param now milliseconds, never backwards */
+  /**
+   * Enforces the budget. Must be called regularly; runs at most once per CHECK_MS. @param now monotonic milliseconds
+   */
   check(now: number): void {
     if (now - this.#checkedAt < CHECK_MS) return;
     this.#checkedAt = now;
-    this.#measure(Math.max(MEASURED_TOGETHER, this.#consumers.size / 10));
+    this.#measure(Math.max(MIN_MEASURED_PER_CHECK, this.#consumers.size / 10));
     this.#lastBudget = this.#budget();
     this.readPace.measure();
     this.#enforce();
   }
 
-  /** Checks the budget at once, because a consumer grows by more than the time until the next check would allow. */
+  /** Measures a consumer and enforces the budget at once. For growth that is too fast to wait for the next `check`. */
   noteGrowth(consumer: Consumer): void {
     if (!this.#consumers.has(consumer)) return;
     this.#setSize(consumer, consumer.usedBytes());
@@ -297,7 +303,7 @@ export class ConnectionMemory {
   #enforce(): void {
     const budget = this.#lastBudget;
     if (this.#totalBytes <= budget) return;
-    // The budget seems exceeded. With fresh sizes of all consumers, release caches first and then the largest others.
+    // The total is partly stale, so measure all consumers before releasing any. Caches go first.
     this.#measure(this.#consumers.size);
     for (const consumer of this.#consumers.keys()) if (consumer.isCache === true) this.#shrinkCache(consumer, budget);
     this.#releaseLargest(budget);
@@ -386,26 +392,27 @@ export class ConnectionMemory {
   }
 }
 
-/**
- * Sorts consumers with their sizes: first the strangers beyond their share, of the largest crowd first, then by size.
- * Consumers with a rank exchange their places among each other, so that the highest rank comes first.
- */
+/** Returns the consumers with their sizes, in the order in which they are released. */
 function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): [Consumer, number][] {
+  // For a stranger, the number of strangers from the same network; 0 for all other consumers.
   const crowd = ([{ connection }]: [Consumer, number]): number => (connection === undefined ? 0 : crowdOf(connection));
   const rank = ([consumer]: [Consumer, number]): number => consumer.rank?.() ?? 0;
+  // The basic order is largest first. The positions that ranked consumers have in it are refilled in order of rank.
   const sorted = [...consumers].sort(([, a], [, b]) => b - a);
   const ranked = sorted.filter((entry) => rank(entry) > 0).sort((a, b) => rank(b) - rank(a));
   let next = 0;
   const bySize = sorted.map((entry) => (rank(entry) > 0 ? (ranked[next++] as [Consumer, number]) : entry));
+  // Move strangers to the front until the remaining ones fit into their share. Start with the most crowded network.
   const strangers = bySize.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
   let excess = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
-  const first = [];
+  const excessStrangers = [];
   for (const entry of strangers) {
     if (excess <= 0) break;
     excess -= entry[1];
-    first.push(entry);
+    excessStrangers.push(entry);
   }
-  return [...new Set([...first, ...bySize])];
+  // The set drops the second occurrence of each moved stranger.
+  return [...new Set([...excessStrangers, ...bySize])];
 }
 
 /** Returns a function that reports the received bytes of an unfinished message. */
@@ -424,11 +431,12 @@ export function closeToFreeMemory(socket: WebSocket, reason: MerganserError, own
     owner?.release?.(reason, false);
     socket.terminate();
   };
-  // The reason would not arrive in time behind megabytes of unread data.
+  // Skip the graceful close if the close frame would be stuck behind much unsent data.
   if (socket.bufferedAmount > REACHABLE_BYTES) return terminate();
   if (owner?.release === undefined) socket.close(TRY_AGAIN, reason.code);
   else owner.release(reason, true);
-  // Without an answer, the reason may still be in the kernel's buffers, which a reset of the connection drops.
+  // Terminate if the client does not complete the close in time. The reason may never reach such a client, because a
+  // reset of the connection drops the kernel's buffers.
   setTimeout(terminate, CLOSE_MS).unref();
 }
 

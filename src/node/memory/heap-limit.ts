@@ -12,7 +12,7 @@ import { totalBytes } from './system-memory.js';
 
 const MB = 2 ** 20;
 const SEMI_SPACES = 3;
-/** The old generations that V8 chooses on large machines. */
+/** The default sizes of the old generation on large machines. */
 const DEFAULT_OLD_MB = [4096, 2048];
 /** The semi-space of Node.js 20 on a large machine. */
 const USUAL_SEMI_SPACE_MB = 16;
@@ -32,6 +32,7 @@ export interface HeapSettings {
   readonly workerMb?: number | undefined;
 }
 
+/** The cached result of `oldGenerationLimit`. */
 let limitBytes: number | undefined;
 
 /** The limit of this thread's old generation, in bytes. */
@@ -47,24 +48,26 @@ export function oldGenerationLimit(): number {
   return limitBytes;
 }
 
-/** The size of the heap from which budgets are derived, in bytes. A larger young generation does not raise it. */
+/** The heap size from which budgets are derived, in bytes. The young generation counts with at most its usual size. */
 export function heapLimit(): number {
   return Math.min(getHeapStatistics().heap_size_limit, oldGenerationLimit() + SEMI_SPACES * USUAL_SEMI_SPACE_MB * MB);
 }
 
 /** The limit of the old generation; a low estimate if the settings do not show it. */
 export function oldGenerationMb({ heapMb, machineMb, flags, workerMb }: HeapSettings): number {
-  // A setting counts only if it explains the sum, because a program can change NODE_OPTIONS after its start.
+  // Try the known candidates. A candidate is right only if the rest of the heap equals three semi-spaces with a power
+  // of two as their size. Even the flag needs this test, because a program can change NODE_OPTIONS after its start.
   const exact = [flagValue(flags, 'max-old-space-size'), workerMb, ...DEFAULT_OLD_MB].find(
     (oldMb) => oldMb !== undefined && Number.isInteger(Math.log2((heapMb - oldMb) / SEMI_SPACES)),
   );
   if (exact !== undefined) return exact;
+  // No candidate fits. Subtract the largest young generation that V8 can have chosen.
   const largestMb = Math.min(Math.max(machineMb * MAX_SEMI_SPACE_SHARE, USUAL_SEMI_SPACE_MB), MAX_SEMI_SPACE_MB);
   const semiSpaceMb = 2 ** Math.ceil(Math.log2(flagValue(flags, 'max-semi-space-size') ?? largestMb));
   const estimate = heapMb - SEMI_SPACES * semiSpaceMb;
-  // With this option, V8 derives the young generation from the sum, of which it is then the smaller part.
-  const isDivided = flagValue(flags, 'max-heap-size') !== undefined;
-  return isDivided || estimate <= 0 ? Math.max(estimate, heapMb / 2) : estimate;
+  // With `--max-heap-size`, V8 splits the given total itself, and the old generation gets at least half.
+  const isSplitByV8 = flagValue(flags, 'max-heap-size') !== undefined;
+  return isSplitByV8 || estimate <= 0 ? Math.max(estimate, heapMb / 2) : estimate;
 }
 
 /** The last value of an option of V8; undefined if it is absent or 0, which selects the default. */

@@ -7,8 +7,8 @@
  *
  * Two events start this work: a write of this node that needs memory (`#admit`), and each step of the driver (`check`).
  *
- * The memory for connections has a budget of its own (connection-memory.ts). The copies that snapshots make do not
- * count for the above while they borrow free memory. They are released when that is needed
+ * Connections have a separate budget (connection-memory.ts). Snapshots copy the keys that they read, and these copies
+ * only borrow free memory: they do not count as used, and are released when data needs the room
  * (store/snapshots/snapshot-copies.ts).
  */
 import { MerganserError } from '../../base/error.js';
@@ -21,7 +21,9 @@ import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
 
-/** A regular check of the copies can collect garbage. The pause after it is this many times its duration. */
+/**
+ * `#checkCopies` can force a garbage collection, so it pauses after each run for this multiple of the run's duration.
+ */
 const COPIES_PAUSE_FACTOR = 20;
 
 export interface MemoryControlOptions {
@@ -43,12 +45,13 @@ export class MemoryControl {
   readonly #eviction: CacheEviction;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
+  /** The time before which `#checkCopies` does nothing. */
   #nextCheckOfCopies = 0;
 
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
     this.#engine = engine;
     this.#log = log;
-    // Corrects the statistics of V8: by freed memory that the store will reuse, and by memory that V8 does not count.
+    // The corrections that `ProcessMemory` applies to the statistics of V8.
     const storeMemory = {
       reusable: () => engine.reusableBytes,
       uncounted: () => engine.replica.cells.recordBytes,
@@ -70,6 +73,7 @@ export class MemoryControl {
     this.#eviction = new CacheEviction(engine, this.limit, folder !== undefined);
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;
+    // The store cannot measure memory itself, so it calls these hooks.
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
     engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
     engine.replica.exhaustsProcess = (grownBytes) => {
@@ -100,18 +104,22 @@ export class MemoryControl {
     this.#spill?.step();
     this.#eviction.step();
     if (!this.limit.isFull) return;
+    // The node is full, so take memory back from snapshots. Limit their before-images (the earlier states of changed
+    // data) to the amount that is always allowed, and give up copies of keys that may keep deleted data alive.
     beforeImages.limitKeptBytes(snapshotCopies.harmlessBytes);
     snapshotCopies.shrink();
   }
 
   /**
-   * Like `check`, between two records of the data folder. A node that was full must start again, so this fails only
-   * when the process is about to end. Errors: OUT_OF_MEMORY.
+   * Like `check`, but called between two records while the data folder is loaded. A node that was full when it stopped
+   * must be able to restart, so this throws OUT_OF_MEMORY only if the process is about to crash.
    */
   checkWhileLoading(): void {
     this.check();
     const { limit } = this;
     if (limit.hasRoomFor(0)) return;
+    // The negative argument counts releasable memory as free. The limit of the process is ignored if it was exceeded
+    // before loading began, because the data is not the cause in that case.
     if (limit.isHeapExhausted() || (this.#hadRoomAtStart && limit.missingBytes(-this.releasableBytes) > 0))
       throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for the next record');
   }
@@ -144,14 +152,14 @@ export class MemoryControl {
     this.#nextCheckOfCopies = now + COPIES_PAUSE_FACTOR * (now - began);
   }
 
-  /** Errors: OUT_OF_MEMORY. */
+  /** Releases copies of snapshots until a temporary allocation of `bytes` fits. Errors: OUT_OF_MEMORY. */
   #makeRoomFor(bytes: number): void {
     const { snapshotCopies } = this.#engine.replica;
-    // First, so that no copy is released in vain.
+    // This check counts the copies as free. If it throws, releasing them would not have helped.
     this.limit.checkRoomFor(bytes);
     const borrowedBytes = snapshotCopies.bytes;
     snapshotCopies.makeRoom(bytes);
-    // Collects the released copies.
+    // Released copies are garbage. Check again, which collects them if their room is needed.
     if (snapshotCopies.bytes < borrowedBytes) this.limit.checkRoomFor(bytes);
   }
 
@@ -161,7 +169,7 @@ export class MemoryControl {
     snapshotCopies.harmlessBytes = leastSnapshotBudget(maxBytes);
     snapshotCopies.missingBytes = (bytes) => this.limit.missingBytes(bytes);
     snapshotCopies.missingBytesWithGarbage = (bytes) => this.limit.missingBytesWithGarbage(bytes);
-    // An export that has begun cannot tell its reader the reason.
+    // Log the reason here, because an export that is already streaming cannot report it to its client.
     snapshotCopies.onFailedRead = (bytes) => {
       const message = `memory is short: ended an export or read whose copy of a key took ${Math.round(bytes / 1e6)} MB`;
       this.#log.warn({ code: 'OUT_OF_MEMORY' }, message);

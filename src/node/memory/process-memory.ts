@@ -21,8 +21,9 @@ import { runInNewContext } from 'node:vm';
 import { oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
 
-/** Memory use against the limit that is closest. */
+/** Memory use, measured against one limit. */
 export interface MemoryUse {
+  /** The limit: the JavaScript heap, the available memory of the machine or container, or `--max-memory`. */
   readonly kind: 'heap' | 'process' | 'maxMemory';
   readonly usedBytes: number;
   readonly limitBytes: number;
@@ -33,7 +34,7 @@ export interface MemoryUse {
 export interface MemorySource {
   /** Bytes in use in the heap and in external buffers, including garbage. */
   inUse(): number;
-  /** The use of the limit that is nearest. */
+  /** Returns `measureHeap` or `measureProcess`, whichever is closer to its limit. */
   measure(): MemoryUse;
   measureHeap(): MemoryUse;
   measureProcess(): MemoryUse;
@@ -44,8 +45,8 @@ export interface MemorySource {
 const PROGRAM_BYTES = 40 << 20;
 
 /**
- * Holes up to this share of the limit can be those of released copies. A node that had room for larger copies is far
- * from full, even with their holes.
+ * Holes are attributed to released copies of snapshots only up to this share of the limit. A node that had room for
+ * larger copies is far from full, even if the remaining holes count.
  */
 const MAX_LENT_SHARE = 0.25;
 
@@ -55,14 +56,20 @@ interface StoreMemory {
   reusable(): number;
   /** Bytes outside the heap that V8 does not count. */
   uncounted(): number;
-  /** Bytes outside the heap that are released as soon as they are needed. They count neither as used nor as holes. */
+  /**
+   * Bytes outside the heap in copies of snapshots. They are released on demand, so they count neither as used nor as
+   * holes.
+   */
   borrowed?(): number;
 }
 
 export class ProcessMemory implements MemorySource {
   readonly #store: StoreMemory;
   readonly #maxBytes: number;
-  /** The memory that was borrowed and may still be with the process. */
+  /**
+   * The memory of the copies of snapshots, including the holes that released copies may have left in the process.
+   * `measureProcess` raises it to the current size of the copies, and `collectGarbage` lowers it when holes have gone.
+   */
   #lentBytes = 0;
   #gc: ((options?: { readonly type: 'minor' }) => void) | undefined;
 
@@ -93,13 +100,14 @@ export class ProcessMemory implements MemorySource {
       setFlagsFromString('--expose-gc');
       this.#gc = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
       setFlagsFromString('--no-expose-gc');
-      // V8 would take several of these collections above 80 % of the heap for a hopeless process, and end it.
+      // Otherwise V8 aborts the process after several collections that leave more than 80 % of the heap in use.
       setFlagsFromString('--no-detect-ineffective-gcs-near-heap-limit');
     }
     this.#gc();
-    // V8 counts released buffers as used until the next collection begins. A small one is enough.
+    // V8 counts freed buffers as used until the next collection begins, so run a cheap minor collection too.
     this.#gc({ type: 'minor' });
-    // Data may have filled the holes, or the system has taken them back. Only now no garbage hides them.
+    // Cap `#lentBytes` at the holes that still exist: new data may have filled some, or the system has reclaimed them.
+    // Their size is accurate only right after a collection.
     this.#lentBytes = Math.max(0, Math.min(this.#lentBytes, systemMemory().processBytes - this.#neededBytes));
   }
 
@@ -114,6 +122,7 @@ export class ProcessMemory implements MemorySource {
     return { kind: isOwnLimit ? 'maxMemory' : 'process', usedBytes, limitBytes: limit, roomBytes: limit - usedBytes };
   }
 
+  /** The size that the process would have without holes and without the copies of snapshots. */
   get #neededBytes(): number {
     return this.inUse() + PROGRAM_BYTES - this.#store.reusable();
   }

@@ -1,18 +1,19 @@
 /**
- * Lets long reads wait while earlier answers take their room: a quarter of the budget for connections. Otherwise many
- * simultaneous reads would fill the memory, and the node would refuse writes and close connections. Short reads and
- * writes of other connections never wait.
+ * Backpressure for long reads: reads with an answer of 64 KB or more. Their answers share the "room", a quarter of the
+ * memory budget for connections, and further long reads queue while the room is used up. Otherwise many simultaneous
+ * reads would fill the memory, and the node would refuse writes and close connections. Short reads and writes of other
+ * connections never wait.
  *
- * An answer takes room while it is made, and until the client has received it. A read shows only while it runs that it
- * is long. If there is no room then, it drops what it has, and begins again when its turn has come. So a read that
- * waits in this way holds no memory. Example: 200 clients read a value of 1 MB, and the room is 8 MB. Eight answers
- * leave at once, and each further one when a client has received its own.
+ * An answer takes room while it is built, and until it has been sent. Its size is not known in advance, so every read
+ * starts optimistically. If it turns out to be long and there is no room, it discards its partial answer, waits in the
+ * queue without holding memory, and starts again. Example: 200 clients read a value of 1 MB, and the room is 8 MB.
+ * Eight answers are sent at once, and another one whenever a client has received its answer.
  *
- * The oldest read may exceed the room, so that answers of any length are completed. Clients that do not read delay the
- * others only for `PATIENCE_MS`. After that, the budget alone limits their memory (connection-memory.ts). Such delays
- * do not add up: a read that has waited that long begins as soon as another answer turns out to be unread.
+ * The oldest read may exceed the room, so that answers of any length are completed. An answer that its client does not
+ * read is "stalled" after `PATIENCE_MS`, and stops taking room. It still counts towards the budget, so
+ * connection-memory.ts may close its connection.
  *
- * Cost: a read that waits is asked again in each turn of the event loop, and repeats the work of its first attempt.
+ * Cost: a waiting read is polled in each turn of the event loop, and repeats the work of its first attempt.
  */
 import type { Socket } from 'node:net';
 import { isBytes } from '../../base/byte-array.js';
@@ -21,11 +22,11 @@ import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 
 /** An answer is long from this size on. */
 export const LONG_ANSWER_BYTES: number = 64 << 10;
-/** A connection with this many unsent bytes executes no further requests, unless the room is used up earlier. */
+/** A connection with this many unsent bytes executes no further requests, even if there is room. */
 const FULL_BYTES = 1 << 20;
-/** The share of the budget. The rest is needed too, because answers are copied on their way. */
+/** The room as a share of the budget. It leaves a margin, because answers are copied while they are sent. */
 const ROOM_SHARE = 1 / 4;
-/** How long an unsent answer, or a read whose connection does not continue it, keeps others waiting. */
+/** How long others wait for an answer that stays unsent, or for a read that its connection has stopped polling. */
 const PATIENCE_MS = 2000;
 /** The shortest time between two measurements of the unsent answers. */
 const MEASURE_MS = 1;
@@ -35,7 +36,9 @@ export interface Attempt<T> {
   readonly steps: Steps<T>;
   /** The memory that its answer takes so far, or is known to take. */
   bytes(): number;
-  /** Takes a complete answer back. Needed if the last step can make the answer long. */
+  /**
+   * Discards the completed answer, so that the read can be retried. Needed if the last step can make the answer long.
+   */
   withdraw?(): void;
 }
 
@@ -48,6 +51,7 @@ interface Read {
   readonly beganAt: number;
 }
 
+/** An answer that was passed to its connection at `since`. `measure` returns the bytes that are still unsent. */
 interface Unsent {
   readonly measure: () => number;
   readonly since: number;
@@ -56,15 +60,17 @@ interface Unsent {
 export class ReadPace {
   readonly #budget: () => number;
   readonly #now: () => number;
-  /** Oldest first, and the sum of their bytes. */
+  /** The queue of running and waiting long reads, oldest first. */
   readonly #reads = new Set<Read>();
+  /** The sum of the bytes of `#reads`. */
   #readBytes = 0;
-  /** By connection, and their bytes at the last measurement plus those that were noted since. */
+  /** The unsent answers, by connection. */
   readonly #unsent = new Map<object, Unsent>();
+  /** The bytes of `#unsent` at the last `measure`, plus the answers added since. */
   #unsentBytes = 0;
   #measuredAt = Number.NEGATIVE_INFINITY;
-  /** The last time at which an answer had been unsent for `PATIENCE_MS`. */
-  #unreadAt = Number.NEGATIVE_INFINITY;
+  /** When `measure` last found a stalled answer. */
+  #lastStallAt = Number.NEGATIVE_INFINITY;
 
   /** @param budget for connections, in bytes @param now milliseconds, never backwards */
   constructor(budget: () => number, now: () => number = () => performance.now()) {
@@ -72,20 +78,20 @@ export class ReadPace {
     this.#now = now;
   }
 
-  /** Whether another long answer may be made now. */
+  /** Whether another long answer may be built now. False while the oldest read waits, so that it is not overtaken. */
   get hasRoom(): boolean {
     return this.#oldest()?.isWaiting !== true && this.#fits(this.#readBytes);
   }
 
-  /** Whether a connection with so many unsent bytes must wait for its client. Many short answers add up as well. */
+  /** Whether a connection must stop executing requests until its client has read more of the answers, long or short. */
   isFull(unsentBytes: number): boolean {
     return unsentBytes >= FULL_BYTES || (unsentBytes >= LONG_ANSWER_BYTES && !this.hasRoom);
   }
 
   /**
-   * Runs a read.
-   * @param attempt undefined if the caller has already dropped one, because there was no room
-   * @param again begins another attempt; it is called at most once
+   * Runs a read, and returns its result. Yields LATER ("poll me again") while the read waits for room.
+   * @param attempt the first attempt; undefined if the caller has already discarded it for lack of room
+   * @param again starts the retry after a discarded attempt; called at most once
    */
   *run<T>(attempt: Attempt<T> | undefined, again: () => Attempt<T>): Steps<T> {
     const read: Read = { bytes: 0, isWaiting: false, activeAt: 0, beganAt: this.#now() };
@@ -96,6 +102,7 @@ export class ReadPace {
         attempt?.steps.return(undefined as T);
         attempt = undefined;
       }
+      // The read is long. It joins the queue, and needs room before each further step.
       for (;;) {
         this.#update(read, attempt?.bytes() ?? 0);
         read.isWaiting = !this.#mayContinue(read);
@@ -106,7 +113,8 @@ export class ReadPace {
         attempt ??= again();
         const step = attempt.steps.next();
         if (step.done === true) return step.value;
-        // A read that waits for other work gives up its place, because that work may be a younger read.
+        // A read that is blocked by other work moves to the back of the queue. That work may be a younger read, and the
+        // two would deadlock otherwise.
         if (step.value === LATER) this.#remove(read);
         this.#update(read, attempt.bytes());
         yield step.value;
@@ -117,9 +125,9 @@ export class ReadPace {
     }
   }
 
-  /** Counts the long answer that was just handed to a connection, until that has sent it. */
+  /** Counts a long answer until its connection has sent it. @param measure returns the bytes that are still unsent */
   noteUnsent(connection: object, measure: () => number): void {
-    const bytes = this.#counted(measure);
+    const bytes = this.#cappedBytes(measure);
     if (bytes === 0) return;
     this.#unsent.set(connection, { measure, since: this.#now() });
     this.#unsentBytes += bytes;
@@ -140,14 +148,17 @@ export class ReadPace {
     this.#unsentBytes = 0;
     for (const [connection, { measure, since }] of this.#unsent) {
       const isOverdue = this.#measuredAt - since >= PATIENCE_MS;
-      if (isOverdue && measure() > 0) this.#unreadAt = this.#measuredAt;
-      const bytes = isOverdue ? 0 : this.#counted(measure);
+      if (isOverdue && measure() > 0) this.#lastStallAt = this.#measuredAt;
+      const bytes = isOverdue ? 0 : this.#cappedBytes(measure);
       if (bytes === 0) this.#unsent.delete(connection);
       this.#unsentBytes += bytes;
     }
   }
 
-  /** Returns the result, or else, as soon as the answer is long, whether it has room. */
+  /**
+   * Runs the optimistic first attempt. Returns its result if it completes. Stops early when the answer becomes long:
+   * with 'room' if the attempt may continue, and with 'no room' if it must be discarded.
+   */
   *#runWhileShort<T>(attempt: Attempt<T>, read: Read): Steps<{ readonly value: T } | 'room' | 'no room'> {
     if (attempt.bytes() >= LONG_ANSWER_BYTES) return this.hasRoom ? 'room' : 'no room';
     for (;;) {
@@ -158,7 +169,7 @@ export class ReadPace {
         attempt.withdraw();
         return 'no room';
       }
-      // The read is dropped or counted before the pause, in which others ask for room.
+      // Discard or count a long read before yielding, because other reads check for room during the pause.
       if (isLong && !this.hasRoom) return 'no room';
       if (isLong) this.#update(read, attempt.bytes());
       yield step.value;
@@ -167,11 +178,16 @@ export class ReadPace {
   }
 
   #mayContinue(read: Read): boolean {
-    if (this.#unreadAt - read.beganAt >= PATIENCE_MS) return true;
+    // A read that has already waited `PATIENCE_MS` proceeds at the next stall. Otherwise each stalled client ahead of
+    // it would add the same delay again.
+    if (this.#lastStallAt - read.beganAt >= PATIENCE_MS) return true;
+    // The oldest read waits only for unsent answers, and ignores the answers that are still being built.
     return this.#oldest() === read ? this.#fits(0) : this.hasRoom;
   }
 
-  /** Whether the unsent answers and so many further bytes leave room. */
+  /**
+   * Whether the unsent answers plus `bytes` fit into the room. Refreshes a stale measurement before it returns false.
+   */
   #fits(bytes: number): boolean {
     const fits = (): boolean => this.#unsentBytes + bytes < this.#roomBytes;
     if (!fits() && this.#now() - this.#measuredAt >= MEASURE_MS) this.measure();
@@ -182,12 +198,12 @@ export class ReadPace {
     return ROOM_SHARE * this.#budget();
   }
 
-  /** One connection counts with at most half of the room, so that a single slow client delays nobody. */
-  #counted(measure: () => number): number {
+  /** The unsent bytes of a connection, capped at half of the room, so that a single slow client delays no others. */
+  #cappedBytes(measure: () => number): number {
     return Math.min(measure(), this.#roomBytes / 2);
   }
 
-  /** Reads that are not continued lose their place. */
+  /** Returns the head of the queue, after removing heads that have not been polled for `PATIENCE_MS`. */
   #oldest(): Read | undefined {
     for (const read of this.#reads) {
       if (this.#now() - read.activeAt < PATIENCE_MS) return read;
@@ -196,7 +212,7 @@ export class ReadPace {
     return undefined;
   }
 
-  /** Notes that a read is active. It becomes the youngest if it has no place. */
+  /** Records the size of a read and marks it as active. Appends it to the queue if it is not queued. */
   #update(read: Read, bytes: number): void {
     this.#reads.add(read);
     this.#readBytes += bytes - read.bytes;
@@ -210,7 +226,10 @@ export class ReadPace {
   }
 }
 
-/** The length of a text, of bytes or of an encoded value, or of those in a short list; 0 for all other values. */
+/**
+ * A cheap lower bound for the size of an answer: the length of a string, byte array or encoded value, or the sum of
+ * these lengths in a short list. 0 for all other values.
+ */
 export function knownBytes(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 0;

@@ -1,4 +1,4 @@
-/** Measures how many bytes a connection has received and sent lately, as a sum in which older bytes count less. */
+/** Measures the recent traffic of a connection in both directions, as a sum of bytes with exponential decay. */
 import type { Socket } from 'node:net';
 
 /** After this time, a byte counts half. */
@@ -6,8 +6,9 @@ const HALF_LIFE_MS = 5_000;
 
 export class RecentTraffic {
   readonly #socket: Socket;
-  /** The sum, all bytes of the connection, and the time, at the last measurement. */
+  /** The decayed sum at the last measurement. */
   #recentBytes = 0;
+  /** The total traffic of the socket at the last measurement. */
   #allBytes = 0;
   #measuredAt = Number.NEGATIVE_INFINITY;
 
@@ -15,7 +16,7 @@ export class RecentTraffic {
     this.#socket = socket;
   }
 
-  /** Returns the sum. All bytes since the last call count as new. @param now milliseconds, never backwards */
+  /** Returns the decayed sum. Bytes since the last call count in full. @param now milliseconds of a monotonic clock */
   measure(now: number): number {
     const allBytes = this.#socket.bytesRead + this.#socket.bytesWritten;
     if (now > this.#measuredAt) this.#recentBytes *= 0.5 ** ((now - this.#measuredAt) / HALF_LIFE_MS);

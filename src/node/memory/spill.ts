@@ -14,6 +14,7 @@ import type { DiskSpillFile } from '../storage/spill-file.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';
 
+/** Values move to disk until this share of the limit is in use. */
 const TARGET_SHARE = 0.55;
 /** Time that moving may take during a write, and between two turns of the event loop, in milliseconds. */
 const WRITE_MS = 0.25;
@@ -24,7 +25,7 @@ export class Spill {
   readonly #memory: MemoryLimit;
   readonly #file: DiskSpillFile;
   readonly #spilledBytes: SpilledBytes;
-  /** The measurement that was considered last. */
+  /** The measurement that `#updateExcess` has last seen. Each new measurement is a new object. */
   #lastMeasurement: MemoryUse | undefined;
 
   constructor(engine: Engine, memory: MemoryLimit, file: DiskSpillFile) {
@@ -35,7 +36,7 @@ export class Spill {
     engine.replica.useDisk(this.#spilledBytes);
   }
 
-  /** Memory that values take and that moving them would release, in bytes. */
+  /** The bytes that moving all values to disk would free; 0 while the disk is failing. */
   get movableBytes(): number {
     return this.#file.problem === undefined ? this.#engine.replica.slots.arena.bytes : 0;
   }
@@ -57,6 +58,7 @@ export class Spill {
     this.#run(TURN_MS);
   }
 
+  /** Moves values to disk until the target is reached, for at most about `ms`. */
   #run(ms: number): void {
     const { use } = this.#memory;
     if (use !== this.#lastMeasurement) this.#updateExcess(use);
@@ -70,7 +72,10 @@ export class Spill {
     this.#file.close();
   }
 
-  /** Considers a new measurement. Nothing moves if the JavaScript heap is short, because values are outside it. */
+  /**
+   * Computes from a new measurement how many bytes must move. None move if the fullest limit is the JavaScript heap,
+   * because values live outside the heap.
+   */
   #updateExcess(use: MemoryUse): void {
     this.#lastMeasurement = use;
     const isShort = use.kind !== 'heap' && shareOf(use) >= NEARLY_FULL;

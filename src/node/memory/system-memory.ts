@@ -4,8 +4,9 @@
  * Linux reports these values in files. A process that has reached its limit of open files cannot read them. It then
  * continues with the last values, so that too many connections do not end a node.
  *
- * A node leaves a reserve, because its process exceeds its limit for a while during a transfer to a joining node, and
- * the system ends a process that exceeds its container. Each restart would cause another transfer, and end the next node.
+ * The reported limits exclude a reserve. A node temporarily exceeds its limit while it transfers its data to a joining
+ * node, and the system kills a process that outgrows its container. Without the reserve, failures would cascade: the
+ * killed node restarts and needs a transfer itself, which kills the next node.
  *
  * Cost: 20 µs.
  */
@@ -20,7 +21,9 @@ export interface SystemMemory {
   readonly availableBytes: number;
 }
 
-/** The reserve is this share of the memory, up to a maximum: the excess grows more slowly than the data. */
+/**
+ * The reserve is this share of the memory. It is capped, because a transfer's overhead grows more slowly than the data.
+ */
 const RESERVE_SHARE = 0.25;
 const MAX_RESERVE_BYTES = 1 << 30;
 /** The reserve leaves at least this much, so that a node in the smallest container still accepts writes. */
@@ -29,7 +32,7 @@ const LEAST_LIMIT_BYTES = 128 << 20;
 /** The last values, for a process that cannot read new ones. */
 let last: SystemMemory | undefined;
 
-/** Errors: those of the system if the first call fails. */
+/** Returns the current values, or the last ones if reading fails. Throws only if no call has succeeded yet. */
 export function systemMemory(): SystemMemory {
   try {
     // Called first, because it throws without a free file descriptor. The other functions would return wrong values.
@@ -48,7 +51,7 @@ function withoutReserve(bytes: number): number {
   return Math.max(Math.floor(bytes - reserve), Math.min(bytes, LEAST_LIMIT_BYTES));
 }
 
-/** On macOS, `freemem` omits memory that can be used at once. */
+/** The free memory of the machine. On macOS, `freemem` omits memory that is available at once, so the total is used. */
 function unusedBytes(): number {
   return platform() === 'darwin' ? totalmem() : freemem();
 }

@@ -1,6 +1,6 @@
 /**
- * Sends the messages of a WebSocket, and knows the memory of those that wait for a slow reader. `bufferedAmount` has
- * only their length, but a message of five bytes takes fifty times as much.
+ * Sends the messages of a WebSocket, and tracks the memory of those that are queued for a slow reader. `bufferedAmount`
+ * counts only their length, but a queued message of five bytes takes over fifty times that much memory.
  */
 import type { WebSocket } from 'ws';
 
@@ -11,6 +11,7 @@ export class UnsentMessages {
   readonly #socket: WebSocket;
   /** A single function, to avoid a closure for each message. */
   readonly #noteSent: () => void;
+  /** The number of queued messages. */
   #count = 0;
 
   /** @param onSent called after each message, also if the connection has closed */
