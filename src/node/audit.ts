@@ -13,7 +13,7 @@ export interface AuditContext {
   readonly subject?: string;
 }
 
-/** Logs an action. @param errorCode why it was refused; undefined if it succeeded */
+/** Logs an action. @param errorCode the code of the error if the action failed; undefined if it succeeded */
 export function logAction(log: NodeLog, action: string, context: AuditContext, errorCode?: unknown): void {
   const line = { audit: action, ...context };
   if (errorCode === undefined) log.info(line, `administration: ${action}`);

@@ -23,7 +23,10 @@ export class AwaitedMembers {
     this.#file = file;
   }
 
-  /** Saves the members that have reported writes beyond `vv`. */
+  /**
+   * Saves the members that have reported writes beyond `vv`, this node's version vector. Called after each step of the
+   * driver until the node is ready.
+   */
   remember(vv: VersionVector): void {
     const file = this.#file;
     if (file === undefined) return;
@@ -35,20 +38,24 @@ export class AwaitedMembers {
     }
   }
 
-  /** Called when the node is ready. */
+  /** Clears the saved list. Called when the node becomes ready. */
   forget(): void {
     if (this.#file !== undefined) this.#file.awaited = [];
   }
 
-  /** The saved members that have reported their writes only to an earlier process of this node, and may still run. */
+  /** The members that an earlier run of this node was waiting for, and that have reported no writes to this run yet. */
   get fromEarlierRun(): string[] {
     return (this.#file?.awaited ?? []).filter((saved) => this.#isUnheard(saved)).map(({ node }) => node);
   }
 
+  /** Whether the saved process may still be running, and has reported no writes since this node restarted. */
   #isUnheard({ node, incarnation }: MemberProcess): boolean {
     const { members, savedMembers, table } = this.#membership;
+    // A member that this run has not met yet appears only in the member table that was saved on disk.
     const row = table.get(node) ?? savedMembers.expected.find((unmet) => unmet.node === node);
+    // Stop waiting if the member is unknown, has restarted, or was removed from the cluster.
     if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
+    // `acknowledged` is the version vector that the member has reported.
     return members.get(node)?.acknowledged.dots.some((writes) => writes > 0) !== true;
   }
 }

@@ -1,12 +1,18 @@
 /**
- * Opens the backing stores of objects by their addresses (the option `objects`). Each store backs one bucket:
+ * Opens the backing stores at the URLs in the option `objects`. A backing store is external storage that holds the
+ * objects of one bucket:
  *
  *   s3://calls?region=eu-central-1     the bucket `calls`, in S3; `endpoint` selects another server than AWS
  *   file:///var/lib/calls              the bucket `calls`, in a folder
  *   SCHEME://calls                     the bucket `calls`, in a store of the application (the option `backingStores`)
  *
- * Every address can have the settings `write`, `fresh` and `verify`; `BackedBucketOptions` explains them.
- * The setting `as` gives the bucket another name in the cluster than it has in the store.
+ * Every URL can have these query parameters:
+ *
+ *   write    `behind` acknowledges a write before its upload, `through` after it. `unsafe` is like `behind`, and also
+ *            lets a cluster of one node acknowledge writes that are only in its memory
+ *   fresh    how long a cached object is served without revalidation
+ *   verify   the largest object that is read completely in order to verify a range of it
+ *   as       the name of the bucket in the cluster, if it differs from the name in the backing store
  */
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -21,24 +27,25 @@ import { parseBytes, parseTime } from './config.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
-/** S3 sends this amount over one connection in about a second. */
+/** About as much as S3 sends over one connection in a second. */
 const DEFAULT_VERIFY = '64mb';
-/** How long the start waits for a folder. A node also starts while a network drive is silent. */
-const FOLDER_MS = 5_000;
+/** Timeout for checking a folder at startup. The node then starts anyway, because a network drive may just hang. */
+const FOLDER_TIMEOUT_MS = 5_000;
 const KNOWN_FORMS = 'it begins with s3://BUCKET or file:///FOLDER';
 const PLACES_OF_CREDENTIALS =
   'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the settings objects-access-key and objects-secret-key';
 
 type Settings = Readonly<Partial<Record<string, string>>>;
 type Credentials = S3Options['credentials'];
+/** `backing` reads and writes the store. `place` returns a text that identifies the store's location. */
 type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing' | 'place'> & Preparation;
 
 interface Preparation {
-  /** Runs once all addresses are known to be valid. Errors: BAD_CONFIG. */
+  /** Checks or creates the store's folder. Runs only after all URLs have been validated. Errors: BAD_CONFIG. */
   readonly prepare?: () => Promise<void>;
 }
 
-/** Errors: BAD_CONFIG. */
+/** Validates the URLs in `options.objects`, and opens a backing store for each. Errors: BAD_CONFIG. */
 export async function openBackingStores(options: NodeOptions): Promise<BackedBucketOptions[]> {
   const { objects: addresses = [], backingStores = {} } = options;
   if (addresses.length > MAX_BACKED_BUCKETS)
@@ -57,7 +64,10 @@ export async function openBackingStores(options: NodeOptions): Promise<BackedBuc
   return stores;
 }
 
-/** Errors: BAD_CONFIG for a single key, because S3 would otherwise receive other credentials than the intended ones. */
+/**
+ * The configured S3 credentials; undefined to use the default credentials of AWS. Errors: BAD_CONFIG if only one of the
+ * two keys is set, because falling back to the defaults would silently use unintended credentials.
+ */
 function credentialsIn({ objectsAccessKey: accessKeyId, objectsSecretKey: secretAccessKey }: NodeOptions): Credentials {
   if (accessKeyId === undefined && secretAccessKey === undefined) return undefined;
   if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey };
@@ -66,7 +76,7 @@ function credentialsIn({ objectsAccessKey: accessKeyId, objectsSecretKey: secret
 
 async function openBackingStore(
   address: string,
-  ownStores: BackingStores,
+  customStores: BackingStores,
   credentials: Credentials,
 ): Promise<BackedBucketOptions & Preparation> {
   if (!URL.canParse(address)) throw addressError(address, KNOWN_FORMS);
@@ -84,12 +94,12 @@ async function openBackingStore(
     throw addressError(address, 'write is behind, through or unsafe');
   if (freshMs === undefined) throw addressError(address, 'fresh is a time like 60s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
-  if (name !== undefined) readPart(address, () => checkBucket(name));
-  const [, openOwn] = Object.entries(ownStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
+  if (name !== undefined) parseOrBadConfig(address, () => checkBucket(name));
+  const [, openCustom] = Object.entries(customStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
   const store =
-    openOwn === undefined
+    openCustom === undefined
       ? await openBuiltIn(address, url, settings, credentials)
-      : { bucket: url.host, backing: await openOwn(address), place: () => address };
+      : { bucket: url.host, backing: await openCustom(address), place: () => address };
   return {
     isWriteThrough: write === 'through',
     isUnsafe: write === 'unsafe',
@@ -118,7 +128,7 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
   if (url.username !== '' || url.password !== '')
     throw addressError(`s3://${url.host}`, `credentials belong in ${PLACES_OF_CREDENTIALS}`);
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
-  const bucket = readPart(address, () => checkBucket(url.host));
+  const bucket = parseOrBadConfig(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../objects/backing/s3.js');
   const server = options.endpoint ?? process.env['AWS_ENDPOINT_URL_S3'] ?? process.env['AWS_ENDPOINT_URL'] ?? 'AWS';
   return { bucket, backing: new S3Backing({ bucket, ...options }), place: () => `${server} ${bucket}` };
@@ -129,9 +139,10 @@ async function openFolder(address: string): Promise<OpenedStore> {
   const { FolderBacking } = await import('../objects/backing/folder.js');
   const backing = new FolderBacking(folder);
   const prepare = async (): Promise<void> => {
-    // Other errors may pass, and each request reports them.
+    // `findFolder` creates the folder, but not its parent. Only a missing parent prevents the start. Other errors may
+    // be transient, and later requests report them.
     const failure = backing.findFolder().catch(({ code }: NodeJS.ErrnoException) => code);
-    if ((await within(FOLDER_MS, failure)) === 'ENOENT')
+    if ((await within(FOLDER_TIMEOUT_MS, failure)) === 'ENOENT')
       throw addressError(
         address,
         `the folder ${dirname(folder)} does not exist; correct the path, or mount or create it`,
@@ -140,19 +151,19 @@ async function openFolder(address: string): Promise<OpenedStore> {
   return { bucket: basename(folder), backing, place: () => backing.place, prepare };
 }
 
-/** The folders among the backing stores at these addresses. Errors: BAD_CONFIG. */
+/** The folder paths of the `file:` URLs among `addresses`. Errors: BAD_CONFIG. */
 export function backingFolders(addresses: readonly string[]): string[] {
   return addresses.filter((address) => URL.canParse(address) && new URL(address).protocol === 'file:').map(folderAt);
 }
 
 function folderAt(address: string): string {
-  const folder = readPart(address, () => fileURLToPath(address));
-  const bucket = readPart(address, () => checkBucket(basename(folder)));
+  const folder = parseOrBadConfig(address, () => fileURLToPath(address));
+  const bucket = parseOrBadConfig(address, () => checkBucket(basename(folder)));
   return join(dirname(folder), bucket);
 }
 
 /** Reads a part of an address, and reports any error as BAD_CONFIG. */
-function readPart(address: string, read: () => string): string {
+function parseOrBadConfig(address: string, read: () => string): string {
   try {
     return read();
   } catch (error) {

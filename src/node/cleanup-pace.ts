@@ -15,10 +15,13 @@
 import { foregroundNow, runAsBackground } from './work-clock.js';
 
 /** A backlog that ends within this time gets no further portions. */
-const PATIENCE_MS = 1000;
-/** The share of the cleanup, relative to other work. Removing a document takes about twice as long as creating it. */
+const TOLERATED_BACKLOG_MS = 1000;
+/**
+ * The cleanup's time budget per turn, its *share*, is this multiple of the time of other work. Removing a document
+ * takes about twice as long as creating it, so a factor of three lets the cleanup catch up.
+ */
 const SHARE_FACTOR = 3;
-/** A smaller share is not worth a portion in a turn in which a step has done one. */
+/** If the share is below this, and a step has already done a portion in this turn, no extra portion runs. */
 const MIN_SHARE_MS = 1;
 /**
  * The time of the other work is a moving average, in which the last turn has this weight and counts as MAX_TURN_MS at
@@ -35,14 +38,16 @@ export interface Cleanup {
 
 export class CleanupPace {
   readonly #cleanup: Cleanup;
-  /** Since when there has been a backlog without a break. */
+  /** When the current backlog began; undefined if there is none. */
   #behindSince: number | undefined;
+  /** The scheduled call of `#runExtraPortions`. */
   #nextTurn: NodeJS.Immediate | undefined;
-  /** When this turn began by `foregroundNow`, and how much of it the driver's steps have taken. */
+  /** When this turn began, by `foregroundNow`: a clock that stands still during background work such as the cleanup. */
   #turnBegan = 0;
+  /** The time that the driver's steps have taken in this turn; undefined if no step has run. */
   #stepsMs: number | undefined;
   /** The average time of a turn, without steps and background work. */
-  #otherMs = 0;
+  #averageOtherMs = 0;
   #isStopped = false;
 
   constructor(cleanup: Cleanup) {
@@ -51,12 +56,16 @@ export class CleanupPace {
 
   /** Must be called after each step of the driver. @param began its start, by `performance.now` */
   noteStep(began: number): void {
-    if (!this.#cleanup.hasBacklog()) return void (this.#behindSince = undefined);
+    if (!this.#cleanup.hasBacklog()) {
+      this.#behindSince = undefined;
+      return;
+    }
     const now = performance.now();
     this.#behindSince ??= now;
-    if (this.#nextTurn === undefined && now - this.#behindSince >= PATIENCE_MS) {
-      this.#otherMs = 0;
-      this.#awaitTurn(foregroundNow() - (now - began));
+    if (this.#nextTurn === undefined && now - this.#behindSince >= TOLERATED_BACKLOG_MS) {
+      this.#averageOtherMs = 0;
+      // The first measured turn starts at the beginning of this step, converted to the foreground clock.
+      this.#scheduleExtraPortions(foregroundNow() - (now - began));
     }
     this.#stepsMs = (this.#stepsMs ?? 0) + now - began;
   }
@@ -66,23 +75,27 @@ export class CleanupPace {
     clearImmediate(this.#nextTurn);
   }
 
-  #awaitTurn(began: number): void {
+  /** Starts measuring a turn, and schedules the extra portions for its end. @param began by `foregroundNow` */
+  #scheduleExtraPortions(began: number): void {
     if (this.#isStopped) return;
     this.#turnBegan = began;
     this.#stepsMs = undefined;
-    this.#nextTurn = setImmediate(() => this.#useShare());
+    this.#nextTurn = setImmediate(() => this.#runExtraPortions());
   }
 
-  #useShare(): void {
+  /** Runs portions until this turn's share is used up, and continues in the next turn if a backlog remains. */
+  #runExtraPortions(): void {
     this.#nextTurn = undefined;
     const now = performance.now();
     const otherMs = Math.min(foregroundNow() - this.#turnBegan - (this.#stepsMs ?? 0), MAX_TURN_MS);
-    this.#otherMs += WEIGHT * (otherMs - this.#otherMs);
-    const shareMs = SHARE_FACTOR * this.#otherMs;
+    this.#averageOtherMs += WEIGHT * (otherMs - this.#averageOtherMs);
+    const shareMs = SHARE_FACTOR * this.#averageOtherMs;
     let hasTime = this.#stepsMs === undefined || shareMs >= MIN_SHARE_MS;
-    for (; hasTime && this.#cleanup.hasBacklog(); hasTime = performance.now() < now + shareMs)
+    while (hasTime && this.#cleanup.hasBacklog()) {
       runAsBackground(() => this.#cleanup.runPortion());
-    if (this.#cleanup.hasBacklog()) this.#awaitTurn(foregroundNow());
+      hasTime = performance.now() < now + shareMs;
+    }
+    if (this.#cleanup.hasBacklog()) this.#scheduleExtraPortions(foregroundNow());
     else this.#behindSince = undefined;
   }
 }

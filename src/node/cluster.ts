@@ -29,7 +29,7 @@ export interface MemberStatus {
   readonly linked: boolean;
   /** Milliseconds since its last message to this node; 0 while it is linked, and for the node itself. */
   readonly silentMs: number;
-  /** Number of writes, of any node, that it is not known to have; 0 for the node itself. */
+  /** How many of the writes that this node has, from any origin, the member has not acknowledged; 0 for this node. */
   readonly missingWrites: number;
 }
 
@@ -37,8 +37,8 @@ export interface LeaveOptions {
   /** Leave even if no other member can take the data. */
   readonly force?: boolean;
   /**
-   * How long to wait until another member has the data, in milliseconds; 30 s by default. The transfer of objects
-   * ends only after so long without progress.
+   * How long to wait until another member has the data, in milliseconds; 30 s by default. For the transfer of objects
+   * this is an idle timeout: the transfer continues as long as it makes progress.
    */
   readonly timeoutMs?: number;
 }
@@ -71,6 +71,7 @@ export class ClusterAdmin {
     const others = new Map(this.#others(now).map((member) => [member.node, member]));
     const lacking = members.membersLacking(this.#store.replica.vv, others.values());
     const missingWrites = new Map(lacking.map(({ node, dots }) => [node, dots]));
+    // `unmet` members are saved on disk, but this run has not heard of them yet. They are shown as suspect.
     const rows = [...table.all(), ...savedMembers.unmet.map((row) => withMark(row, 'suspect'))];
     const all = rows.map(({ node, region, incarnation, state, protocol, addresses }) => {
       // Undefined for this node, and for nodes that have left or were evicted.
@@ -102,7 +103,7 @@ export class ClusterAdmin {
     return [...this.#exclusionProblems(), ...this.#leaveProblems(), ...this.#downMemberProblems()];
   }
 
-  /** The reason why the cluster refuses this process, which then serves no clients; undefined if it does not. */
+  /** Why the cluster refuses this process; undefined if the cluster accepts it. A refused process serves no clients. */
   get refusal(): string | undefined {
     // `own` is the entry of this node in the member table.
     const { own, rejection, ownIncarnation } = this.#membership;
@@ -168,12 +169,15 @@ export class ClusterAdmin {
     this.#driver.changeMembership((membership, now) => membership.announceLeaving(now));
   }
 
-  /** Records why the node could not leave. */
+  /** Records why the node could not leave, so that `problems` reports it for a while. */
   leaveFailed(message: string): void {
     this.#leaveFailure = { message, at: this.#driver.now() };
   }
 
-  /** Logs which data is lost with this process. @param isDataSafe whether another node, or the disk, has everything */
+  /**
+   * Logs the members that still lack writes. Called just before the node stops.
+   * @param isDataSafe whether another node or the disk has all data; if not, the line is logged as an error
+   */
   logDataAtRisk(isDataSafe: boolean): void {
     const { unsynced } = this.#membership;
     const { vv } = this.#store.replica;

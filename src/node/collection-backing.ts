@@ -1,12 +1,15 @@
-/** The backing store of a collection, for programs that embed a node. objects/backed-collections.ts does the work. */
+/**
+ * Lets a program that embeds a node save and load the documents of a collection in its backing store, such as an S3
+ * bucket. objects/backed-collections.ts does the work.
+ */
 import type { AnyDocument } from '../store/collections/collection.js';
 
 /** All methods fail with BAD_CONFIG if the collection has no backing store, and with BACKING_STORE_FAILED. */
 export interface CollectionBacking<T = AnyDocument> {
-  /** Writes a document to the backing store now, or deletes it there. Without an id, it does so for all documents. */
+  /** Writes a document, or its deletion, to the backing store now. Without an `id`, saves all documents. */
   save(id?: string): Promise<void>;
-  /** Loads a document from the backing store, unless it has a change that the store lacks, and returns it. */
+  /** Reloads a document from the backing store and returns it. A document with unsaved changes is not reloaded. */
   fresh(id: string): Promise<Readonly<T> | undefined>;
-  /** Loads all documents of the backing store in this way. Returns their number. */
+  /** Like `fresh`, for all documents in the backing store. Returns their number. */
   load(): Promise<number>;
 }

@@ -28,7 +28,7 @@ export const DEFAULT_JOIN_MS = 5_000;
 
 /** The number of nodes in each region that have the bytes of an object. */
 export const DEFAULT_COPIES = 2;
-/** Commands of clients that take at least so long appear in the slow log. */
+/** Client commands that take at least this many milliseconds appear in the slow log. */
 export const DEFAULT_SLOW_MS = 10;
 
 /** How long a stopping server waits for another node to have all data. Docker kills a container after 10 s. */
@@ -48,7 +48,10 @@ export function checkName(name: string): string {
   return name;
 }
 
-/** Checks the beginning of keys in `ttl` or `cache`, which a pattern would never match. Errors: BAD_CONFIG. */
+/**
+ * Validates a key prefix in the options `ttl` and `cache`. Rejects `*`, because prefixes are compared literally, so a
+ * glob pattern would not match the intended keys. Errors: BAD_CONFIG.
+ */
 export function checkPrefix(prefix: string): string {
   if (!prefix.includes('*')) return prefix;
   const beginning = prefix.slice(0, prefix.indexOf('*'));
@@ -58,7 +61,7 @@ export function checkPrefix(prefix: string): string {
   );
 }
 
-/** Listen addresses that exist on many hosts. */
+/** Loopback and wildcard addresses. They do not identify a node, so `defaultName` leaves them out. */
 const COMMON_HOSTS: ReadonlySet<string> = new Set(['127.0.0.1', '::1', 'localhost', '0.0.0.0', '::', '']);
 
 /**
@@ -73,24 +76,24 @@ export function defaultName(region: string, hostName: string, { host, port }: Li
 }
 
 /** Heartbeats and acknowledgements need at least this much, in bytes per second. */
-const LEAST_BANDWIDTH = 10_000;
+const MIN_BANDWIDTH = 10_000;
 
 /** Returns the bandwidth if a link can work with it. Errors: BAD_CONFIG. */
 export function checkBandwidth(bytesPerSecond: number): number {
-  if (bytesPerSecond >= LEAST_BANDWIDTH) return bytesPerSecond;
+  if (bytesPerSecond >= MIN_BANDWIDTH) return bytesPerSecond;
   throw new MerganserError(
     'BAD_CONFIG',
-    `a bandwidth of ${bytesPerSecond} bytes per second is too low; the minimum is ${LEAST_BANDWIDTH}`,
+    `a bandwidth of ${bytesPerSecond} bytes per second is too low; the minimum is ${MIN_BANDWIDTH}`,
   );
 }
 
 /** The lowest memory limit, in bytes. A node without data takes about half of it. */
-const LEAST_MEMORY = 128e6;
+const MIN_MEMORY = 128e6;
 
 /** Returns the memory limit if a node can work with it. Errors: BAD_CONFIG. */
 export function checkMemory(bytes: number): number {
-  if (bytes >= LEAST_MEMORY) return bytes;
-  throw new MerganserError('BAD_CONFIG', `a node needs at least ${LEAST_MEMORY / 1e6}mb of memory, not ${bytes} bytes`);
+  if (bytes >= MIN_MEMORY) return bytes;
+  throw new MerganserError('BAD_CONFIG', `a node needs at least ${MIN_MEMORY / 1e6}mb of memory, not ${bytes} bytes`);
 }
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -102,7 +105,7 @@ export function parseTime(text: string): number | undefined {
   return ms > 0 ? ms : undefined;
 }
 
-/** Parses an amount like `512mb` into bytes; undefined if it is none. */
+/** Parses a size like `512mb` into bytes; undefined if the text is not a size. */
 export function parseBytes(text: string): number | undefined {
   const match = /^(?<amount>\d{1,15}(?:\.\d{1,6})?)(?<unit>b|kb|mb|gb|tb)?$/i.exec(text.trim());
   if (match === null) return undefined;

@@ -47,7 +47,10 @@ export async function replaceEvicted(evicted: MerganserNode, options: NodeOption
   return keepAlive(startNode(resolveOptions(options), evicted));
 }
 
-/** The harm that a failed disk has done when a node was closed. For the server, because `close` only logs it. */
+/**
+ * The disk error that occurred while the node was closing, if any. The server reads it here, because `close` logs the
+ * error instead of throwing it.
+ */
 export function closeFailureOf(node: MerganserNode | undefined): Error | undefined {
   return node?.closeFailure;
 }
@@ -73,6 +76,8 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
   let folder: Folder | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
+    // The writes of an evicted node must not return, so it moves its files aside when it closes. If that failed or was
+    // interrupted, finish it before anything reads the folder.
     if (folder !== undefined) await finishSettingAside(folder, evicted?.closeFailure !== undefined);
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
@@ -98,7 +103,7 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
   }
 }
 
-/** An empty prefix is valid, but is also what an unset variable of the shell leaves. */
+/** Warns of empty prefixes, which match all keys. They are valid, but may come from an unset shell variable. */
 function warnOfEmptyPrefixes({ ttl = {}, cache = [], log }: ResolvedOptions): void {
   if ('' in ttl) log.warn({ ms: ttl[''] }, '--ttl has an empty beginning, so new keys of any name expire');
   if (cache.includes('')) log.warn({}, '--cache has an empty beginning, so registers of any name can be evicted');

@@ -27,10 +27,10 @@ const BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
 /** On a throttled link the maximum is one second of data, but at least this much. */
 const BUFFERED_BYTES_MIN = 64 * 1024;
 const SLICES_PER_SECOND = 50;
-/** Delivered parcels are removed from the queue once there are this many, or once the queue has no other ones. */
+/** Delivered parcels are removed from the queue when this many have accumulated, or when all are delivered. */
 const MAX_DELIVERED_PARCELS = 1024;
 
-/** Bytes, or the end or loss of the connection, with the time of delivery. */
+/** An event in transit: data, an orderly close (`end`) or a reset (`loss`). It is delivered at the time `due`. */
 type Parcel = { readonly due: number } & (
   | { readonly kind: 'bytes'; bytes: Buffer }
   | { readonly kind: 'end' }
@@ -53,7 +53,7 @@ export class Direction {
   #nextSliceAt = 0;
   /** Whether the link is cut silently: the data stays in transit until the link is healed. */
   #isSilenced = false;
-  /** Whether the receiving socket is full. */
+  /** Backpressure: whether the receiving socket is full. Delivery continues at its `drain` event. */
   #isBlocked = false;
   /** Whether the connection was reset, so that nothing is delivered any more. */
   #isDropped = false;
@@ -63,10 +63,10 @@ export class Direction {
     this.#to = to;
     this.#link = link;
     this.#host = host;
-    from.on('data', (bytes: Buffer) => this.#queue({ due: this.#nextDueTime(), kind: 'bytes', bytes }));
-    from.once('end', () => this.#queue({ due: this.#nextDueTime(), kind: 'end' }));
+    from.on('data', (bytes: Buffer) => this.#enqueue({ due: this.#nextDueTime(), kind: 'bytes', bytes }));
+    from.once('end', () => this.#enqueue({ due: this.#nextDueTime(), kind: 'end' }));
     from.once('close', (hadError) => {
-      if (hadError) this.#queue({ due: this.#nextDueTime(), kind: 'loss' });
+      if (hadError) this.#enqueue({ due: this.#nextDueTime(), kind: 'loss' });
     });
     to.on('drain', () => {
       this.#isBlocked = false;
@@ -75,6 +75,7 @@ export class Direction {
     from.resume();
   }
 
+  /** Stops reading and delivering until `resume`, for a silent cut of the link. No data is lost. */
   pause(): void {
     this.#isSilenced = true;
     this.#from.pause();
@@ -117,7 +118,7 @@ export class Direction {
     return this.#lastDue;
   }
 
-  #queue(parcel: Parcel): void {
+  #enqueue(parcel: Parcel): void {
     if (this.#isDropped) return;
     this.#parcels.push(parcel);
     if (parcel.kind === 'bytes') this.bufferedBytes += parcel.bytes.length;
@@ -135,6 +136,7 @@ export class Direction {
     this.#timer = undefined;
   }
 
+  /** Sets the timer for the next parcel: it fires when the parcel is due and the throttle permits another slice. */
   #schedule(): void {
     const first = this.#parcels[this.#next];
     if (first === undefined || this.#timer !== undefined || this.#isSilenced || this.#isBlocked) return;
@@ -148,6 +150,7 @@ export class Direction {
     );
   }
 
+  /** Delivers all parcels that are due, as far as the throttle and the receiver permit, and schedules the rest. */
   #deliver(): void {
     const now = performance.now();
     while (!this.#isSilenced && !this.#isBlocked) {
@@ -187,7 +190,10 @@ export class Direction {
     return isWhole;
   }
 
-  /** The first bytes that the rate permits to deliver now; all of them without a limit. */
+  /**
+   * Returns the prefix of `bytes` that the throttle permits now, and advances `#nextSliceAt`. If all bytes fit, returns
+   * `bytes` itself, so that the caller can compare by identity.
+   */
   #takeSlice(bytes: Buffer, now: number): Buffer {
     const rate = this.#link.bytesPerSecond;
     if (rate === undefined) return bytes;

@@ -116,7 +116,7 @@ export class DelayedLink {
     this.#silentHeading = mode === 'silence' ? heading : undefined;
     if (mode === 'reset') this.#reset();
     else for (const connection of this.#connections) this.#applySilence(connection);
-    // A cut of one direction ends an earlier cut of the other, where connections may wait.
+    // This cut replaces the previous one, so a silent direction may be open again. Let its waiting sockets connect.
     this.#connectWaiting();
   }
 
@@ -172,7 +172,7 @@ export class DelayedLink {
   }
 
   #accept(socket: Socket, route: Route): void {
-    // The other side may disconnect at any time; errors are handled where the socket is used.
+    // An `error` event without a listener would end the process. `Direction` handles the failure at the `close` event.
     socket.on('error', ignore);
     if (this.#state === 'reset') resetSocket(socket);
     else if (this.#isSilent(route.heading)) this.#waiting.set(socket, route);
@@ -201,7 +201,7 @@ export class DelayedLink {
     this.#applySilence(connection);
   }
 
-  /** Counts bytes as delivered, up to a pending break. Returns how many were counted. */
+  /** Returns how many of `bytes` may pass before the break set by `breakAfter`, and adds them to `#carriedBytes`. */
   #countDelivered(bytes: number): number {
     const carried = Math.min(bytes, this.#breakAt - this.#carriedBytes);
     this.#carriedBytes += carried;
@@ -213,6 +213,7 @@ export class DelayedLink {
     for (const heading of ['there', 'back'] as const) connection.setPaused(heading, this.#isSilent(heading));
   }
 
+  /** Resets all connections, including the waiting ones, and cancels a pending break. */
   #reset(): void {
     this.#breakAt = Number.POSITIVE_INFINITY;
     for (const connection of this.#connections) connection.reset();
@@ -222,10 +223,11 @@ export class DelayedLink {
 }
 
 interface ConnectionHost extends DirectionHost {
+  /** Called when both sockets have closed. */
   readonly closed: () => void;
 }
 
-/** Two sockets with one direction each way. */
+/** A proxied connection: the accepted socket, the socket to the target, and a delay queue for each direction. */
 class Connection {
   readonly #sockets: readonly [Socket, Socket];
   readonly #directions: Readonly<Record<Heading, Direction>>;

@@ -27,19 +27,19 @@ import type { Waits } from './waits.js';
 
 /** How long to wait for a member to receive all data, in milliseconds since the request to stop. */
 export interface StopTimeouts {
-  /** The time of that request, by the clock of the driver. Each `close`, `drain` and `leave` has its own. */
+  /** When `close`, `drain` or `leave` was requested, by `Driver.now`. */
   readonly requestedAt: number;
-  /** For linked members. */
+  /** How long to wait for a linked member to acknowledge all data. */
   readonly linkedMs: number;
-  /** For absent members. */
+  /** How long to wait for an absent member to return. */
   readonly absentMs: number;
-  /** A longer time for linked members that are able to take the data, and only need time for the transfer. */
+  /** Extends `linkedMs` up to this time while a linked member still lacks data and is able to store it. */
   readonly transferMs?: number;
 }
 
 /** How long a member that stops together with this node may take to return. */
 const RETURN_MS = 3_000;
-/** How long a server continues at least, to notice members that stop at the same time. */
+/** The minimum time between the request and the stop, so that the node notices members that stop at the same time. */
 const MIN_STAY_MS = 250;
 /** Interval at which the reason for the wait is logged. */
 const LOG_MS = 3_000;
@@ -58,7 +58,7 @@ export class Departure {
   readonly #options: DepartureOptions;
   /** When the present wait last logged its reason. */
   #loggedAt = Number.NEGATIVE_INFINITY;
-  /** When a member was last receiving the only copy of some data. */
+  /** When `#whyWaiting` last saw a transfer in progress that qualifies for `transferMs`. */
   #transferringAt = Number.NEGATIVE_INFINITY;
   /** The reason why the node still runs, for logs and status. */
   waitReason: string | undefined;
@@ -81,11 +81,11 @@ export class Departure {
     let isSafe = false;
     await waits.waitUntil(() => {
       const handover = replicator.handover(vv, isLeaving);
-      const hasStayed = this.#now() - timeouts.requestedAt >= minStayMs;
-      isSafe = this.#hasNothingToLose || (handover.isDone && hasStayed);
+      const isMinStayOver = this.#now() - timeouts.requestedAt >= minStayMs;
+      isSafe = this.#hasNothingToLose || (handover.isDone && isMinStayOver);
       this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, vv, timeouts);
       if (this.waitReason === undefined) return true;
-      if (!handover.isDone && this.#tryLog())
+      if (!handover.isDone && this.#takeLogPermit())
         log.info({ lacking: membersLacking(replicator.membership, vv) }, this.waitReason);
       return false;
     });
@@ -93,10 +93,10 @@ export class Departure {
   }
 
   /**
-   * Waits until the backing stores have the changes of objects that were made so far, or until the deadline. Returns
-   * the buckets that still lack some of them.
-   * @param deadline by the clock of the driver
-   * @param minMs the time that the stores get even if the deadline has passed
+   * Waits until the object changes made before this call are uploaded to their backing stores, or until the deadline.
+   * Returns the buckets in which some of these uploads are still pending.
+   * @param deadline by `Driver.now`
+   * @param minMs the minimum timeout, which applies even if the deadline has passed
    */
   async uploadBacklog(objects: Objects, deadline: number, minMs: number): Promise<string[]> {
     await objects.hastenUploads();
@@ -117,7 +117,7 @@ export class Departure {
     const areUploaded = (): boolean => {
       if (isDone()) return true;
       this.waitReason = `writing ${describeChanges(countUploads(objects))} to backing stores`;
-      if (this.#tryLog()) log.info({}, this.waitReason);
+      if (this.#takeLogPermit()) log.info({}, this.waitReason);
       return false;
     };
     await waits.waitUntil(areUploaded, Math.max(minMs, deadline - this.#now()));
@@ -137,7 +137,7 @@ export class Departure {
   }
 
   /** Returns whether a log line is due, and if so, starts the next interval. */
-  #tryLog(): boolean {
+  #takeLogPermit(): boolean {
     if (this.#now() - this.#loggedAt < LOG_MS) return false;
     this.#loggedAt = this.#now();
     return true;
@@ -146,31 +146,37 @@ export class Departure {
   /** Whether no data can be lost: the store is empty, or the cluster takes no more data from this process. */
   get #hasNothingToLose(): boolean {
     const { store, replicator } = this.#options;
-    // A mere refusal by peers (rejection.ts) does not count, because it can be wrong.
+    // `membership.rejection` (all peers refuse this process) is not checked, because the peers may accept it again.
     const { own, ownIncarnation } = replicator.membership;
     const isEmpty = store.replica.vv.dots.every((writes) => writes === 0);
     return hasLeftOrWasEvicted(own) || ownIncarnation.duplicate !== undefined || isEmpty;
   }
 
-  /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */
+  /**
+   * Decides whether to keep waiting. Returns the reason, or undefined to give up. `receivers` are the linked members
+   * that keep running; `absent` are all other members.
+   */
   #whyWaiting({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
     const { requestedAt, linkedMs, absentMs, transferMs = 0 } = timeouts;
     const waitedMs = this.#now() - requestedAt;
     const lacking = receivers.filter(({ acknowledged }) => !acknowledged.covers(vv));
-    const able = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
-    if (able.length > 0) this.#transferringAt = this.#now();
+    const receiving = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
+    if (receiving.length > 0) this.#transferringAt = this.#now();
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
-    if (able.length > 0)
-      return `handing over data to ${names(able)} beyond the timeout, because no member has confirmed all of it`;
-    // After a transfer, the timeout begins again: its link may have broken, or its confirmation is on the way.
+    if (receiving.length > 0)
+      return `handing over data to ${names(receiving)} beyond the timeout, because no member has confirmed all of it`;
+    // When a transfer ends, `absentMs` starts again. Either the transfer is complete and the receiver's confirmation is
+    // in flight, or the link has broken and the receiver needs time to reconnect.
     const followsTransfer = waitedMs < transferMs && this.#now() - this.#transferringAt < absentMs;
-    if (followsTransfer && receivers.length > lacking.length) return `handing over data to ${names(receivers)}`;
+    const someReceiverHasAll = receivers.length > lacking.length;
+    if (followsTransfer && someReceiverHasAll) return `handing over data to ${names(receivers)}`;
     if (waitedMs >= absentMs && !followsTransfer) return undefined;
     const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;
     return `no other node has all data: waiting for ${names(expected)} to return and take it over`;
   }
 
+  /** Whether the member has free memory, and knows all data types that this node sends. */
   #canTakeData(member: Member): boolean {
     const [status] = this.#options.replicator.statusOf([member], this.#now());
     return status?.memory?.isFull !== true && status?.unknownType === undefined;
@@ -187,7 +193,7 @@ export class Departure {
   }
 }
 
-/** The number of changes of objects that their backing stores lack. */
+/** The number of object changes that wait for their upload to a backing store. */
 export function countUploads({ status }: Objects): number {
   return Object.values(status.uploads).reduce((sum, { waiting }) => sum + waiting, 0);
 }

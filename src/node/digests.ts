@@ -21,12 +21,13 @@ export class Digests {
     this.#store = store;
   }
 
-  /** Errors: SHUTTING_DOWN. */
+  /** Starts a computation, or joins the one in progress. Errors: SHUTTING_DOWN. */
   compute(): Promise<ExactDigest> {
     this.#running ??= this.#computeInSlices();
     return this.#running;
   }
 
+  /** Makes the running computation and all later ones fail with SHUTTING_DOWN. */
   stop(): void {
     this.#isStopped = true;
   }

@@ -62,7 +62,7 @@ export interface DriverOptions {
 /** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
 const PAUSE_FACTOR = 20;
 const MIN_PAUSE_MS = 1;
-/** Interval of steps without other cause. Heartbeats, silence and lag are measured in seconds. */
+/** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
 const IDLE_MS = 100;
 /** A large frame is merged in *slices*, at least one per turn. Their size adapts to this time limit. */
 const SLICE_MS = 6;
@@ -88,8 +88,11 @@ export class Driver implements TransportEvents {
   #pauseMs = 0;
   /** The member that the next step asks for a confirmation (`hurry`). */
   #confirmer: Member | undefined;
-  /** Covers the removals that watchers have received. */
-  #notified = new VersionVector();
+  /**
+   * Tombstones may be dropped only up to this version vector. `#notify` sets it to the writes that watchers have seen,
+   * and `#dropGhosts` lowers it to the removals that the journal has encoded.
+   */
+  #droppableUpTo = new VersionVector();
   readonly #cleanupPace: CleanupPace;
   #isStopped = false;
 
@@ -120,8 +123,9 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Runs one step: the store's background tasks, sending, writing to disk, and notifications. Code that an application
-   * can call within a transaction must use `wake` instead. Errors: one that a watcher threw.
+   * Runs one step: the store's background tasks, sending, writing to disk, and notifications. Rethrows the error of a
+   * watcher. Code that may run inside a transaction must call `wake` instead, because a step would send the uncommitted
+   * changes.
    */
   step(): void {
     const { store, replicator, journal, flushMs } = this.#options;
@@ -139,16 +143,17 @@ export class Driver implements TransportEvents {
     this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
     this.#cleanupPace.noteStep(this.#steppedAt);
-    // A comparison of replicas continues in the next turn of the event loop if a caller waits, or if it is behind.
+    // Skip the pause if the scrub (the comparison of replicas) is urgent: a caller waits for it, or it is behind
+    // schedule.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 
-  /** The clock of the replicator, in milliseconds since any point in time. */
+  /** The monotonic clock of the replicator, in milliseconds. */
   now(): number {
     return performance.now();
   }
 
-  /** Requests a step. */
+  /** Schedules a step for the end of the current pause, unless a step is already scheduled. */
   wake(): void {
     if (this.#immediateStep !== undefined || this.#delayedStep !== undefined || this.#isStopped) return;
     const wait = this.#steppedAt + this.#pauseMs - performance.now();
@@ -157,8 +162,8 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Requests a step in the next turn of the event loop, in which a member is asked to confirm the writes at once. Its
-   * usual acknowledgement would wait for the pauses between the steps of both nodes.
+   * Like `wake`, but skips the pause. The step also requests an immediate acknowledgement from `confirmer`, which would
+   * otherwise acknowledge the writes only in its own next step.
    */
   hurry(confirmer: Member): void {
     this.#confirmer = confirmer;
@@ -172,7 +177,7 @@ export class Driver implements TransportEvents {
     if (!this.#isStopped) this.#nextNotification ??= setImmediate(() => this.#notify());
   }
 
-  // The events of the transport.
+  // The callbacks of `TransportEvents`. The transport calls them with the id of the link to a peer.
 
   opened(
     link: number,
@@ -204,7 +209,7 @@ export class Driver implements TransportEvents {
     if (isWritable) this.wake();
   }
 
-  // Requests and questions of the node's other parts.
+  // Methods through which the other parts of the node use the replicator and the journal.
 
   /** Asks every member which writes it has, for a read that must include all of them (sync/replication/barrier.ts). */
   beginBarrier(): Barrier {
@@ -217,14 +222,17 @@ export class Driver implements TransportEvents {
     this.#options.replicator.barriers.end(barrier);
   }
 
-  /** See `Barriers.hasCaughtUpWith`. */
+  /**
+   * Whether this node has all writes that the member `node` had at the first call for its current link. That first call
+   * requests the member's version vector, so callers must poll.
+   */
   hasCaughtUpWith(node: string): boolean {
     const result = this.#options.replicator.barriers.hasCaughtUpWith(node);
     this.#carryOutOutputs();
     return result;
   }
 
-  /** Starts a comparison with every member. */
+  /** Starts comparing this replica's data with every member. The caller must call `withdrawComparisons` afterwards. */
   compareAll(repair: boolean): RequestedComparison[] {
     const { membership, scrub } = this.#options.replicator;
     const comparisons = [...membership.members.others()].map((member) => scrub.request(member, repair));
@@ -271,7 +279,7 @@ export class Driver implements TransportEvents {
     return result;
   }
 
-  /** Sends a goodbye to every peer. */
+  /** Announces to every peer that this node stops now. */
   sayGoodbye(): void {
     this.#options.replicator.stop(this.now());
     this.#carryOutOutputs();
@@ -288,22 +296,24 @@ export class Driver implements TransportEvents {
   #notify(): void {
     clearImmediate(this.#nextNotification);
     this.#nextNotification = undefined;
-    // A watcher can remove elements. Their ghosts must stay until the next notification has reported that.
+    // Copy the vector before the watchers run, because a watcher may itself remove elements. Those tombstones must stay
+    // until the next notification has reported the removals.
     const notified = this.#options.store.replica.vv.clone();
     try {
       this.#options.store.notifyWatchers();
     } finally {
-      // Also if a watcher of the embedding application throws: the application gets the error, and the step continues.
+      // Finish the step even if a watcher of the embedding application throws. The error then reaches the application.
       this.#options.finishStep();
-      this.#notified = notified;
+      this.#droppableUpTo = notified;
       this.#dropGhosts();
     }
   }
 
+  /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
   #dropGhosts(): void {
     const { journal, replicator } = this.#options;
-    if (journal !== undefined) this.#notified.meet(journal.encodedRemovals);
-    replicator.collectGhosts(this.now(), this.#notified);
+    if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
+    replicator.collectGhosts(this.now(), this.#droppableUpTo);
   }
 
   /** Removes a portion of the expired keys and of the tombstones, outside a step. */
@@ -321,8 +331,9 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Continues work that is too large for one step, in each turn until it is done: merging, indexing or sending.
-   * @param scheduledAt by `foregroundNow`. The time since then belongs to other work
+   * Does the next part of the work that is too large for one step: merging a large frame (`hasDeferredWork`), building
+   * indexes (`hasIndexWork`), or a bulk transfer (`canAdvance`). Runs once per turn until the work is done.
+   * @param scheduledAt when this call was scheduled, by `foregroundNow`, a clock that excludes background work
    */
   #continueLargeWork(scheduledAt: number): void {
     const { store } = this.#options;
@@ -331,7 +342,8 @@ export class Driver implements TransportEvents {
       if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
       this.#continueLargeFrames(otherMs);
     } finally {
-      // Not earlier, or each slice would schedule the next turn, although a later slice may complete the work.
+      // Clear the handle only now. While it is set, the `#carryOutOutputs` after each slice cannot schedule another
+      // call, which would be useless if a later slice completes the work.
       this.#nextLargeWork = undefined;
     }
     this.#carryOutOutputs();
@@ -340,14 +352,17 @@ export class Driver implements TransportEvents {
     if (isDone) this.wake();
   }
 
-  /** Merges or sends one slice of a large frame, and further ones as long as they fit into the share. */
+  /**
+   * Merges or sends slices of large frames: at least one, and more while they fit into this turn's time budget.
+   * @param otherMs the time that other work took since the last call; the budget grows with it
+   */
   #continueLargeFrames(otherMs: number): void {
     const { replicator, store } = this.#options;
     const began = performance.now();
     for (let hasTime = true; hasTime;) {
       if (store.replica.hasDeferredWork) this.#mergeSlice();
       else replicator.advance(this.now());
-      // After each slice, so that the transport can report a link that accepts no more data.
+      // Send after each slice, so that the transport can signal backpressure before the next slice is encoded.
       this.#carryOutOutputs();
       if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
       hasTime = performance.now() - began + SLICE_MS <= shareOfLargeFrames(otherMs, replicator.hasUrgentTransfer);

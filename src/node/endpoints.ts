@@ -57,7 +57,7 @@ export interface EndpointsHost {
   readonly readyForMs: () => number;
 }
 
-/** What clients and HTTP requests can ask of the node. Only needed with a listener, so `serve` receives it. */
+/** The operations of the node that clients and HTTP requests use. Passed to `serve`, as only a listener needs them. */
 export interface EndpointsSource
   extends Omit<HttpSource, 'metrics' | 'slowCommands'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
@@ -65,11 +65,16 @@ export interface EndpointsSource
 
 export class Endpoints implements Transport {
   readonly #host: EndpointsHost;
+  // `serve` sets the next four fields. They stay undefined in a node without a listener.
   #listener: Listener | undefined;
+  /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
+  /** Serves reads and writes over HTTP. */
   #data: DataRequests | undefined;
   #redis: RedisClients | undefined;
+  /** The links to peers; undefined until `#loadTransport` is first called. */
   #transport: WebSocketTransport | undefined;
+  /** The in-flight requests of `fetchEvictions`. */
   readonly #orderRequests = new OrderRequests();
 
   constructor(host: EndpointsHost) {
@@ -189,7 +194,10 @@ export class Endpoints implements Transport {
     };
   }
 
-  /** Counts the requests and the object transfers of an HTTP connection. Returns a function that stops counting. */
+  /**
+   * Charges the buffered requests and object transfers of an HTTP connection to their memory budgets. Returns a
+   * function that ends the accounting.
+   */
   #countHttpMemory(socket: Socket): () => void {
     const { connectionMemory, transferMemory } = this.#host;
     const stopRequests = connectionMemory.countHttp(socket, () => requestBytes(socket));
@@ -212,14 +220,15 @@ export class Endpoints implements Transport {
           throw error;
         },
       ));
-    // Later, the process may lack file descriptors, and Node.js never repeats a failed import of an ES module.
+    // Load the modules now if S3 clients are likely. A later import could fail for lack of file descriptors, and
+    // Node.js never retries a failed import of an ES module.
     if (options.s3Port !== undefined || (options.objects ?? []).length > 0) internalErrors.watch(load());
     return (request, response, sender) => {
       load()
         .then((s3) => s3.answer(request, response, sender))
         .catch((error: unknown) => {
           internalErrors.report(error);
-          // Otherwise the client would wait for ever.
+          // Close the connection, or the client would wait for an answer for ever.
           response.destroy();
         });
     };
@@ -257,7 +266,10 @@ export class Endpoints implements Transport {
     this.#host.log.debug({ addresses: urls, node, incarnation, isTaken }, 'forwarded an eviction');
   }
 
-  /** Carries out the eviction orders of the seed at a link. After a failure, the seed's next report repeats this. */
+  /**
+   * Fetches the operators' eviction orders from the seed at `link`, and applies them here. A failure is only logged,
+   * because the replicator requests another fetch when the seed next reports the evictions.
+   */
   async fetchEvictions(link: number): Promise<void> {
     const { access, driver, log } = this.#host;
     const seed = this.dialledUrl(link);
@@ -330,7 +342,7 @@ export class Endpoints implements Transport {
     await this.#listener?.close();
   }
 
-  /** Ends `maxBandwidth`. */
+  /** Removes the `maxBandwidth` limit, so that a stopping node can hand over its data in time. */
   liftBandwidthLimit(): void {
     this.#transport?.liftBandwidthLimit();
   }
@@ -355,7 +367,7 @@ function metricsLoader(gateway: Gateway, source: EndpointsSource): () => Promise
   };
 }
 
-/** The identity that clients receive. The incarnation can change until the node is ready. */
+/** The identity that clients receive. `incarnation` is a getter, because it can change until the node is ready. */
 function identityOf({ replica }: Engine, region: string): GatewayIdentity {
   return {
     node: replica.node,

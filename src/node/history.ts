@@ -14,7 +14,7 @@ const MAX_SAMPLES = 360;
 
 type Peer = Pick<PeerStatus, 'node' | 'region' | 'state' | 'lagMs' | 'memory' | 'sentBytes' | 'receivedBytes'>;
 
-/** The present values of this node, and those that it knows of others. */
+/** The input for one sample: the current measurements of this node and its peers. */
 export interface HistorySource {
   readonly node: string;
   readonly region: string;
@@ -36,9 +36,9 @@ export class History {
   readonly #wall: () => number;
   readonly #source: () => HistorySource;
   readonly #samples: { readonly at: number; readonly nodes: ReadonlyMap<string, Values> }[] = [];
-  /** The traffic of each peer at the last sample, as a total since the start. */
+  /** Each peer's cumulative byte count at the previous sample, from which the next rate is computed. */
   #previousTotals: ReadonlyMap<string, number> = new Map();
-  #cancel: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   /** @param wall the time in milliseconds since 1970 */
   constructor(timers: Timers, wall: () => number, source: () => HistorySource) {
@@ -49,28 +49,28 @@ export class History {
 
   /** Takes a sample now, and one after each interval. */
   start(): void {
-    this.#cancel = this.#timers.after(SAMPLE_MS, () => this.start());
+    this.#cancelTimer = this.#timers.after(SAMPLE_MS, () => this.start());
     this.#sample();
   }
 
   stop(): void {
-    this.#cancel?.();
+    this.#cancelTimer?.();
   }
 
   report(): HistoryReport {
     const own = this.#source();
     const regions = new Map<string, string>([[own.node, own.region]]);
     for (const { nodes } of this.#samples) for (const [node, { region }] of nodes) regions.set(node, region);
-    const listOf = (node: string, name: 'memoryShare' | 'lagMs' | 'bytesPerSecond'): (number | null)[] =>
+    const seriesOf = (node: string, name: 'memoryShare' | 'lagMs' | 'bytesPerSecond'): (number | null)[] =>
       this.#samples.map(({ nodes }) => nodes.get(node)?.[name] ?? null);
     return {
       times: this.#samples.map(({ at }) => at),
       nodes: [...regions].map(([node, region]) => ({
         node,
         region,
-        memoryShare: listOf(node, 'memoryShare'),
-        lagMs: listOf(node, 'lagMs'),
-        bytesPerSecond: listOf(node, 'bytesPerSecond'),
+        memoryShare: seriesOf(node, 'memoryShare'),
+        lagMs: seriesOf(node, 'lagMs'),
+        bytesPerSecond: seriesOf(node, 'bytesPerSecond'),
       })),
     };
   }
@@ -89,7 +89,7 @@ export class History {
   /** The values of a peer in the sample at the time `at`. */
   #valuesOf(peer: Peer, at: number): Values {
     const seconds = (at - (this.#samples.at(-1)?.at ?? at)) / 1000;
-    // Not negative, although the total begins again when the peer restarts.
+    // Clamp to zero, because the byte count starts again when the peer restarts.
     const bytes = Math.max(0, totalBytes(peer) - (this.#previousTotals.get(peer.node) ?? 0));
     return {
       region: peer.region,

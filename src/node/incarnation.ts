@@ -13,7 +13,7 @@ let newest = 0;
  */
 export function nextIncarnation(previous: number): number {
   const now = Date.now();
-  // Other nodes refuse a number that is too far in the future.
+  // Ignore `previous` if it is too far in the future, because other nodes would refuse a number above it.
   const afterPrevious = previous < now + MAX_START_AHEAD_MS ? previous + 1 : 0;
   newest = Math.max(now, newest + 1, afterPrevious);
   return newest;

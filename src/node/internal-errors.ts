@@ -35,24 +35,27 @@ export class InternalErrors {
     return [`INTERNAL_ERROR: ${this.#count} requests failed with an unexpected error; see this node's log`];
   }
 
-  /** Returns the error for the caller. An error without a code is counted, logged, and replaced by INTERNAL_ERROR. */
+  /**
+   * Returns the error to send to the client. A MerganserError is expected, and is returned unchanged. Any other error
+   * is counted, logged, and replaced by INTERNAL_ERROR.
+   */
   report(error: unknown): MerganserError {
     if (error instanceof MerganserError) return error;
     this.#countAndLog(error, 'a request failed');
     return new MerganserError('INTERNAL_ERROR', "internal error; see the node's log");
   }
 
-  /** Logs why an answer ends early, at most once per second. Its client sees only that the connection closes. */
+  /** Logs why a response was cut off, at most once per second. The client sees only a closed connection. */
   reportBrokenAnswer(error: unknown): void {
     const { code, message } = this.report(error);
-    // `report` has logged an unexpected error, and a client that disconnects is no fault of the node.
+    // Skip unexpected errors, which `report` has already logged, and disconnects, which are not the node's fault.
     if (!(error instanceof MerganserError) || code === 'DISCONNECTED') return;
     if (performance.now() - this.#brokenAnswerLoggedAt < LOG_MS) return;
     this.#brokenAnswerLoggedAt = performance.now();
     this.#log.error({ code, error: message }, 'an answer ended early');
   }
 
-  /** Counts and logs an error of a background task. No caller receives it, so an error with a code counts as well. */
+  /** Counts and logs an error of a background task. This includes a MerganserError, because no client would see it. */
   reportTask(error: unknown): void {
     this.#countAndLog(error, 'a background task failed');
   }
@@ -81,7 +84,7 @@ export class InternalErrors {
   }
 }
 
-/** The stack of an error, or only the type of another value: such a value can be large or contain user data. */
+/** The stack of an Error. For any other thrown value, only its type: the value may be large or contain user data. */
 function textOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : typeof error;
 }

@@ -5,9 +5,9 @@
  * large frame, with milliseconds of work each. One message per turn is too few: a peer sends up to a thousand frames
  * per second. If clients take 5 ms in each turn, the node has only 200 turns per second, and would stay seconds behind.
  *
- * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
- * USUAL_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
- * Background work does not count (work-clock.ts).
+ * So each socket gets one message per turn, and more until its time budget, its *share*, is used up. The usual share is
+ * USUAL_MS. If some sockets use up their shares, the next turn's share is recomputed: the time that other work took in
+ * this turn, divided by the number of those sockets. Background work is not counted (work-clock.ts).
  *
  * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
  * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.
@@ -25,7 +25,7 @@ const MAX_MS = 25;
 /** A message counts as at least this many milliseconds, because the time in which ws parses it is not measured. */
 const MIN_MESSAGE_MS = 0.01;
 
-/** The part of ws that emits messages. */
+/** The private object of ws that emits a socket's messages. While the flag is false, it emits one message per turn. */
 interface Receiver {
   _allowSynchronousEvents: boolean;
 }
@@ -39,7 +39,7 @@ export class MessagePace {
   /** When the first message of this turn began, by `foregroundNow`. */
   #beganAt = 0;
 
-  /** Calls `receive` with each message of the socket. If it pauses the socket, the next one waits for a later turn. */
+  /** Calls `receive` with each message. If `receive` pauses the socket, the next message waits for a later turn. */
   listen(socket: WebSocket, receive: (data: RawData) => void): void {
     const { _receiver: receiver } = socket as WebSocket & { readonly _receiver: Receiver };
     socket.on('message', (data) => {
@@ -49,7 +49,8 @@ export class MessagePace {
         setImmediate(() => this.#endTurn());
       }
       const usedBefore = this.#usedMs.get(receiver) ?? 0;
-      // Set before `receive`, which can throw: an empty map would schedule `#endTurn` a second time.
+      // Add the entry before calling `receive`, which can throw. If the map stayed empty, the next message would
+      // schedule `#endTurn` a second time.
       this.#usedMs.set(receiver, usedBefore);
       receive(data);
       const ms = Math.max(performance.now() - start, MIN_MESSAGE_MS);
@@ -62,15 +63,15 @@ export class MessagePace {
     for (const event of ['ping', 'pong']) socket.on(event, () => (receiver._allowSynchronousEvents = false));
   }
 
-  /** Runs before the messages that were held back, and computes the shares for them. */
+  /** Computes the share for the next turn, and resets the counters. Runs before ws emits the messages it held back. */
   #endTurn(): void {
-    let backlogs = 0;
+    let busySockets = 0;
     for (const [receiver, ms] of this.#usedMs) {
       receiver._allowSynchronousEvents = false;
-      if (ms >= this.#shareMs) backlogs++;
+      if (ms >= this.#shareMs) busySockets++;
     }
     const otherWorkMs = foregroundNow() - this.#beganAt - this.#totalMs;
-    this.#shareMs = backlogs === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), MAX_MS) / backlogs;
+    this.#shareMs = busySockets === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), MAX_MS) / busySockets;
     this.#usedMs.clear();
     this.#totalMs = 0;
   }

@@ -33,14 +33,14 @@ import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
 import { keepAlive } from './timers.js';
 
-/** The shortest timeout of a wait until linked members or backing stores have the last writes. */
+/** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
 /** How long a node with the only copy of some data continues its transfer, although its stop timeout is shorter. */
 const ONLY_COPY_MS = 600_000;
-/** The pause before a stopping node offers its objects again. */
-const RETRY_MS = 500;
-/** How long it does so at most. */
-const RETRIES_MS = 5_000;
+/** The pause before a stopping node retries a failed handover of objects. */
+const RETRY_PAUSE_MS = 500;
+/** No further retry is scheduled after this time. */
+const RETRY_WINDOW_MS = 5_000;
 /** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
@@ -50,7 +50,10 @@ const TAKE_OVER_MS = 5_000;
 
 const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
 
-/** How objects are passed on. After `handOver`, the node takes no further ones. */
+/**
+ * The method of `Objects` that copies the *slices* of objects (pieces of up to 4 MB) to other nodes. `handOver` also
+ * makes this node refuse further slices from other nodes.
+ */
 type CopyMethod = 'copyToOthers' | 'handOver';
 
 export class NodeExit {
@@ -67,17 +70,18 @@ export class NodeExit {
   #isDrained = false;
   /** Whether the node has stopped executing the requests of clients. */
   #refusesClients = false;
+  /** Set by `#finishUploads` for its second phase, in which the node must not create further uploads. */
   #hasBegunLastUploads = false;
   /** The number of calls of `leave` that have not failed. */
-  #leaves = 0;
+  #activeLeaves = 0;
   /** Why a `leave` has failed after the node had sent its clients away. */
-  #lateFailure: string | undefined;
-  /** The harm that a failed disk has done when the node was closed; undefined if there is none. */
+  #lateLeaveFailure: string | undefined;
+  /** Set by `close` if a disk failure may have lost writes, or has left an evicted node's data in its folder. */
   closeFailure: MerganserError | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
-  /** @param isTemporary whether no later process will have the name */
+  /** @param isTemporary whether the node's name changes with each start, so that this member never returns */
   constructor(name: string, options: ResolvedOptions, parts: NodeParts, isTemporary: boolean) {
     this.#name = name;
     this.#options = options;
@@ -95,16 +99,16 @@ export class NodeExit {
     return (this.#closing ?? this.#draining) !== undefined || this.#refusesClients;
   }
 
-  /** Whether the node closes or leaves, and has begun its last uploads. */
+  /** Whether the node waits for its last uploads before it ends. node.ts then pauses the background work on objects. */
   get isAboutToEnd(): boolean {
-    return this.#hasBegunLastUploads && (this.isClosing || this.#leaves > 0);
+    return this.#hasBegunLastUploads && (this.isClosing || this.#activeLeaves > 0);
   }
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
     const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;
     if (waitReason !== undefined) return waitReason;
-    if (this.#lateFailure !== undefined) return this.#lateFailure;
+    if (this.#lateLeaveFailure !== undefined) return this.#lateLeaveFailure;
     if (this.#isDrained) return this.#isOtherServing ? DRAINED : DRAINED_AND_ALONE;
     return this.hasBegun ? 'closing connections' : undefined;
   }
@@ -127,7 +131,8 @@ export class NodeExit {
     const { stopMs } = this.#options;
     const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
     await this.#endWrites(closedError);
-    // After the last writes, because a service manager may kill the process during a long transfer.
+    // Transfer the objects only after the last writes, because a service manager may kill the process during a long
+    // transfer.
     if (areObjectsAtRisk) await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
     else await this.#keepObjectsReadable(requestedAt + stopMs);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
@@ -152,7 +157,8 @@ export class NodeExit {
     readiness.stop();
     history.stop();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
-    // The caller may be within a transaction. Its changes must reach neither peers nor the disk before it ends.
+    // `close` may be called inside a transaction. Let the transaction end first, so that the step below does not send
+    // or save uncommitted changes.
     await Promise.resolve();
     this.#step();
     await this.#saveData(requestedAt);
@@ -163,7 +169,8 @@ export class NodeExit {
     if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
     if (areObjectsAtRisk || replicator.membership.own.state === 'closed') departure.logPendingUploads(objects);
     this.stopObjects();
-    // The last uploader keeps its buckets, so that nodes without their backing stores continue to refuse them.
+    // Leave the uploads to another node, if one has the backing stores. Otherwise keep the buckets listed in the member
+    // table, so that nodes without the backing stores continue to refuse requests for these buckets.
     if (objects.hasOtherUploader) driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     return areObjectsAtRisk;
   }
@@ -187,11 +194,13 @@ export class NodeExit {
   async #releaseResources(isSaved: boolean): Promise<void> {
     const { access, endpoints, memory, objects, replicator, stored } = this.#parts;
     const isEvicted = replicator.membership.own.state === 'evicted';
-    // Closing the folder can take seconds. A peer that linked again meanwhile would take this node for a running one.
+    // Refuse new links first, because closing the folder can take seconds. A peer that reconnected meanwhile would
+    // assume that this node is running again.
     endpoints.refusePeers();
-    // The journal does not wait for thousands of slices, because a service manager may kill the process meanwhile.
-    const [isFit] = await Promise.all([stored?.close(isEvicted), objects.closeDisk()]);
-    const hasDiskFailed = isFit === false;
+    // Close the journal and the object files in parallel. If the journal had to wait for thousands of slices, a service
+    // manager might kill the process before the last writes are on disk.
+    const [isFolderInOrder] = await Promise.all([stored?.close(isEvicted), objects.closeDisk()]);
+    const hasDiskFailed = isFolderInOrder === false;
     if (hasDiskFailed && isEvicted)
       this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
     else if (hasDiskFailed && !isSaved)
@@ -224,7 +233,8 @@ export class NodeExit {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
       }
-      // With a disk, the copies only keep the objects readable during the restart, which `copies: 1` does not promise.
+      // Objects on disk survive the restart, so copying them only keeps them readable meanwhile. `copies: 1` does not
+      // promise that, so the copy is skipped.
       const isOnDisk = await this.#saveToDisk();
       const missing =
         isOnDisk && this.#options.copies === 1 ? 0 : await this.#copyObjects('copyToOthers', { timeoutMs });
@@ -234,19 +244,20 @@ export class NodeExit {
       this.#checkOtherServes();
     } catch (error) {
       this.#draining = undefined;
-      this.#stay();
+      this.#withdrawExit();
       throw error;
     }
     await this.#redirectClients();
     this.#isDrained = true;
   }
 
-  /** Whether another member has not announced its end. Its link may be broken for a moment. */
+  /** Whether some other member is neither down nor about to end. It need not be linked at this moment. */
   get #isOtherStaying(): boolean {
     const { members, table } = this.#parts.replicator.membership;
     return [...members.others()].some(({ node, down }) => !down && !isEnding(table.get(node) as MemberRow));
   }
 
+  /** Whether a linked member can take this node's clients. A node that serves only its embedding application cannot. */
   get #isOtherServing(): boolean {
     const { admin, replicator } = this.#parts;
     const takesClients = ({ node }: MemberStatus): boolean =>
@@ -276,15 +287,18 @@ export class NodeExit {
     const { admin, driver, engine, objects, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
-    this.#leaves++;
-    this.#lateFailure = undefined;
+    this.#activeLeaves++;
+    this.#lateLeaveFailure = undefined;
+    // First pass: hand over as much as possible while still serving clients, so that a failure does not affect them.
     await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
+    // A bucket has no successor if it has pending uploads that no remaining node could take over.
     if (!force && objects.bucketsWithoutSuccessor.length > 0) {
       const behind = await this.#uploadBacklog(driver.now() + timeoutMs);
       this.#checkUploaded(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
     }
     await this.#findReceiverOfRights(force);
-    // The node has accepted further writes meanwhile, and will never send them after it has left.
+    // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
+    // after it has left, so it sends them at full speed.
     this.#parts.endpoints.liftBandwidthLimit();
     await this.#redirectClients();
     await this.#finishUploads(driver.now() + timeoutMs);
@@ -293,7 +307,8 @@ export class NodeExit {
     engine.rights.handOver();
     engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
-    await (force ? this.#handOverObjects(timeoutMs) : this.#handOverForGood(timeoutMs, false, 'handOver'));
+    if (force) await this.#handOverObjects(timeoutMs);
+    else await this.#handOverForGood(timeoutMs, force, 'handOver');
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.();
@@ -302,17 +317,19 @@ export class NodeExit {
   }
 
   /**
-   * Waits until members that stay have all present data, and then the objects. Errors: TIMEOUT, unless with `force`.
+   * One pass of `leave`: waits until a remaining member has all current data, and then copies the objects. With
+   * `force`, ignores a timeout and skips the objects. Errors: TIMEOUT.
    */
   async #handOverForGood(timeoutMs: number, force: boolean, method: CopyMethod): Promise<void> {
     const { departure, driver, objects } = this.#parts;
     const timeouts = { requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs };
-    const isHandedOver = await departure.handOver(timeouts, true);
+    const isLeaving = true;
+    const isHandedOver = await departure.handOver(timeouts, isLeaving);
     if (force) return;
     if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
     const copy = (): Promise<number> => this.#copyObjects(method, { timeoutMs, isForGood: true });
     let missing = await copy();
-    // An object needs no other node once its backing store has it.
+    // An object in its backing store needs no copy on another node. So finish the pending uploads, and retry.
     if (missing > 0 && countUploads(objects) > 0) {
       await this.#uploadBacklog(driver.now() + timeoutMs);
       missing = await copy();
@@ -320,7 +337,7 @@ export class NodeExit {
     if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
   }
 
-  /** Errors: TIMEOUT if there are buckets with changes that only this node can upload. */
+  /** Fails the leave with TIMEOUT if `bucketsBehind`, the buckets that only this node can upload, is not empty. */
   #checkUploaded(bucketsBehind: readonly string[]): void {
     if (bucketsBehind.length === 0) return;
     const buckets = bucketsBehind.join(', ');
@@ -335,6 +352,7 @@ export class NodeExit {
     };
     try {
       const missing = await this.#parts.objects[method]({ ...options, signal: this.#closeRequest.signal, onProgress });
+      // If `close` has aborted the copy, report SHUTTING_DOWN rather than missing slices.
       if (missing > 0) this.checkOpen();
       return missing;
     } finally {
@@ -357,16 +375,17 @@ export class NodeExit {
     this.#failLeave(`no member can receive its rights to bounded counters yet: ${remedy}`);
   }
 
-  /** Errors: TIMEOUT. */
+  /** Aborts a `leave`: withdraws its announcement, records the cause for `status`, and throws TIMEOUT. */
   #failLeave(cause: string): never {
     let message = `${this.#name} stays in the cluster, because ${cause}`;
     if (this.#refusesClients) {
       message += '. It serves no clients; keep its process and its folder, and repeat the leave';
-      this.#lateFailure = message;
+      this.#lateLeaveFailure = message;
     }
-    this.#leaves--;
-    this.#hasBegunLastUploads &&= this.isClosing || this.#leaves > 0;
-    this.#stay();
+    this.#activeLeaves--;
+    const isStillEnding = this.isClosing || this.#activeLeaves > 0;
+    if (!isStillEnding) this.#hasBegunLastUploads = false;
+    this.#withdrawExit();
     this.#parts.admin.leaveFailed(message);
     throw new MerganserError('TIMEOUT', message);
   }
@@ -384,9 +403,12 @@ export class NodeExit {
       : 'all other members are leaving or stopping as well';
   }
 
-  /** After a failed drain or leave: announces that the node serves or is drained, unless another request ends that. */
-  #stay(): void {
-    if (this.#leaves > 0) return;
+  /**
+   * Corrects this node's state in the member table after a failed drain or leave. The node stays `leaving` if another
+   * `leave` is running, returns to `stopping` if it is also drained, and returns to normal if no exit has begun.
+   */
+  #withdrawExit(): void {
+    if (this.#activeLeaves > 0) return;
     const { driver } = this.#parts;
     if (this.#draining !== undefined)
       driver.changeMembership((membership, now) => membership.announceOnlyStopping(now));
@@ -410,7 +432,7 @@ export class NodeExit {
   async #saveData(requestedAt: number): Promise<boolean> {
     const { stopMs } = this.#options;
     const isOnDisk = await this.#saveToDisk();
-    // Writes that are not sent before the timeout would be lost.
+    // Without a disk, writes that are not sent before the timeout are lost, so send them at full speed.
     if (!isOnDisk) this.#parts.endpoints.liftBandwidthLimit();
     const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
     const transferMs = isOnDisk || stopMs === 0 ? 0 : ONLY_COPY_MS;
@@ -430,22 +452,30 @@ export class NodeExit {
     return isSaved === true;
   }
 
-  /** Uploads the changes made so far. Returns the buckets that lack some. @param deadline by the clock of the driver */
+  /**
+   * Uploads the object changes made so far, and returns the buckets in which some are still pending. A fenced node
+   * returns these buckets without waiting.
+   * @param deadline by the clock of the driver
+   */
   async #uploadBacklog(deadline: number): Promise<string[]> {
     const { departure, engine, objects } = this.#parts;
-    return engine.isFenced ? objects.trackUploads()() : departure.uploadBacklog(objects, deadline, LAST_WRITES_MS);
+    if (!engine.isFenced) return departure.uploadBacklog(objects, deadline, LAST_WRITES_MS);
+    const listBucketsBehind = objects.trackUploads();
+    return listBucketsBehind();
   }
 
   /**
-   * Writes pending changes of objects to their backing stores. The backlog can take long, so the node goes on saving
-   * its documents meanwhile: no other node does, and they could expire. It then uploads the rest, and takes on no more.
+   * Uploads the pending object changes to their backing stores, in two phases. The first phase uploads the backlog,
+   * which can take long. Meanwhile the node keeps saving changed documents of collections, because no other node saves
+   * them and they could expire. The second phase stops that (`isAboutToEnd`), and uploads the rest.
    */
   async #finishUploads(deadline: number): Promise<void> {
     const { departure, driver, engine, objects } = this.#parts;
     const beganAt = driver.now();
     await this.#uploadBacklog(deadline);
     this.#hasBegunLastUploads = true;
-    // In a stop, both waits share the minimum, because a service manager kills the process soon after the deadline.
+    // During `close`, the two phases share one LAST_WRITES_MS instead of getting one each, because a service manager
+    // kills the process soon after the deadline.
     const minMs = this.isClosing ? Math.max(1, beganAt + LAST_WRITES_MS - driver.now()) : LAST_WRITES_MS;
     if (!engine.isFenced) await departure.finishUploads(objects, deadline, minMs);
   }
@@ -459,12 +489,13 @@ export class NodeExit {
     const options = { timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
     const deadline = driver.now() + longestMs;
     let undeliveredSlices = await objects.handOver(options);
-    // The cause can pass, as that of a broken connection or a busy receiver does. So at least one repetition follows.
+    // The failure may be transient, such as a broken connection or a busy receiver. `retryUntil` starts as infinity, so
+    // that there is at least one retry; the first iteration sets the real limit.
     let retryUntil = Number.POSITIVE_INFINITY;
     while (undeliveredSlices > 0 && this.#isOtherStaying && driver.now() < retryUntil) {
-      retryUntil = Math.min(retryUntil, driver.now() + Math.min(timeoutMs, RETRIES_MS));
-      await pause(RETRY_MS);
-      // A node that is alone by now would count no slices as undelivered.
+      retryUntil = Math.min(retryUntil, driver.now() + Math.min(timeoutMs, RETRY_WINDOW_MS));
+      await pause(RETRY_PAUSE_MS);
+      // Keep the last count if the other members have gone meanwhile: without receivers, `handOver` would return 0.
       if (!this.#isOtherStaying) break;
       undeliveredSlices = await objects.handOver({ ...options, longestMs: deadline - driver.now() });
     }
@@ -476,8 +507,9 @@ export class NodeExit {
   }
 
   /**
-   * Sends the objects that only this node's disk has to nodes that stay. In a rolling restart, the previous node may
-   * not have copied them yet. Nothing is lost without that, so it ends in time to close the folder before a kill.
+   * Copies the objects that exist only on this node's disk to other nodes, so that they stay readable during the
+   * restart. In a rolling restart, the node that restarted before may not have fetched its copies yet. No data is at
+   * risk, so the copy has a hard timeout, which leaves time to close the folder before the process is killed.
    * @param deadline by the clock of the driver
    */
   async #keepObjectsReadable(deadline: number): Promise<void> {
@@ -487,6 +519,7 @@ export class NodeExit {
     const timeoutMs = Math.min(Math.max(deadline - driver.now(), LAST_WRITES_MS), ONLY_COPY_MS);
     const ended = new AbortController();
     const copied = objects.copyToOthers({ timeoutMs, isForGood: true, signal: ended.signal }).catch(String);
+    // The number of slices left, the text of an error, or 'timeout'.
     const missing = await within(timeoutMs, copied);
     ended.abort();
     if (missing !== 0)

@@ -60,8 +60,8 @@ export interface NodeOptions {
    */
   readonly fsync?: FsyncPolicy;
   /**
-   * Whether to start although a part of the data folder cannot be read. By default, a node starts then only if other
-   * nodes may have that part; otherwise it fails with BAD_DATA_FOLDER.
+   * Whether to start even if a part of the data folder is unreadable. By default, a node with a damaged folder starts
+   * only if other nodes may have the lost data; otherwise it fails with BAD_DATA_FOLDER.
    */
   readonly acceptDamage?: boolean;
   /**
@@ -75,17 +75,17 @@ export interface NodeOptions {
    */
   readonly objectsAccessKey?: string;
   readonly objectsSecretKey?: string;
-  /** Further kinds of backing stores, for the addresses in `objects`. */
+  /** Custom backing stores by URL scheme, for use in `objects`. */
   readonly backingStores?: BackingStores;
   /** The number of nodes in each region that have the bytes of an object; 2 by default. The same at all nodes. */
   readonly copies?: number;
-  /** The most memory for objects, in bytes; an eighth of `maxMemory` by default. */
+  /** The memory limit for objects, in bytes; an eighth of `maxMemory` by default. */
   readonly objectsMemory?: number;
-  /** The most disk space for objects, in bytes; unlimited by default. Only with `data`. */
+  /** The disk space limit for objects, in bytes; unlimited by default. Applies only with `data`. */
   readonly objectsDisk?: number;
   /**
-   * Expiry of keys that are created here without one, by the beginning of their names: `{ 'session:': 1_800_000 }`, in
-   * milliseconds. The longest match counts.
+   * Default TTLs in milliseconds, by key prefix: `{ 'session:': 1_800_000 }`. They apply to keys that are created at
+   * this node without an expiry. The longest matching prefix wins.
    */
   readonly ttl?: DefaultTtls;
   /**
@@ -109,20 +109,22 @@ export interface NodeOptions {
   /** Limit for sending to each peer, in bytes per second; at least 10,000. Unlimited by default. */
   readonly maxBandwidth?: number;
   /**
-   * Limit for the memory of the process, in bytes; at least 128,000,000. From three quarters on, the node refuses
-   * writes. By default, the limit is 1.5 times that of the heap plus 64 MB. It is lower if the container allows less,
-   * or other processes leave less free.
+   * The memory limit of the process, in bytes; at least 128,000,000. The node refuses writes once it uses three
+   * quarters of the limit. The default is 1.5 times the heap limit plus 64 MB, or less if the container or the free
+   * memory of the machine requires it.
    */
   readonly maxMemory?: number;
   /** How long the gauge shares and presences of a client are kept after its connection is lost, in milliseconds. */
   readonly graceMs?: number;
-  /** How long the results of a client's session are kept after `graceMs`, in milliseconds. The client may return. */
+  /** How long after `graceMs` the results of a client's session are kept in case it returns, in milliseconds. */
   readonly retentionMs?: number;
   /**
    * How long `close()` waits until the data is safe, in milliseconds; 0 by default. If no linked member takes the data,
    * a node without a data folder waits for an absent member to return. It also waits until the backing stores have all
-   * objects. Linked members and backing stores always get at least two seconds. Unless this is 0, the transfer of the
-   * only copy to a linked member gets at least ten minutes.
+   * objects.
+   *
+   * Two waits can exceed `stopMs`. Linked members and backing stores always get at least two seconds. And if `stopMs`
+   * is not 0, a node with the only copy of some data gets at least ten minutes to send it to a linked member.
    */
   readonly stopMs?: number;
   /** How long to wait for the nodes in `join` before serving without them, in milliseconds. */
@@ -132,11 +134,11 @@ export interface NodeOptions {
    * know it from before may dial it meanwhile, which matters if it restarts without `join`.
    */
   readonly returnMs?: number;
-  /** Commands of clients that take at least so many milliseconds appear in the slow log (`merganser slowlog`). */
+  /** Client commands that take at least this many milliseconds appear in the slow log (`merganser slowlog`). */
   readonly slowMs?: number;
   /**
-   * How long after the node became ready a peer may still deliver the session of a client, in milliseconds. Until then,
-   * the node refuses a client that continues an unknown session.
+   * For this many milliseconds after becoming ready, the node refuses a client that resumes an unknown session, because
+   * the session may still arrive from a peer.
    */
   readonly settleMs?: number;
   /** Origins of web pages that may connect, besides this node's own and those of this machine; `*` allows all. */
@@ -144,11 +146,11 @@ export interface NodeOptions {
   /** Host names under which HTTP requests and WebSockets may address this node, besides its own; `*` allows all. */
   readonly allowHosts?: readonly string[];
   /**
-   * The secret of the cluster, the same at all nodes; several while it is replaced. Nodes and clients then need
-   * credentials. `merganser secret` prints a new one.
+   * The secret of the cluster, the same at all nodes. Pass several secrets during a rotation. With a secret, nodes and
+   * clients need credentials. `merganser secret` prints a new secret.
    */
   readonly secret?: string | readonly string[];
-  /** A file with the secret, one in each line. */
+  /** A file with the secrets, one per line. */
   readonly secretFile?: string;
   /**
    * Whether to encrypt connections. By default, a node does if it has a certificate, or if it has a secret and listens
@@ -159,7 +161,7 @@ export interface NodeOptions {
   readonly tlsCert?: string;
   /** A file with the key of the certificate. */
   readonly tlsKey?: string;
-  /** A file with authorities. Other nodes then need a certificate from one of them. */
+  /** A file with trusted certificate authorities. Other nodes then need a certificate issued by one of them. */
   readonly tlsCa?: string;
   /** Allows a node without a secret to listen on an address that other machines can reach. */
   readonly insecure?: boolean;
@@ -175,7 +177,7 @@ export interface NodeEnd {
   readonly unsynced: number;
 }
 
-/** What the value of an option must be. */
+/** The expected type of an option's value, with its validator. */
 interface Kind {
   /** Completes the error `OPTION is …`. */
   readonly description: string;
@@ -347,12 +349,15 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
 
 /** Checks the kind of each option, and the range of each duration. Errors: BAD_ARGUMENT. */
 function checkKinds(options: NodeOptions): void {
-  // The most similar name would be a wrong suggestion for these.
-  const part = ['port', 'host', 'hostname', 'address'].find((name) => Object.hasOwn(checkOptions(options), name));
-  if (part !== undefined)
+  // For an unknown option, `checkKnown` suggests the most similar name. For these common mistakes that suggestion would
+  // be wrong, so point to `listen` instead.
+  const mistakenName = ['port', 'host', 'hostname', 'address'].find((name) =>
+    Object.hasOwn(checkOptions(options), name),
+  );
+  if (mistakenName !== undefined)
     throw new MerganserError(
       'BAD_ARGUMENT',
-      `there is no option "${part}"; use listen, as in listen: '127.0.0.1:7400'`,
+      `there is no option "${mistakenName}"; use listen, as in listen: '127.0.0.1:7400'`,
     );
   for (const [name, value] of Object.entries(checkKnown(options, KINDS))) {
     const kind = KINDS[name as keyof NodeOptions];

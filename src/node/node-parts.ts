@@ -67,7 +67,7 @@ import { Waits } from './waits.js';
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
   readonly name: string;
-  /** Whether no later process will have the name. */
+  /** Whether the name changes with each start, so that this member never returns after it stops. */
   readonly isTemporary: boolean;
   /** The number of the node's previous run, according to the data folder; 0 if there is none. */
   readonly previousIncarnation: number;
@@ -121,7 +121,10 @@ export class NodeParts {
   isAlone: boolean;
   /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
-  /** Whether the node has read *own data* (readiness.ts) from its folder. `MerganserNode.start` sets it. */
+  /**
+   * Whether the data folder contained data at the start, neither damaged nor left from an unfinished join. The node
+   * then waits less for other members (readiness.ts). `MerganserNode.start` sets it.
+   */
   hasOwnData = false;
   readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;
@@ -161,8 +164,8 @@ export class NodeParts {
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
         const { members, savedMembers } = this.replicator.membership;
-        if ([...members.others(), ...savedMembers.unmet].length === 0)
-          this.objects.collections.noteRestore(writes, timestamp);
+        const isOnlyMember = [...members.others(), ...savedMembers.unmet].length === 0;
+        if (isOnlyMember) this.objects.collections.noteRestore(writes, timestamp);
       },
     });
 
@@ -206,7 +209,7 @@ export class NodeParts {
     this.driver.changeMembership((membership, now) => membership.endUnknown(now));
   }
 
-  /** The status of the other members, except those that have been down for long. */
+  /** The status of the other members, except those that have been down for `dropAfterMs`. */
   peers(): DialledPeer[] {
     const { dropAfterMs } = this.#options;
     const { members } = this.replicator.membership;
@@ -234,7 +237,7 @@ export class NodeParts {
     return reachabilityProblems({ listening: this.#listening, advertise, join, hasMembers });
   }
 
-  /** Members that this node knows only from its data folder, and has not yet failed to reach. */
+  /** The members that are known only from the data folder, have an address, and have had no failed dial attempt yet. */
   #untriedMembers(): string[] {
     const { unmet } = this.replicator.membership.savedMembers;
     const isUntried = (addresses: readonly string[]): boolean =>
@@ -353,6 +356,7 @@ export class NodeParts {
     return dialled === undefined ? addresses : [dialled, ...addresses];
   }
 
+  /** Whether the member is unknown or about to end, so that it cannot be relied on to keep copies of objects. */
   #mayEnd({ node }: Member): boolean {
     const row = this.replicator.membership.table.get(node);
     return row === undefined || isEnding(row);
@@ -366,9 +370,10 @@ export class NodeParts {
   }
 
   /**
-   * Resolves once another node or the disk has everything that was written here. Returns false at once if this node
-   * has neither a disk nor a link to a member that has joined. Errors: TIMEOUT, SHUTTING_DOWN.
-   * @param isBackground whether no client waits, so that the writes can leave with the next usual frame
+   * Resolves with true once another node or the disk has all writes of this node so far. Resolves with false if there
+   * is nowhere to save them: no disk, and no link to a member that has finished joining.
+   * Errors: TIMEOUT, SHUTTING_DOWN.
+   * @param isBackground true if no client is waiting. The writes are then sent in the next regular step, not at once
    */
   async #waitUntilSaved(isBackground: boolean): Promise<boolean> {
     // `dot` is the number of this node's last write.
@@ -377,7 +382,8 @@ export class NodeParts {
     const isSaved = (): boolean =>
       linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) ||
       this.driver.isOnDisk?.(dot) === true;
-    // The driver has `isOnDisk` only if the node has a data folder. A joining node confirms nothing until it has all data.
+    // `isOnDisk` is undefined without a data folder. Members that are still joining do not count, because they
+    // acknowledge nothing until they have all data.
     const hasNowhereToSave = (): boolean =>
       this.driver.isOnDisk === undefined && !linked().some(({ node }) => this.replicator.membership.hasServed(node));
     const isOver = (): boolean => isSaved() || hasNowhereToSave();
@@ -420,7 +426,8 @@ export class NodeParts {
     const { membership, actorReuse } = this.replicator;
     // An empty list of seeds (`--join none`) means that the node must not wait for others. An omitted list does not.
     const joinsNone = join?.length === 0;
-    // Anybody can claim to know this node, so the claim delays only a node that would otherwise serve an empty store.
+    // A dialling node's claim to know this node as a member is not authenticated. So `diallingMember` may delay the
+    // start only if this node would otherwise serve an empty store.
     const needsData = (): boolean => !joinsNone && this.engine.replica.vv.dots.every((writes) => writes === 0);
     return new Readiness({
       timers: realTimers,
@@ -437,6 +444,7 @@ export class NodeParts {
       ],
       predatesData: (member) => {
         const { actors, incarnation, vv } = this.engine.replica;
+        // An incarnation number is the start time of its process.
         const start = membership.members.get(member)?.incarnation ?? incarnation;
         return (
           start < incarnation && vv.dots.every((writes, actor) => writes === 0 || start < actors.get(actor).incarnation)
@@ -460,8 +468,8 @@ export class NodeParts {
         for (const problem of this.reachabilityProblems()) log.warn({}, problem);
         this.#awaitedMembers.forget();
         this.driver.changeMembership((_, now) => membership.announceServing(now));
-        // These tasks begin in a later turn, because this callback runs at the end of a step of the driver.
         const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
+        // Defer these tasks to a later turn, because this callback runs inside a step of the driver.
         realTimers.after(0, () => this.internalErrors.watch(this.objects.resume(areAllMembersUp)));
         realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
       },
@@ -495,7 +503,7 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   return engine;
 }
 
-/** Stands for the name of a bucket in the member table, whose rows must stay small. */
+/** The member table lists buckets by this hash instead of by name, to keep its rows small. */
 function hashOfBucket(bucket: string): number {
   return hashText(bucket) >>> 0;
 }

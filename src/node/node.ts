@@ -49,7 +49,7 @@ import { type Fresh, type Verification, type VerifyOptions, WAIT, type WaitOptio
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 const HAND_OVER_MS = 30_000;
-/** How long the disk may take for restored or imported data. Below the five minutes after which `fetch` gives up. */
+/** The timeout for writing restored or imported data to disk. Below the five-minute timeout of a client's `fetch`. */
 const DISK_MS = 240_000;
 
 export class MerganserNode {
@@ -65,7 +65,11 @@ export class MerganserNode {
   readonly #exit: NodeExit;
   readonly #startedAt: number = performance.now();
 
-  /** Use `createNode`. Hidden, because the types of the parameters need those of all dependencies. @internal */
+  /**
+   * Use `createNode`. The constructor is left out of the published types, because its parameters would pull in the
+   * types of all dependencies.
+   * @internal
+   */
   constructor(options: ResolvedOptions, resources: NodeResources) {
     this.#options = options;
     this.#log = options.log;
@@ -80,7 +84,7 @@ export class MerganserNode {
 
   /**
    * Reads the data folder, and opens the connections that the options require. `createNode` calls it.
-   * @param evicted the previous node of this process. This node dials its members, like those of a data folder
+   * @param evicted the evicted node that this node replaces in the same process. The members that it knew are dialled
    * @internal
    */
   async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
@@ -93,7 +97,11 @@ export class MerganserNode {
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
     this.#parts.access.watch();
-    this.#exit.stopObjects = runObjectStorage(this.#parts.objects, this.#parts.internalErrors, () => this.#canWork);
+    this.#exit.stopObjects = runObjectStorage(
+      this.#parts.objects,
+      this.#parts.internalErrors,
+      () => this.#mayRunObjectWork,
+    );
     readiness.begin();
     this.#parts.history.start();
     // A node that is alone becomes ready in its first step.
@@ -111,13 +119,17 @@ export class MerganserNode {
    * and is not stopping.
    */
   get isReady(): boolean {
+    // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
     return this.#isServing && this.#parts.readiness.lateTransfer === undefined;
   }
 
-  /** Whether the node can do its share of the background work. Other nodes also leave a share to a drained one. */
-  get #canWork(): boolean {
+  /**
+   * Whether the background work of the object storage may run. It also runs on a drained node, because the other nodes
+   * still expect that node to do its part.
+   */
+  get #mayRunObjectWork(): boolean {
     const { admin, engine, readiness } = this.#parts;
-    // The node waits for its last uploads. Documents that change at other nodes would keep adding further ones.
+    // Stop during the last uploads of an exit. Otherwise, documents changed at other nodes would keep adding uploads.
     if (this.#exit.isAboutToEnd) return false;
     return readiness.isReady && admin.refusal === undefined && !engine.isFenced;
   }
@@ -136,7 +148,8 @@ export class MerganserNode {
   }
 
   /**
-   * The reason for unauthenticated callers. A node with credentials hides it, because it names addresses and folders.
+   * `joiningReason` for unauthenticated callers. A node that requires credentials returns only 'starting', because the
+   * real reason names addresses and folders.
    */
   get #publicJoiningReason(): string {
     return this.#parts.access.isOpen ? (this.joiningReason ?? 'starting') : 'starting';
@@ -210,9 +223,9 @@ export class MerganserNode {
   }
 
   /**
-   * Runs `work` as one transaction, and again while it fails with INSUFFICIENT_RIGHTS: the bounded counter requests the
-   * missing rights from other regions. Gives up after two seconds by default. Errors: INSUFFICIENT_RIGHTS and all
-   * errors of `work`; SHUTTING_DOWN.
+   * Runs `work` as one transaction, and retries it while it fails with INSUFFICIENT_RIGHTS. Between attempts, the
+   * bounded counter requests the missing rights from other regions. Gives up after two seconds by default.
+   * Errors: INSUFFICIENT_RIGHTS and all errors of `work`; SHUTTING_DOWN.
    */
   async acquire<T>(work: (store: Store) => Synchronous<T>, options: WaitOptions = NO_OPTIONS): Promise<T> {
     return this.#parts.waits.retryWithRights(() => this.store.transaction<T>(work), checkKnown(options, WAIT));
@@ -240,8 +253,8 @@ export class MerganserNode {
   }
 
   /**
-   * All data of one moment, for a file: `await writeFile('backup', node.backup())`. The node continues to work while
-   * the backup is read, and the moment is near the end of the reading, not at this call.
+   * Streams a consistent snapshot of all data: `await writeFile('backup', node.backup())`. The node keeps working
+   * meanwhile. The snapshot shows a moment near the end of the stream, not the moment of this call.
    * Errors: OVER_BUDGET while eight other backups are being read; OUT_OF_MEMORY if the reader is too slow for writers.
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
@@ -277,8 +290,9 @@ export class MerganserNode {
 
   /**
    * Leaves the cluster for good and closes the node, once another member has all data. The node serves until then. If
-   * no member can take the data in time, the node stays in the cluster. If only its last writes are missing, it then
-   * refuses further ones; call `leave` again. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * no member can take the data in time, the node stays in the cluster. If the handover fails only for the last writes,
+   * the node has already stopped accepting writes; call `leave` again.
+   * Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    */
   async leave(options: LeaveOptions = NO_OPTIONS): Promise<void> {
     const { force = false, timeoutMs = HAND_OVER_MS } = checkKnown(options, { force: true, timeoutMs: true });
@@ -354,7 +368,7 @@ export class MerganserNode {
     return this.#exit.close();
   }
 
-  /** Set by `close` if a failed disk has lost writes, or has kept those of an evicted node. @internal */
+  /** Set by `close` if a disk failure may have lost writes, or left an evicted node's data in its folder. @internal */
   get closeFailure(): Error | undefined {
     return this.#exit.closeFailure;
   }
@@ -378,7 +392,8 @@ export class MerganserNode {
     if (members !== undefined) {
       this.#parts.replicator.membership.savedMembers.load(members);
       stored.members.awaited = members.awaited ?? [];
-      // The earlier run was still waiting for data, so the folder may have only a part. `--join none` accepts that.
+      // If the previous run was still waiting for a member's data, the folder may be incomplete, so do not rely on it.
+      // With `--join none` (an empty `join`), the operator accepts the folder as it is.
       if (stored.members.awaited.length > 0 && this.#options.join?.length !== 0) this.#parts.hasOwnData = false;
       return;
     }
@@ -439,7 +454,8 @@ export class MerganserNode {
     const isSavedOrFailed = (): boolean => {
       if (journal.synced.covers(vv) || journal.status.problem !== undefined) return true;
       if (this.#exit.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.name} is stopping`);
-      // Requested again in each step, so that the journal makes no pauses while a large group takes several runs.
+      // Repeat the request after each step. A large restore takes the journal several writes, and it would otherwise
+      // pause between them.
       journal.requestSync();
       return false;
     };
@@ -474,7 +490,7 @@ export class MerganserNode {
     }
   }
 
-  /** Resolves before the node closes its listener, so that the request can be answered. Errors: those of `leave`. */
+  /** `leave` for an HTTP request. Resolves before the listener closes, so that the response can still be sent. */
   #leaveOnRequest(force: boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#exit.leave(HAND_OVER_MS, force, resolve).catch((error: Error) => {

@@ -18,15 +18,18 @@ import { realTimers } from './timers.js';
 const FOLDER = 'objects';
 const MEMORY_SHARE = 1 / 8;
 /**
- * A node keeps one object of a backing store cached for every so many bytes of its memory limit: 65,536 objects with 1
- * GiB. The metadata of an object takes about a tenth of these bytes.
+ * The memory limit divided by this number gives `maxCached`: 65,536 objects for 1 GiB. The metadata of a full cache
+ * then takes about a tenth of the memory limit.
  */
 const BYTES_PER_CACHED = 16_384;
-/** The disk keeps this many slices per cached object, because their entries are small and large objects have many. */
+/**
+ * The disk cache holds up to `maxCached` times this many slices (pieces of objects). Its limit is higher because a
+ * large object has many slices, and the entry for a slice takes little memory.
+ */
 const SLICES_PER_CACHED = 4;
 /** The pause between two rounds of maintenance, which fetch missing contents of objects and remove unused ones. */
 const MAINTENANCE_MS = 60_000;
-/** The pause after each look for lost nodes and changed documents. */
+/** The pause between calls of `Objects.follow`, which takes over lost nodes' uploads and saves changed documents. */
 const FOLLOW_MS = 1_000;
 
 export interface OpenedStorage {
@@ -38,7 +41,7 @@ export interface OpenedStorage {
   readonly maxCached: number;
 }
 
-/** Errors: BAD_CONFIG, DISK_FAILED. */
+/** Opens the backing stores, and the local storage for the bytes of objects. Errors: BAD_CONFIG, DISK_FAILED. */
 export async function openObjectStorage(options: ResolvedOptions): Promise<OpenedStorage> {
   const { data, maxMemory, objectsMemory = maxMemory * MEMORY_SHARE, objectsDisk = Number.POSITIVE_INFINITY } = options;
   const backed = await openBackingStores(options);
@@ -74,7 +77,7 @@ export function runObjectStorage(objects: Objects, errors: InternalErrors, isRea
   };
 }
 
-/** Runs a task again and again, with a pause before each run, also after errors. Returns a function that ends this. */
+/** Runs `task` repeatedly, with a pause before each run, and continues after errors. Returns a stop function. */
 function repeat(pauseMs: number, errors: InternalErrors, task: () => Promise<void>): () => void {
   let isStopped = false;
   let cancelPause = realTimers.after(pauseMs, run);

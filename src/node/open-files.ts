@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { MerganserError } from '../base/error.js';
 
-/** Files for everything except accepted connections. */
+/** File descriptors reserved for other uses than incoming connections, such as the data folder and dialled peers. */
 const RESERVED_FILES = 64;
 /** Share of the connections that clients may take. The rest is for other nodes and for administration. */
 const CLIENT_SHARE = 0.9;
@@ -25,7 +25,7 @@ function openFileLimit(): number {
   }
 }
 
-/** The number of connections of all kinds. With a very low limit, half of the files are reserved. */
+/** The limit for incoming connections of all kinds. At most half of the descriptors are reserved for other uses. */
 function socketLimit(): number {
   const files = openFileLimit();
   return files - Math.min(RESERVED_FILES, Math.ceil(files / 2));
@@ -36,7 +36,7 @@ export function clientLimit(): number {
   return Math.floor(socketLimit() * CLIENT_SHARE);
 }
 
-/** Refuses connections to a server while too many are open, also those that further ports pass on to it. */
+/** Enforces `socketLimit` on a server, including the connections that the node's other ports hand over to it. */
 export class OpenFiles {
   readonly #limit = socketLimit();
   #refusedAt = Number.NEGATIVE_INFINITY;

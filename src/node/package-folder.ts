@@ -6,11 +6,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export const PACKAGE_FOLDER: string = packageAround(folderOf(import.meta.url));
+export const PACKAGE_FOLDER: string = findPackageFolder(folderOf(import.meta.url));
 
 /**
- * The release that this process runs. Read at its start, because an upgrade replaces the files under a running process.
- * `unknown` if an application contains the code without the package.
+ * The version of Merganser that this process runs. It is read once at startup, because an upgrade may replace
+ * package.json while the process runs. It is `unknown` if an application has bundled the code without that file.
  */
 export const RELEASE: string = releaseIn(PACKAGE_FOLDER);
 
@@ -21,13 +21,16 @@ function releaseIn(folder: string): string {
   return name === 'merganser' && version !== undefined ? version : 'unknown';
 }
 
-/** @param url the URL of this module; undefined if a bundler has combined an application into one CommonJS file */
+/**
+ * The folder of this module, or the folder of the executable if the module has no file URL.
+ * @param url `import.meta.url`, which is undefined in a CommonJS bundle
+ */
 function folderOf(url: string | undefined): string {
   return url?.startsWith('file:') === true ? dirname(fileURLToPath(url)) : dirname(process.execPath);
 }
 
 /** The nearest folder with a package.json, from `folder` upwards; the root folder if there is none. */
-function packageAround(folder: string): string {
+function findPackageFolder(folder: string): string {
   const above = dirname(folder);
-  return above === folder || existsSync(join(folder, 'package.json')) ? folder : packageAround(above);
+  return above === folder || existsSync(join(folder, 'package.json')) ? folder : findPackageFolder(above);
 }

@@ -8,9 +8,9 @@ import { type ListenAddress, urlHost, WILDCARD_HOSTS } from './config.js';
 
 export interface NetworkSettings {
   readonly listening: ListenAddress | undefined;
-  /** Undefined if not set. Empty if the node only dials others. */
+  /** The addresses at which other nodes should dial this node. Undefined if not set; empty if it only dials others. */
   readonly advertise: readonly string[] | undefined;
-  /** URLs. Undefined if not set. Empty if the node is meant to stay alone. */
+  /** The URLs of the nodes to join. Undefined if not set; empty if the node is meant to stay alone. */
   readonly join: readonly string[] | undefined;
   /** Whether the member table contains another node. */
   readonly hasMembers: boolean;
@@ -22,7 +22,7 @@ export function reachabilityProblems({ listening, advertise, join, hasMembers }:
   const { host, port } = listening;
   const isLocal = isLoopback(host);
   const problems: string[] = [];
-  // Without a scheme, because the node may require encryption after the change.
+  // The address that the messages suggest. It has no scheme, because following the advice may turn on TLS.
   const address = urlHost({ host: isLocal ? ownHost() : hostForOthers(host), port });
   const expectsOthers = hasMembers || (join ?? []).length > 0;
   if (advertise === undefined && WILDCARD_HOSTS.has(host) && expectsOthers)
@@ -60,7 +60,7 @@ export function hostForOthers(host: string): string {
 /** The names and IP addresses at which a listener of this machine can be reached. */
 export function hostsOf({ host }: ListenAddress): string[] {
   const interfaces = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
-  // Without link-local IPv6 addresses: they need the name of an interface, which a URL cannot contain.
+  // Leave out link-local IPv6 addresses (`scopeid` is not 0): they need an interface name, which a URL cannot contain.
   const reachable = interfaces.filter(({ family, scopeid }) => family === 'IPv4' || scopeid === 0);
   const own = WILDCARD_HOSTS.has(host) ? reachable.map(({ address }) => address) : [host];
   return ['localhost', '127.0.0.1', '::1', hostname(), ...own];

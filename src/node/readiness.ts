@@ -54,10 +54,10 @@ import { isRedundant, type SeedStatus } from './status.js';
 import type { Timers } from './timers.js';
 
 /** After this many attempts, a seed counts as unreachable. */
-const ATTEMPTS = 3;
+const MAX_ATTEMPTS = 3;
 /** Interval at which a changed `reason` is logged. */
 const LOG_MS = 3_000;
-/** Interval of `noteLateSuppliers`, which examines all peers. */
+/** `noteLateSuppliers` examines all peers, so it runs at most once in this interval. */
 const LATE_CHECK_MS = 500;
 /** The states in which a member that has become ready still serves. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
@@ -104,7 +104,10 @@ export interface ReadinessOptions {
   readonly hasOwnData: () => boolean;
   /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
   readonly membersAhead: () => readonly string[];
-  /** Whether a member has started before this node, and before all processes whose writes this node has. */
+  /**
+   * Whether the member started before this node, and before every process that wrote this node's data. Such an *older*
+   * member may have data from before this node's start.
+   */
   readonly predatesData: (node: string) => boolean;
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
@@ -120,7 +123,7 @@ export interface ReadinessOptions {
   readonly awaitsActorReuse: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
-  /** The problem of this node if it is the only one without memory for writes; otherwise undefined. */
+  /** Describes this node's lack of memory. Undefined if it has memory for writes, or if another member is full too. */
   readonly soleMemoryShortage: () => string | undefined;
   /** The progress of the data transfer; undefined if there is none. */
   readonly transfer: () => string | undefined;
@@ -139,11 +142,12 @@ export class Readiness {
   #isSearching = true;
   /** Whether a serving member has sent all its data. Stays true if that member is lost afterwards. */
   #isSupplied = false;
-  /** The members that have sent all their data after the node became ready, and when that was last checked. */
+  /** For `lateTransfer`: the older members that have sent all their data since this node became ready. */
   readonly #lateSuppliers = new Set<string>();
-  #lateSuppliersAt = Number.NEGATIVE_INFINITY;
+  /** When `noteLateSuppliers` last examined the peers. */
+  #lateCheckAt = Number.NEGATIVE_INFINITY;
   /** The older members that have begun a bulk transfer after the node became ready, and have not finished it. */
-  readonly #lateSenders = new Set<string>();
+  readonly #unfinishedLateSenders = new Set<string>();
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
@@ -163,8 +167,9 @@ export class Readiness {
   }
 
   /**
-   * Why a node that serves must not be relied on yet; otherwise undefined. It became ready without any data, and an older
-   * member has appeared since and sends its data. Example: `eu` was paused while `us` restarted.
+   * Describes a *late transfer* in progress; undefined if there is none. It happens when this node took itself for the
+   * first node and became ready without data, and an older member appears afterwards. Example: `eu` was paused while
+   * `us` restarted. `us` keeps serving, but reports itself as not ready until the data of `eu` has arrived.
    */
   get lateTransfer(): string | undefined {
     const { membersAhead, peers, predatesData, transfer } = this.#options;
@@ -173,22 +178,26 @@ export class Readiness {
       ({ node, state }) => state === 'syncing' && !this.#lateSuppliers.has(node) && predatesData(node),
     );
     if (sender !== undefined) return transfer() ?? `waiting for the data of ${sender.node}`;
-    const lost = [...this.#lateSenders].find(
+    // No transfer is running. Look for a transfer that was interrupted while its sender still had writes to send.
+    const lost = [...this.#unfinishedLateSenders].find(
       (node) => predatesData(node) && membersAhead().includes(node) && !this.#peersThatSentAll().has(node),
     );
     return lost && describeLostSender(lost);
   }
 
-  /** Notes the members whose late transfer has begun or ended. Their reconnects after its end are ordinary ones. */
+  /**
+   * Records which late transfers have begun and which are complete, so that `lateTransfer` does not mistake an ordinary
+   * reconnect for another late transfer. Called after each step of the driver once the node is ready.
+   */
   noteLateSuppliers(now: number): void {
-    if (!this.#beganEmpty || now - this.#lateSuppliersAt < LATE_CHECK_MS) return;
-    this.#lateSuppliersAt = now;
+    if (!this.#beganEmpty || now - this.#lateCheckAt < LATE_CHECK_MS) return;
+    this.#lateCheckAt = now;
     for (const { node, state, arriving } of this.#options.peers()) {
       if (this.#lateSuppliers.has(node) || !this.#options.predatesData(node)) continue;
       if (state === 'live') {
         this.#lateSuppliers.add(node);
-        this.#lateSenders.delete(node);
-      } else if (arriving !== undefined) this.#lateSenders.add(node);
+        this.#unfinishedLateSenders.delete(node);
+      } else if (arriving !== undefined) this.#unfinishedLateSenders.add(node);
     }
   }
 
@@ -210,6 +219,7 @@ export class Readiness {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
       if (this.isReady) this.#settle(undefined);
+      // Calling `stop` again rejects the new waiter.
       else if (this.#isStopped) this.stop();
       else this.update();
     });
@@ -235,7 +245,8 @@ export class Readiness {
     if (this.isReady || !this.#hasBegun) return;
     this.#isSupplied ||= this.#liveServingMembers().some((node) => this.#options.hasCaughtUpWith(node));
     const searchBlocker = this.#searchBlocker();
-    // Others take the end of a search for "there is no data", so a supplied node announces it only by becoming ready.
+    // Other joining nodes read the end of a search as "the cluster has no data". A supplied node has found data, so it
+    // keeps reporting a search until it is ready.
     const isSearching = searchBlocker !== undefined || this.#isSupplied;
     if (isSearching !== this.#isSearching) {
       this.#isSearching = isSearching;
@@ -278,7 +289,7 @@ export class Readiness {
     this.#cancelTimers.push(this.#options.timers.after(ms, run));
   }
 
-  /** Logs why the node is not ready yet, and each later reason. */
+  /** Logs `reason` every LOG_MS, unless it equals `previous`, the reason at the last check. */
   #logPeriodically(previous?: string): void {
     this.#after(LOG_MS, () => {
       if (this.reason !== previous) this.#options.log(this.reason);
@@ -304,15 +315,18 @@ export class Readiness {
     return this.#options.members().flatMap(({ node, state }) => (SERVING.has(state) ? [node] : []));
   }
 
-  /** The peers that have sent all data that they had when their link began, which `PeerStatus` calls live. */
+  /** The peers that have sent all data that they had when their link opened. Until then, a peer is `syncing`. */
   #peersThatSentAll(): ReadonlySet<string> {
     return new Set(this.#options.peers().flatMap(({ node, state }) => (state === 'live' ? [node] : [])));
   }
 
-  /** The serving members among them. One that was still joining when its link began may have received more since. */
+  /**
+   * The serving members among `#peersThatSentAll`. This node may still lack their data: a member that was itself
+   * joining when the link opened has received more since. `update` therefore also checks `hasCaughtUpWith`.
+   */
   #liveServingMembers(): string[] {
     const peersThatSentAll = this.#peersThatSentAll();
-    // After a broken link, the member table can still doubt a member whose data has just arrived.
+    // Accept `suspect` and `down` too: after a reconnect, a member's data can arrive before its state is corrected.
     const serves = ({ state }: JoiningMember): boolean => SERVING.has(state) || state === 'suspect' || state === 'down';
     return this.#options
       .members()
@@ -371,17 +385,18 @@ export class Readiness {
         // The seed's data arrives over the other connection.
         return this.#peersThatSentAll().size > 0 ? undefined : `dialling ${url} again`;
       case 'sending': {
-        // A seed that refuses this node is in this phase at the beginning of each attempt.
+        // Include the previous error, because even a seed that refuses this node begins each attempt in this phase.
         const earlier = trouble === undefined ? '' : `; the attempt before ended with ${trouble}`;
         return `waiting for the data of ${url}${earlier}`;
       }
       case 'unanswered':
-        // Also with own data: the seed may have the only copy of newer writes, and an orchestrator would stop it next.
+        // Wait even with own data. The seed may have the only copy of newer writes, and in a rolling restart the
+        // orchestrator would stop the seed as soon as this node is ready.
         return `${url} accepts connections and has not answered yet`;
       case 'starting':
         return this.#isSupplied || this.#options.hasOwnData() ? undefined : `waiting for ${url}, which is starting`;
       case 'unreachable':
-        return failures >= ATTEMPTS || this.#hasReceivedNothingForJoinMs ? undefined : `dialling ${url}`;
+        return failures >= MAX_ATTEMPTS || this.#hasReceivedNothingForJoinMs ? undefined : `dialling ${url}`;
       case 'retrying':
         return `dialling ${url} again`;
       // The last two phases matter only while the node lacks the data.
@@ -395,7 +410,7 @@ export class Readiness {
     }
   }
 
-  /** What must still happen after the search for data. */
+  /** Steps 5 to 7: why the node still waits after its search for data; undefined if it is ready. */
   #blockerAfterSearch(): string | undefined {
     const { buildsIndexes, hasOwnData, searching, awaitsActorReuse } = this.#options;
     // Step 5: other joining nodes.
@@ -407,7 +422,7 @@ export class Readiness {
     return buildsIndexes() ? 'building the indexes of collections' : this.#memoryBlocker();
   }
 
-  /** Step 7. The node does not wait if it may be needed: no member that keeps running could serve in its place. */
+  /** Step 7: waits for free memory, but only if the node has no own data and another member can serve in its place. */
   #memoryBlocker(): string | undefined {
     const { hasOwnData, members, peers, soleMemoryShortage } = this.#options;
     const isUp = (member: string): boolean => peers().some(({ node, state }) => node === member && state !== 'down');
@@ -429,12 +444,13 @@ function describeLostSender(node: string): string {
   return `the link to ${node} was lost before its data had arrived: ${remedy}. ${lastResort}`;
 }
 
-/** How far the contact with a seed has come. */
+/** The state of the connection to a seed. */
 type SeedPhase =
   /** All its data has arrived. */
   | 'sentAll'
   /** The connection was closed, because the two nodes have another one. */
   | 'duplicate'
+  /** It is connected, and not all its data has arrived yet. */
   | 'sending'
   /** It accepts connections, and has not answered on them. */
   | 'unanswered'
@@ -457,6 +473,6 @@ function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus): SeedP
   if (isSilent) return 'unanswered';
   if (code === 'NOT_READY') return 'starting';
   if (code === undefined || UNREACHABLE_CODES.has(code)) return 'unreachable';
-  if (code === RETRIED_CODE && failures < ATTEMPTS) return 'retrying';
+  if (code === RETRIED_CODE && failures < MAX_ATTEMPTS) return 'retrying';
   return code === 'PEER_SILENT' ? 'timedOut' : 'refused';
 }

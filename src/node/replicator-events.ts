@@ -10,9 +10,9 @@ import type { InternalErrors } from './internal-errors.js';
 import type { NodeLog } from './log.js';
 import type { NodeOptions } from './node-options.js';
 
-/** The events that are logged as errors and as warnings. `PeerEvent` explains them. */
-const ERRORS: ReadonlySet<PeerEvent> = new Set(['different', 'diverged']);
-const WARNINGS: ReadonlySet<PeerEvent> = new Set([
+/** Logged as errors: a replica is damaged (`different`), or a restarted process has reused dots (`diverged`). */
+const ERROR_EVENTS: ReadonlySet<PeerEvent> = new Set(['different', 'diverged']);
+const WARNING_EVENTS: ReadonlySet<PeerEvent> = new Set([
   'down',
   'refused',
   'evicted',
@@ -28,17 +28,18 @@ export interface EventContext {
   readonly endpoints: Endpoints;
   readonly internalErrors: InternalErrors;
   readonly log: NodeLog;
-  /** Informs the application that the node has ended by itself. */
+  /** The application's callback for the end of this incarnation. Called here after an eviction. */
   readonly ended: NodeOptions['ended'];
 }
 
 export function handleEvent(context: EventContext, { event, node, link, code, message }: ReplicatorEvent): void {
   const { endpoints, log } = context;
-  // The store is fenced, and refuses writes, when this node learns of its eviction.
+  // `fenced`: this node has learned of its own eviction, and its store already refuses writes.
   if (event === 'fenced') return stopAsEvicted(context, message);
   if (event === 'refused' && link !== undefined) return endpoints.noteRefusal(link, code ?? 'PEER_LEFT', message);
-  // Another process has the name of this node, or all peers refuse this process: it may not serve clients.
+  // `duplicate`: another process has this node's name, so this process must stop serving clients.
   if (event === 'duplicate') endpoints.disconnectClients();
+  // `rejected`: all peers refuse this process. It serves no clients until a peer admits it again (`accepted`).
   if (event === 'rejected') endpoints.suspendClients();
   if (event === 'accepted') endpoints.resumeClients();
   log[levelOf(event)]({ peer: node, event, ...(code !== undefined && { code }) }, message);
@@ -51,12 +52,12 @@ function stopAsEvicted({ membership, endpoints, internalErrors, log, ended }: Ev
   log.error({ code: 'EVICTED', unsynced }, message);
   endpoints.disconnectClients();
   internalErrors.watch(endpoints.disconnectPeers());
-  // The application may close the node in this callback, which must not happen during a step.
+  // Defer the callback, because the application may close the node in it, which must not happen during a driver step.
   setImmediate(() => ended?.({ reason: 'evicted', unsynced }));
 }
 
 /** The log level for an event of a peer or of this node. */
 function levelOf(event: PeerEvent): 'info' | 'warn' | 'error' {
-  if (ERRORS.has(event)) return 'error';
-  return WARNINGS.has(event) ? 'warn' : 'info';
+  if (ERROR_EVENTS.has(event)) return 'error';
+  return WARNING_EVENTS.has(event) ? 'warn' : 'info';
 }

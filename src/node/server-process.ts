@@ -13,12 +13,12 @@ import { PACKAGE_FOLDER } from './package-folder.js';
 /** The program `merganser` of this package. */
 export const PROGRAM: string = joinPaths(PACKAGE_FOLDER, 'dist/cli/merganser.js');
 
-const READY_LIMIT_MS = 60_000;
+const READY_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** A request that is not answered within this time is repeated. */
-const ANSWER_LIMIT_MS = 1_000;
+/** The timeout of one request to `/readyz`, after which `awaitReady` retries. */
+const REQUEST_TIMEOUT_MS = 1_000;
 /** A process that takes longer to stop is killed. */
-const STOP_LIMIT_MS = 6_000;
+const STOP_TIMEOUT_MS = 6_000;
 /** How many of the last lines of output an error message quotes. */
 const MAX_LINES = 12;
 
@@ -32,7 +32,7 @@ export interface ServerProcessOptions {
   readonly flags?: readonly string[];
   /** Options of Node.js itself. */
   readonly nodeFlags?: readonly string[];
-  /** Path of the program `merganser`; that of this package by default. */
+  /** The path of the program `merganser`; PROGRAM by default. */
   readonly program?: string;
 }
 
@@ -75,11 +75,11 @@ export class ServerProcess {
 
   /** Resolves when the node serves clients. Errors: NOT_READY if it takes too long, or the process has ended. */
   async awaitReady(): Promise<void> {
-    const deadline = performance.now() + READY_LIMIT_MS;
+    const deadline = performance.now() + READY_TIMEOUT_MS;
     let answer = 'none';
     while (performance.now() < deadline && !this.#hasEnded) {
       try {
-        const response = await readLocalNode(`${this.#url}/readyz?verbose`, ANSWER_LIMIT_MS);
+        const response = await readLocalNode(`${this.#url}/readyz?verbose`, REQUEST_TIMEOUT_MS);
         answer = await response.text();
         if (response.ok) return;
       } catch {
@@ -105,7 +105,7 @@ export class ServerProcess {
 
   /** Stops the node gracefully, or kills it if that takes too long. Resolves when the process has ended. */
   async stop(): Promise<void> {
-    const killTimer = setTimeout(() => this.signal('SIGKILL'), STOP_LIMIT_MS);
+    const killTimer = setTimeout(() => this.signal('SIGKILL'), STOP_TIMEOUT_MS);
     await this.end('SIGTERM');
     clearTimeout(killTimer);
   }

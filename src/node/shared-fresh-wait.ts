@@ -1,10 +1,9 @@
 /**
- * Lets many requests share the wait for the writes of the other nodes (`Waits.fresh`). Reads of objects wait in this
- * way before they answer that an object does not exist.
+ * Batches calls of `Waits.catchUp`, which requests each member's version vector and waits until this node has those
+ * writes. A read of an object waits like this before it answers that the object does not exist.
  *
- * A request cannot join a wait that has begun, because the other nodes may have answered it before the write that the
- * request looks for. So requests gather for the next wait, which begins when the present one ends,
- * or after a short pause.
+ * A request cannot join a wait in progress: the members may have reported their vectors before the write that the
+ * request must see. So requests share the next wait, which begins when the current wait ends or has run for PAUSE_MS.
  *
  * Cost: however many requests wait, one small message to each member per pause or round trip.
  */
@@ -22,17 +21,18 @@ export class SharedFreshWait {
   readonly #waits: Pick<Waits, 'catchUp'>;
   /** Resolves when the next wait may begin. */
   #pause: Promise<unknown> = Promise.resolve();
-  /** The wait that has not begun yet. */
+  /** The next wait, shared by all callers until it begins. */
   #next: Promise<Outcome> | undefined;
 
   constructor(waits: Pick<Waits, 'catchUp'>) {
     this.#waits = waits;
   }
 
-  /** Resolves once this node has what the linked members have now, or after the timeout. Errors: SHUTTING_DOWN. */
+  /** Resolves once this node has the linked members' current writes, or after the timeout. Errors: SHUTTING_DOWN. */
   wait(): Promise<Outcome> {
-    // The turn in between lets a request to a backing store go first.
-    return (this.#next ??= this.#pause.then(() => nextTurn()).then(() => this.#begin()));
+    // Wait one more turn of the event loop, so that a caller's request to a backing store is sent first.
+    this.#next ??= this.#pause.then(() => nextTurn()).then(() => this.#begin());
+    return this.#next;
   }
 
   #begin(): Promise<Outcome> {

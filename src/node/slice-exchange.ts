@@ -10,7 +10,7 @@
  * (access/slice-encryption.ts).
  */
 import { Agent, type IncomingMessage } from 'node:http';
-import { Agent as EncryptingAgent } from 'node:https';
+import { Agent as HttpsAgent } from 'node:https';
 import { finished } from 'node:stream';
 import { onAbort } from '../base/abort.js';
 import { type Cluster, type OtherNode, silentLast } from '../objects/copies.js';
@@ -23,7 +23,7 @@ import { sendToNode } from './http/node-request.js';
 
 /** A request fails after this time without progress. */
 export const SILENCE_MS = 10_000;
-/** After this time, progress no longer extends a request, because a stranger could feign it for ever. */
+/** After this time, progress no longer resets the timeout, because an attacker could trickle bytes for ever. */
 const LONGEST_MS = 600_000;
 /** A silent address is probed at most this often, by a request for a slice that does not exist. */
 const PROBE_MS = 15_000;
@@ -34,7 +34,10 @@ const MAX_CAUSE_BYTES = 400;
 const KEEP_ALIVE = { keepAlive: true, timeout: 2 * SILENCE_MS };
 /** The path of slices at every node. */
 export const SLICES_PATH = '/v1/slices/';
-/** Under this name, a node receives a list of slices in place of a slice. Its receipt lists those that it keeps. */
+/**
+ * A reserved slice name for `keep`. The body of a PUT to this name is a list of slice names, and the response lists the
+ * slices that the receiver keeps.
+ */
 export const KEPT_NAMES = 'kept';
 
 export interface SliceExchangeOptions {
@@ -46,7 +49,7 @@ export interface SliceExchangeOptions {
   /** Whether a node has the backing store of a bucket. By default, none has. */
   readonly canUpload?: Cluster['canUpload'];
   readonly access: AccessControl;
-  /** Called when an address cannot be reached or refuses this node; again only after it has worked. */
+  /** Called when an address is unreachable or refuses this node. Not called again until a request to it has worked. */
   readonly onFailure?: (address: string, cause: string) => void;
 }
 
@@ -62,8 +65,8 @@ export class SliceExchange implements Cluster {
   readonly self: string;
   readonly others: () => readonly OtherNode[];
   readonly #options: SliceExchangeOptions;
-  readonly #agents = { plain: new Agent(KEEP_ALIVE), encrypting: new EncryptingAgent(KEEP_ALIVE) };
-  /** Silent address → its last timeout or probe. */
+  readonly #agents = { plain: new Agent(KEEP_ALIVE), encrypting: new HttpsAgent(KEEP_ALIVE) };
+  /** The silent addresses, each with the time of its last timeout or probe. */
   readonly #silent = new Map<string, number>();
   /** The addresses whose failure was reported. */
   readonly #failing = new Set<string>();
@@ -82,6 +85,7 @@ export class SliceExchange implements Cluster {
     return this.#options.canUpload?.(node, bucket) === true;
   }
 
+  /** Whether all addresses of a node are silent. Also starts the probes that are due. */
   isSilent(node: string): boolean {
     return this.#silent.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilent(address));
   }
@@ -108,16 +112,22 @@ export class SliceExchange implements Cluster {
     return (await this.#put(node, name, sealed)) !== undefined;
   }
 
+  /** Requests that a node keep the named slices, as far as it already has them. Returns the names that it confirms. */
   async keep(node: string, names: readonly string[]): Promise<readonly string[]> {
     const kept = await this.#put(node, KEPT_NAMES, [Buffer.from(names.join())]);
     return kept === undefined || kept.length === 0 ? [] : kept.toString().split(',');
   }
 
-  /** Returns the content of the node's receipt; undefined if there is no valid one. */
+  /**
+   * Sends an encrypted PUT. The node responds with a *receipt*, which proves that it has received this request
+   * (`receiptLabel`). Returns the decrypted receipt; undefined if there is no valid receipt.
+   */
   async #put(node: string, name: string, pieces: readonly Buffer[]): Promise<Buffer | undefined> {
     const { secret } = this.#options.access;
-    // While an operator replaces the secret, the other node may have only one of the two.
+    // Try each secret, identified by its fingerprint: during a rotation, the other node may have only one of them. A
+    // cluster without a secret makes one attempt.
     for (const fingerprint of secret?.fingerprints ?? [undefined]) {
+      // The secrets may have been reloaded during the previous attempt.
       const wasRemoved = fingerprint !== undefined && secret?.fingerprints.includes(fingerprint) === false;
       if (wasRemoved) continue;
       const body = encryptSlice(secret, name, pieces, fingerprint);
@@ -128,12 +138,14 @@ export class SliceExchange implements Cluster {
     return undefined;
   }
 
+  /** Allows a node to evict a slice of a failed upload. Returns whether the node has confirmed the request. */
   async release(node: string, name: string): Promise<boolean> {
     return (await this.#request(node, { name, method: 'DELETE' })) !== undefined;
   }
 
   /**
-   * Tries the addresses of a node in turn. Returns the body of the answer; undefined if none answers, or it refuses.
+   * Tries the addresses of a node until one responds. Returns the body of the response; undefined if no address
+   * responds, or if the status is not 200.
    */
   async #request(node: string, request: SliceRequest): Promise<Buffer | undefined> {
     for (const address of silentLast(this.#options.addressesOf(node), (one) => this.#checkSilent(one))) {
@@ -146,26 +158,26 @@ export class SliceExchange implements Cluster {
     return undefined;
   }
 
-  /** Returns the body of the answer; undefined if the node refuses. Throws if the node does not answer in time. */
+  /** Returns the body of the response; undefined if the status is not 200. Throws on a timeout or connection error. */
   async #requestAt(address: string, { name, method, body, signal }: SliceRequest): Promise<Buffer | undefined> {
     const { access } = this.#options;
     const url = httpUrlAt(address, SLICES_PATH + name);
     const agent = url.protocol === 'https:' ? this.#agents.encrypting : this.#agents.plain;
     const authorise = (channel: string): string | undefined =>
       access.secret && administratorHeader(access.secret, { method, target: url.pathname, channel });
-    const ended = new AbortController();
+    const controller = new AbortController();
     const timer = setTimeout(() => {
       this.#reportFailure(address, 'it does not answer; check its --advertise');
       this.#silent.set(address, performance.now());
-      ended.abort();
+      controller.abort();
     }, SILENCE_MS).unref();
     const deadline = performance.now() + LONGEST_MS;
     const noteProgress = (): void => {
       if (performance.now() < deadline) timer.refresh();
     };
-    const unfollow = signal && onAbort(signal, () => ended.abort());
+    const removeAbortListener = signal && onAbort(signal, () => controller.abort());
     try {
-      const request = { method, agent, body, signal: ended.signal, authorise, onInterim: noteProgress };
+      const request = { method, agent, body, signal: controller.signal, authorise, onInterim: noteProgress };
       const answer = await sendToNode(url, request, () => access.peerTls);
       this.#silent.delete(address);
       const content = await contentOf(answer, noteProgress);
@@ -174,11 +186,11 @@ export class SliceExchange implements Cluster {
       else this.#failing.delete(address);
       return answer.statusCode === 200 ? content : undefined;
     } catch (error) {
-      if (!ended.signal.aborted) this.#reportFailure(address, (error as Error).message);
+      if (!controller.signal.aborted) this.#reportFailure(address, (error as Error).message);
       throw error;
     } finally {
       clearTimeout(timer);
-      unfollow?.();
+      removeAbortListener?.();
     }
   }
 
@@ -189,9 +201,9 @@ export class SliceExchange implements Cluster {
 }
 
 /**
- * A receipt is encrypted like a slice, with this label, so only a node with the secret can make it. It names
- * its node, because a stranger at the address of a stopped node could pass the request on to another one. It also names
- * the random beginning of the encrypted slice, so that a recorded receipt confirms no later request.
+ * The label with which a receipt is encrypted. Only a node with the secret can create a receipt. The label includes the
+ * receiver's name, because an attacker at the address of a stopped node could forward the request to another node. It
+ * also includes the random prefix of the encrypted slice, so that an old receipt cannot be replayed.
  */
 export function receiptLabel(slice: string, node: string, encrypted: Buffer): string {
   return `${slice} kept by ${node} after ${encrypted.toString('base64url', 0, ENCRYPTION_BYTES)}`;
@@ -203,7 +215,8 @@ export function receiptLabel(slice: string, node: string, encrypted: Buffer): st
  */
 export function contentOf(message: IncomingMessage, onProgress: () => void): Promise<Buffer | undefined> {
   const announced = Number(message.headers['content-length'] ?? Number.POSITIVE_INFINITY);
-  // One buffer, because chunks can be as short as a byte. Not from the pool, of which a small slice would keep 8 kB.
+  // Copy into one buffer instead of collecting the chunks, which can be as short as one byte each. Bypass the buffer
+  // pool of Node.js, because a small slice would keep a whole 8 kB pool in memory.
   const content = Buffer.allocUnsafeSlow(Math.min(announced, MAX_SEALED_BYTES + ENCRYPTION_BYTES));
   let length = 0;
   return new Promise((resolve) => {

@@ -1,13 +1,13 @@
 /**
- * Translates errors of the WebSocket library into error codes. The library closes such a connection by itself, before
- * the node receives any part of the message.
+ * Translates errors of the WebSocket library into error codes. If a message is too large or malformed, the library
+ * closes the connection by itself, before the node receives any part of the message.
  */
 import type { ErrorCode } from '../base/error.js';
 import type { NodeLog } from './log.js';
 
 export interface SocketError {
   readonly error: string;
-  /** Absent if the connection was just lost. */
+  /** Absent for a network error, as opposed to a violation of the protocol. */
   readonly code?: ErrorCode;
 }
 
@@ -19,7 +19,7 @@ export function socketError(error: Error & { readonly code?: string }): SocketEr
 }
 
 /**
- * Logs why a connection failed. Strangers can connect as often as they like, so their errors are only debug messages.
+ * Logs why a connection failed. Errors of unauthenticated clients get the debug level, so they cannot flood the log.
  * @param isAccepted whether the node has accepted the credentials of the client
  */
 export function logSocketError(

@@ -44,7 +44,7 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
   return [`CONFIG_CONFLICT: ${disputed.size} counters have several scales, ${example}: reset them`];
 }
 
-/** Changes of objects that a backing store lacks for so long are reported. */
+/** An upload to a backing store is reported once it has been pending for this long. */
 const LATE_UPLOAD_MS = 60_000;
 
 /** Problems with the copies and the backing stores of objects. @param now in milliseconds since 1970 */
@@ -94,7 +94,7 @@ function peerProblems(peer: DialledPeer): string[] {
 function linkProblems({ state, dialFailure }: DialledPeer, name: string): string[] {
   const reason = dialFailure === undefined ? '' : `: ${dialFailure.trouble} (${dialFailure.url})`;
   if (state === 'down') return [`${name} is down${reason}`];
-  // A remote peer was never linked: the two nodes may be in networks that cannot reach each other.
+  // A `remote` peer was never linked to this node. That is not reported, because their networks may be separate.
   if (state === 'remote') return [];
   const hasFailedForLong = dialFailure !== undefined && dialFailure.forMs > LASTING_MS;
   return hasFailedForLong ? [`${name} has no link to this node${reason}`] : [];
@@ -157,12 +157,12 @@ function seedProblems(seed: SeedStatus, members: readonly MemberStatus[]): strin
   const isFailing = seed.state !== 'connected' && seed.failures > 0;
   if (!isFailing || isRedundant(seed) || wasRemoved(seed, members)) return [];
   const problem = `seed ${seed.url} is not connected: ${seed.trouble}`;
-  // A seed that has refused the connection with a code still runs.
+  // An error code means that the seed has answered and still runs, so do not suggest removing it.
   if (seed.code !== undefined) return [problem];
   return [`${problem}; if that node is gone for good, remove it from the setting \`join\``];
 }
 
-/** @param conflicts the names that concurrent writes have created as several types */
+/** Reports keys that concurrent writes have created with different types. @param conflicts the names of these keys */
 export function typeProblems(conflicts: readonly string[]): string[] {
   const [first] = conflicts;
   if (first === undefined) return [];
@@ -178,14 +178,15 @@ function wasRemoved({ url }: SeedStatus, members: readonly MemberStatus[]): bool
   return atAddress.length > 0 && atAddress.every(({ state }) => state === 'closed' || state === 'evicted');
 }
 
-/** A node is dialled with or without TLS at the same address. */
+/** Strips `ws:` or `wss:`, because both lead to the same node at an address. */
 function withoutScheme(url: string): string {
   return url.replace(/^wss?:/, '');
 }
 
 /**
- * A node with a full member table ignores the nodes that it does not know yet. Ended nodes stay in the table while a
- * member is away, so that is reported once they take more rows than are free.
+ * Reports a member table that is full or filling up. With a full table, the node ignores new nodes. The table fills up
+ * while a member is down, because the rows of ended nodes are kept until that member returns. The warning begins when
+ * these rows outnumber the free rows.
  */
 export function memberTableProblems({ table, members }: Membership): string[] {
   const { room, size, endedCount } = table;
@@ -199,7 +200,10 @@ export function memberTableProblems({ table, members }: Membership): string[] {
   return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${remedy}`];
 }
 
-/** A joining node reports no lack of memory to its peers, so they cannot tell it from a long transfer. */
+/**
+ * Reports members that have been joining for a long time. Such a member may be too small for the data. This node cannot
+ * distinguish that from a slow transfer, because a joining node does not report a lack of memory to its peers.
+ */
 export function joinerProblems({ members }: Membership): string[] {
   const late = [...members.others()].filter(({ isLateJoiner }) => isLateJoiner);
   return late.map(({ node, region }) => {

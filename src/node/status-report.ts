@@ -14,7 +14,7 @@ import type {
 } from './status.js';
 import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './status-problems.js';
 
-/** The fields that are copied without a change. */
+/** The fields that `nodeStatus` copies unchanged from its `StatusSource`. */
 type Copied =
   | 'node'
   | 'region'
@@ -45,7 +45,7 @@ export interface StatusSource extends Pick<NodeStatus, Copied> {
   readonly problems: readonly string[];
 }
 
-/** Maximum length of the lists of names. */
+/** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;
 
 /** The counts of a node without a listener. */
@@ -113,6 +113,7 @@ function memoryParts(
   connections: Readonly<Record<Purpose, number>>,
 ): MemoryParts {
   const { clients, documents, peers } = connections;
+  // The arena holds the encoded values of registers and map fields. `bytes`, the memory of the store, includes it.
   const values = replica.slots.arena.bytes;
   const other = Math.max(0, processBytes - bytes - clients - documents - peers);
   return { keys: bytes - values, values, clients, documents, peers, other };

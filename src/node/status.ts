@@ -41,8 +41,8 @@ export interface NodeMemory {
   /** Values of registers that were moved to the data folder because memory is short. */
   readonly diskBytes: number;
   /**
-   * The limit that is closest: the JavaScript heap or the memory of the process. `usedBytes` excludes garbage where
-   * possible.
+   * Which limit is closer to being reached: the limit of the JavaScript heap, or of the whole process. `usedBytes` and
+   * `limitBytes` refer to that limit. `usedBytes` excludes garbage where possible.
    */
   readonly kind: MemoryUse['kind'];
   readonly usedBytes: number;
@@ -78,7 +78,7 @@ export interface SnapshotsStatus {
 export interface SeedStatus {
   readonly url: string;
   readonly state: 'dialling' | 'connected' | 'waiting';
-  /** Whether all data that it had at the first contact has arrived. */
+  /** Whether this node has received all data that the seed had at their first contact. */
   readonly synced: boolean;
   /** Number of attempts and connections that have ended since the seed last sent all its data. */
   readonly failures: number;
@@ -91,8 +91,8 @@ export interface SeedStatus {
 }
 
 /**
- * Whether the connection to a seed was closed because another one connects the two nodes, or because the seed is this
- * node.
+ * Whether the connection to a seed was closed as unnecessary: the two nodes already have a link, or the seed is this
+ * node itself.
  */
 export function isRedundant({ code }: SeedStatus): boolean {
   return code === 'DUPLICATE_LINK' || code === 'SELF_LINK';
@@ -103,7 +103,7 @@ export const LASTING_MS = 3_000;
 
 /** Why this node cannot connect to a peer. */
 export interface DialFailure {
-  /** The address that it dials. */
+  /** The URL that this node dials. */
   readonly url: string;
   /** CONNECT_FAILED if the peer cannot be reached; otherwise the reason why one of the two refuses the connection. */
   readonly code: string;
@@ -130,9 +130,9 @@ export const DRAINED = 'drained: it serves no clients, and another node has all 
 /** The certificate as operators see it. */
 export interface CertificateStatus {
   readonly fingerprint: string;
-  /** Undefined if the node issues it by itself. */
+  /** The path of the certificate file; undefined if the node has issued its own certificate. */
   readonly file: string | undefined;
-  /** The end of its validity, in milliseconds since 1970. */
+  /** When the certificate expires, in milliseconds since 1970. */
   readonly until: number;
 }
 
@@ -180,7 +180,7 @@ export interface NodeStatus {
   readonly expiringKeys: number;
   /** Number of keys that have expired since the node started. */
   readonly expiredKeys: number;
-  /** Number of removed keys and elements that are still recorded, because a member may not know of the removal. */
+  /** Number of tombstones of keys and elements, which are kept until every member has seen the removal. */
   readonly removals: number;
   /** Number of keys per type. */
   readonly keysByType: Readonly<Record<string, number>>;
@@ -194,8 +194,8 @@ export interface NodeStatus {
     readonly editors: number;
     readonly documents: number;
     /**
-     * Operations that clients wrote here, and their size as received, without the names of keys, which cross a
-     * connection only once.
+     * The number of write operations from clients, and their size as received. The size excludes key names, because a
+     * client sends each name only once per connection.
      */
     readonly writes: number;
     readonly writeBytes: number;
@@ -211,7 +211,7 @@ export interface NodeStatus {
   readonly members: readonly MemberStatus[];
   /** Names that concurrent writes have created as several types. */
   readonly typeConflicts: readonly string[];
-  /** Counters that concurrent writes have given different scales. */
+  /** Counters to which concurrent writes have given different scales (numbers of decimal places). */
   readonly scaleConflicts: readonly string[];
   /** The number of this node's last write (its last dot). */
   readonly dot: number;
@@ -220,7 +220,7 @@ export interface NodeStatus {
 /** The status with optional details: the version vector, and the digest of all data. */
 export type DetailedStatus = NodeStatus & Partial<ExactDigest>;
 
-/** The state of a node that is not ready, which is also the name of the field with the reason. */
+/** Classifies a node that is not ready. The result is also the name of the `NodeStatus` field with the reason. */
 export function unreadyState({
   joining,
   stopping,

@@ -3,7 +3,7 @@ import { MAX_TIMER_MS } from '../base/limits.js';
 
 export interface Timers {
   /**
-   * Runs `task` once after `ms`, but after 24 days at the latest. Returns a function that cancels it.
+   * Runs `task` once after `ms`. The delay is capped at 24 days, the limit of `setTimeout`. Returns a cancel function.
    * @param keepsAlive whether the process must not end before the task has run; false by default
    */
   after(ms: number, task: () => void, keepsAlive?: boolean): () => void;

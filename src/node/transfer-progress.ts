@@ -13,15 +13,17 @@ export function describeTransfer(peers: readonly PeerStatus[], pending: number):
     if (postponed) return [`OUT_OF_MEMORY: no memory for the data of ${node}`];
     if (arriving === undefined) return [];
     const { cells, expected, bytes } = arriving;
-    // Writes during the transfer add to the expected number.
+    // Cap at 99 %, because writes during the transfer can make `cells` exceed the number that the sender announced.
     const percent = Math.min(99, Math.floor((100 * cells) / Math.max(1, expected)));
     const megabytes = (bytes / 1e6).toFixed(1);
-    return [`receiving ${percent} % (${count(cells)} of ${count(expected)} keys, ${megabytes} MB) from ${node}`];
+    return [
+      `receiving ${percent} % (${formatCount(cells)} of ${formatCount(expected)} keys, ${megabytes} MB) from ${node}`,
+    ];
   });
-  if (pending > 0) parts.push(`merging ${count(pending)} keys`);
+  if (pending > 0) parts.push(`merging ${formatCount(pending)} keys`);
   return parts.length > 0 ? parts.join('; ') : undefined;
 }
 
-function count(n: number): string {
+function formatCount(n: number): string {
   return n.toLocaleString('en-US');
 }

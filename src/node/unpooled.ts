@@ -1,9 +1,9 @@
 /**
- * Node.js cuts small buffers out of pools, of 8 KiB in Node.js 20 and 64 KiB in Node.js 26. One kept buffer keeps its
- * whole pool, so many of them can take a thousand times the memory that a budget counts for them.
+ * Node.js allocates small buffers as views of a shared pool: 8 KiB in Node.js 20, 64 KiB in Node.js 26. Retaining one
+ * such buffer keeps the whole pool in memory, which can be a thousand times the size that a memory budget counts.
  */
 
-/** The bytes in memory of their own. Copies them only if they are part of a larger buffer. */
+/** Returns a buffer that is safe to retain: a copy if `bytes` is a view of a larger allocation, otherwise `bytes`. */
 export function unpooled(bytes: Buffer): Buffer {
   if (bytes.length === bytes.buffer.byteLength) return bytes;
   const copy = Buffer.allocUnsafeSlow(bytes.length);

@@ -24,7 +24,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The names of `WaitOptions`. */
+/** The keys of `WaitOptions`, with which `checkKnown` rejects unknown options. */
 export const WAIT: Readonly<Record<keyof WaitOptions, true>> = { timeoutMs: true, signal: true };
 
 export interface VerifyOptions extends WaitOptions {
@@ -59,7 +59,7 @@ export interface Verification {
   readonly share: number;
   /** The first hundred cells that differ, or did before the repair, as far as their names are known. */
   readonly differing: readonly ReadableName[];
-  /** The number of all such cells. */
+  /** The total number of differing cells, including those that `differing` omits. */
   readonly count: number;
   /** Number of cells that the repair changed here. */
   readonly repaired: number;
@@ -70,9 +70,9 @@ const DEFAULT_WAIT_MS = 10_000;
 const DEFAULT_VERIFY_MS = 60_000;
 /** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
 export const RIGHTS_MS = 2_000;
-/** Interval at which such a write is tried again. */
+/** The retry interval of a write that lacks rights. */
 export const RIGHTS_RETRY_MS = 10;
-/** Interval at which all members are asked for their version vectors again. */
+/** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
 const BARRIER_MS = 500;
 /** The number of different cells that a verification lists. */
 const MAX_NAMES = 100;
@@ -116,8 +116,10 @@ export class Waits {
     let requestedAt = Number.NEGATIVE_INFINITY;
     const attempt = (): boolean => {
       const covered = coverage.check();
-      if (covered === 'lost') throw new MerganserError('LOST_WRITES', `no node has ${listOf(coverage.missing)}`);
-      // A missing write of a process that has ended may be lost. Only an answer from every member shows whether it is.
+      if (covered === 'lost')
+        throw new MerganserError('LOST_WRITES', `no node has ${describeMissing(coverage.missing)}`);
+      // If the process that made a missing write has ended, the write may be lost. `coverage` can decide that only from
+      // the current version vectors of all members, so request them with a barrier.
       const mayBeLost = covered === 'not yet' && coverage.lacksEnded;
       if (mayBeLost && performance.now() - requestedAt >= BARRIER_MS) {
         requestedAt = performance.now();
@@ -127,7 +129,7 @@ export class Waits {
       return covered === 'yes';
     };
     const onTimeout = (ms: number): never => {
-      throw new MerganserError('TIMEOUT', `after ${ms} ms this node still lacks ${listOf(coverage.missing)}`);
+      throw new MerganserError('TIMEOUT', `after ${ms} ms this node still lacks ${describeMissing(coverage.missing)}`);
     };
     try {
       await this.#wait(attempt, onTimeout, options);
@@ -136,10 +138,14 @@ export class Waits {
     }
   }
 
-  /** Repeats `work` while it lacks rights or a document of another node. Errors: those of `work`, SHUTTING_DOWN. */
+  /**
+   * Retries `work` while it fails with INSUFFICIENT_RIGHTS: another node must first hand over rights to a bounded
+   * counter, or a document for `Collection.take`. Errors: those of `work`, SHUTTING_DOWN.
+   */
   async retryWithRights<T>(work: () => T, options: WaitOptions): Promise<T> {
     let result: T | undefined;
     const { timeoutMs = RIGHTS_MS } = options;
+    // Lets the store recognise all attempts as coming from the same caller.
     const id = Symbol('waiter');
     const attempt = (): boolean => {
       try {
@@ -150,8 +156,11 @@ export class Waits {
         return false;
       }
     };
-    // In the last attempt, `take` no longer waits for the first document of its query.
-    const onTimeout = (): void => void (result = this.#store.asWaiter({ id, timeoutMs: 0 }, work));
+    // At the timeout, make one last attempt and let its error reach the caller. With `timeoutMs: 0`, `Collection.take`
+    // no longer waits for the first document of its query.
+    const onTimeout = (): void => {
+      result = this.#store.asWaiter({ id, timeoutMs: 0 }, work);
+    };
     await this.#wait(attempt, onTimeout, { ...options, timeoutMs }, RIGHTS_RETRY_MS);
     return result as T;
   }
@@ -197,8 +206,13 @@ export class Waits {
     for (let leftMs = timeoutMs; ;) {
       const began = performance.now();
       let wasMerging = false;
-      await this.waitUntil(() => attempt() || (wasMerging = isMerging()), leftMs);
+      await this.waitUntil(() => {
+        if (attempt()) return true;
+        wasMerging = isMerging();
+        return wasMerging;
+      }, leftMs);
       if (!wasMerging) return;
+      // A merge has interrupted the wait. Save the remaining time, and wait out the merge without a timeout.
       leftMs = Math.max(1, Math.ceil(leftMs - (performance.now() - began)));
       await this.waitUntil(() => attempt() || !isMerging());
     }
@@ -210,7 +224,7 @@ export class Waits {
     return { unreachable };
   }
 
-  /** Like `fresh`, and tells whether the time ran out for a member that had a link. */
+  /** Like `fresh`. In addition, `hasTimedOut` is true if a linked member did not deliver its writes in time. */
   async catchUp(options: WaitOptions): Promise<Fresh & { readonly hasTimedOut: boolean }> {
     const { vv } = this.#store.replica;
     const barrier = this.#replication.beginBarrier();
@@ -244,7 +258,7 @@ export class Waits {
     for (const { fail } of this.#waiting) fail(stoppingError());
   }
 
-  /** Also rejects all later waits, because the driver has stopped and no longer checks their conditions. */
+  /** Like `stop`, but also rejects later waits, because the driver has stopped and no longer checks conditions. */
   close(): void {
     this.#isClosed = true;
     this.stop();
@@ -277,9 +291,10 @@ export class Waits {
         this.#waiting.delete(waiting);
         clearTimeout(timer);
         clearInterval(interval);
-        unfollowSignal?.();
+        removeAbortListener?.();
       };
       const waiting: Waiting = {
+        // A wait with its own interval ignores `check`. It is registered only so that `stop` can reject it.
         attempt: interval === undefined ? attempt : () => false,
         succeed: () => {
           cleanUp();
@@ -291,12 +306,15 @@ export class Waits {
         },
       };
       this.#waiting.add(waiting);
-      const unfollowSignal = signal && onAbort(signal, () => waiting.fail(signal.reason));
+      const removeAbortListener = signal && onAbort(signal, () => waiting.fail(signal.reason));
     }).catch(throwFromCaller);
   }
 }
 
-/** The errors of a wait arise in a timer or in the driver. A new stack leads to the `await` of the application. */
+/**
+ * Rethrows the error of a wait with a new stack trace that leads to the application's `await`. The original trace shows
+ * only the timer or driver step in which the error was created.
+ */
 function throwFromCaller(error: unknown): never {
   throw error instanceof MerganserError && OWN_CODES.has(error.code) ? error.withNewStack() : error;
 }
@@ -305,7 +323,7 @@ function stoppingError(): MerganserError {
   return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
 }
 
-/** For waits that resolve after their timeout as well. */
+/** The `onTimeout` of waits that resolve at their timeout instead of failing. */
 function resolveAnyway(): void {}
 
 function verificationOf({ member: { node, region }, outcome }: RequestedComparison): Verification {
@@ -317,7 +335,7 @@ function verificationOf({ member: { node, region }, outcome }: RequestedComparis
 }
 
 /** Describes missing writes for an error, like `eu@1700000000000 up to 42`. */
-function listOf(missing: readonly TokenDot[]): string {
+function describeMissing(missing: readonly TokenDot[]): string {
   const named = missing.slice(0, MAX_MISSING).map(({ node, incarnation, n }) => `${node}@${incarnation} up to ${n}`);
   return named.join(', ') + (missing.length > MAX_MISSING ? ` and ${missing.length - MAX_MISSING} more` : '');
 }

@@ -12,17 +12,19 @@
 const MAX_SHARE_MS = 25;
 const URGENT_FACTOR = 3;
 
+/** The total time that this process has spent in `runAsBackground`. */
 let backgroundMs = 0;
-/** The time at which the clock stands while background work runs. */
+/** The frozen value of `foregroundNow` while background work runs; undefined at all other times. */
 let stoppedAt: number | undefined;
 
-/** Milliseconds since any point in time, without the time of background work. */
+/** A monotonic clock in milliseconds that does not advance during background work. */
 export function foregroundNow(): number {
   return stoppedAt ?? performance.now() - backgroundMs;
 }
 
 /** Runs synchronous work that must not enlarge the share of other background work. */
 export function runAsBackground<T>(work: () => T): T {
+  // A nested call: the outer call has already stopped the clock.
   if (stoppedAt !== undefined) return work();
   const began = performance.now();
   stoppedAt = began - backgroundMs;
@@ -35,8 +37,10 @@ export function runAsBackground<T>(work: () => T): T {
 }
 
 /**
- * Large frames get as much time in a turn as other work took, up to MAX_SHARE_MS. A transfer or backup that competes
- * with writers gets URGENT_FACTOR times as much, because encoding a cell can take longer than writing it.
+ * Returns the milliseconds per turn for work on large frames (big batches of changes that take many turns). It gets as
+ * much time as other work took (`otherMs`), up to MAX_SHARE_MS.
+ * @param isUrgent whether a transfer or backup must outpace writers. It then gets URGENT_FACTOR times as much, because
+ *   encoding a cell can take longer than writing it
  */
 export function shareOfLargeFrames(otherMs: number, isUrgent: boolean): number {
   return Math.min(otherMs, MAX_SHARE_MS) * (isUrgent ? URGENT_FACTOR : 1);

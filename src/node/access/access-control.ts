@@ -25,22 +25,26 @@ import type { ClusterSecret } from './secret.js';
 import { noteRequestCredentials } from './strangers.js';
 import type { Tokens, ValidToken } from './tokens.js';
 
+/** The result of a successful authentication. */
 export interface Identity {
   /** The name of the access token; empty if the node requires none. */
   readonly name: string;
   readonly permissions: Permissions;
   /** The hash of the token, or the fingerprint of the secret. Empty if the node requires no credentials. */
   readonly credential: string;
-  /** Whether the credential has not ended meanwhile. */
+  /** Checks the credential again. Returns false if it has ended since the authentication. */
   isValid(): boolean;
-  /** Calls `end` when the credential ends. Returns a function that cancels the call. */
+  /**
+   * Registers `end` as a callback for the end of the credential. Returns a function that unregisters it.
+   * @param dependant the kind of connection that `end` closes, for the log
+   */
   follow(dependant: Dependant, end: (error: MerganserError) => void): () => void;
 }
 
 /** The sender of a signed S3 request. */
 export interface Signer {
   readonly permissions: Permissions;
-  /** Undefined if the node requires no credentials. */
+  /** The S3 secret key with which the request was signed. Undefined at an open node. */
   readonly secretKey: string | undefined;
 }
 
@@ -53,7 +57,7 @@ const EVERYONE: Identity = {
   follow: () => () => undefined,
 };
 
-/** A line of the log names this many tokens. */
+/** The maximum number of token names in one log line. */
 const MAX_NAMES = 20;
 
 export interface AccessOptions {
@@ -73,7 +77,7 @@ export class AccessControl {
   readonly #proofs = new AdministratorProofs();
   /** The connections that were opened with access tokens. */
   readonly #dependants = new Dependants();
-  /** The identities of accepted HTTP requests, except at an open node. */
+  /** The identity of each authenticated HTTP request, for later checks and the audit log. Empty at an open node. */
   readonly #requesters = new WeakMap<IncomingMessage, Identity>();
   /** The IP addresses from which nodes have proved the secret without TLS. */
   readonly #plainPeers = new Set<string>();
@@ -90,7 +94,7 @@ export class AccessControl {
     this.invitations = new Invitations(() => performance.now());
   }
 
-  /** Begins to watch the files of the credentials, and the tokens if the node requires any. */
+  /** Starts watching the secret and certificate files for changes. With a secret, also watches for expiring tokens. */
   watch(): void {
     this.credentials.watch();
     if (this.secret === undefined) return;
@@ -105,9 +109,11 @@ export class AccessControl {
   }
 
   /**
-   * While the node has an old and a new secret, signs the access tokens with both, so that they outlive the old one.
-   * Logs the tokens that no present secret has signed. Called when the node has the data of its cluster, and after each
-   * change of the secret.
+   * Keeps access tokens valid across a rotation of the secret. A token is valid only if a current secret has signed it,
+   * so while the node has an old and a new secret, this method signs all tokens with both. It also logs the tokens that
+   * have lost their last valid signature.
+   *
+   * Called once the node has received the data of its cluster, and after each change of the secret.
    */
   renewTokens(): void {
     if (this.secret === undefined) return;
@@ -130,7 +136,8 @@ export class AccessControl {
     if (secret === undefined) return { ...certificates?.context };
     return {
       ...certificates?.context,
-      // Nodes prove the secret, so the certificate needs no known name, and an authority only if the operator has one.
+      // Nodes authenticate each other by proving the secret. So skip the host name check, and verify the issuer only if
+      // the operator has configured an authority (`tlsCa`).
       rejectUnauthorized: certificates?.isMutual === true,
       checkServerIdentity: () => undefined,
       // The proof is bound to the keys of the TLS session. In older versions of TLS, a man in the middle can give two
@@ -140,8 +147,8 @@ export class AccessControl {
   }
 
   /**
-   * Whether other nodes must use TLS even on this machine. Without TLS, a program that has taken the address of a
-   * stopped node could pass on the proofs of two nodes, and then use their link itself.
+   * Whether other nodes must use TLS even if they run on this machine. Without TLS, a program that has taken the
+   * address of a stopped node could relay the proofs between two nodes, and then hijack their link.
    */
   get requiresPeerTls(): boolean {
     return this.secret !== undefined && this.credentials.certificates !== undefined;
@@ -152,21 +159,24 @@ export class AccessControl {
     this.#plainPeers.add(withoutIPv6Prefix(address));
   }
 
-  /** Whether this node has accepted a link without TLS, and with the secret, from this IP address. */
+  /**
+   * Whether `notePlainPeer` has recorded this IP address. To prevent downgrade attacks, the dialler checks this before
+   * it falls back to plain text for a peer that used to require TLS.
+   */
   isPlainPeer(address: string): boolean {
     return this.#plainPeers.has(withoutIPv6Prefix(address));
   }
 
   /**
-   * Checks the certificate of another node, if the cluster has an authority (`tlsCa`). Returns the names of the nodes
-   * that the certificate is for; undefined: it is for every node. The connection is closed later if the authority is
-   * replaced. Errors: BAD_CERTIFICATE.
+   * Checks the certificate of another node, if the cluster has an authority (`tlsCa`). Also arranges for the socket to
+   * be closed if that authority is replaced. Returns the node names that the certificate allows, or undefined if any
+   * name is allowed. Errors: BAD_CERTIFICATE.
    */
   admitCertificate(socket: Socket): ReadonlySet<string> | undefined {
     const { certificates } = this.credentials;
     if (certificates?.isMutual !== true) return undefined;
     const peer = socket as TLSSocket;
-    // A resumed session is authorised as well, but may have no certificate.
+    // `authorized` alone is not enough: it is also true for a resumed TLS session, which may have no certificate.
     const certificate = peer.authorized ? peer.getPeerX509Certificate() : undefined;
     if (certificate === undefined || !certificates.hasIssued(certificate))
       throw new MerganserError('BAD_CERTIFICATE', 'other nodes need a certificate from the authority of this cluster');
@@ -207,26 +217,31 @@ export class AccessControl {
     };
   }
 
-  /** The permissions of an HTTP request. Errors: NOT_AUTHENTICATED. */
+  /**
+   * Authenticates an HTTP request, and returns its permissions. Remembers the identity for `recheckRequest`,
+   * `followRequest`, `invite` and `requesterOf`, which must be called afterwards. Errors: NOT_AUTHENTICATED.
+   */
   identifyRequest(request: IncomingMessage): Permissions {
     const identity = this.#identityOf(request);
-    // Skipped at an open node, because an entry takes a thirtieth of the time of a GET request.
+    // An open node skips this bookkeeping, which would take about 3% of the time of a GET request.
     if (identity !== EVERYONE) this.#noteRequester(request, identity);
     return identity.permissions;
   }
 
+  /** Remembers the identity of a request, and exempts its socket from the limit on unauthenticated connections. */
   #noteRequester(request: IncomingMessage, identity: Identity): void {
     this.#requesters.set(request, identity);
     noteRequestCredentials(request.socket, identity);
   }
 
   /**
-   * The permissions of an S3 client, which signs its requests with a secret key that follows from its token. Errors:
-   * NOT_AUTHENTICATED.
+   * Like `identifyRequest`, for an S3 client, which signs its requests with a secret key derived from its access token.
+   * Errors: NOT_AUTHENTICATED.
    *
    * @param name the name of the token; undefined if the request is not signed
    * @param isSignedWith whether the request was signed with this secret key
-   * @param isPresigned anybody may have received a presigned URL, so its connection remains that of a stranger
+   * @param isPresigned whether the signature is part of the URL. Such a URL can be handed to third parties, so the
+   *   connection still counts as unauthenticated (strangers.ts)
    */
   identifySigner(
     request: IncomingMessage,
@@ -235,7 +250,8 @@ export class AccessControl {
     isPresigned: boolean,
   ): Signer {
     if (this.isOpen) return { permissions: UNLIMITED, secretKey: undefined };
-    for (const { valid, secretKeys } of name === undefined ? [] : this.tokens.signers(name)) {
+    const candidates = name === undefined ? [] : this.tokens.signers(name);
+    for (const { valid, secretKeys } of candidates) {
       const secretKey = secretKeys.find(isSignedWith);
       if (secretKey === undefined) continue;
       if (isPresigned) this.#requesters.set(request, this.#identityWith(valid));
@@ -246,8 +262,8 @@ export class AccessControl {
   }
 
   /**
-   * Checks the credentials of an identified request again when its body has arrived: they may have ended, and a proof
-   * of the secret covers the body. Errors: NOT_AUTHENTICATED.
+   * Checks an identified request again once its body has arrived. The credential may have ended meanwhile. Also, a
+   * proof of the secret includes a digest of the body, which can only be verified now. Errors: NOT_AUTHENTICATED.
    */
   recheckRequest(request: IncomingMessage, body: string | Uint8Array): void {
     const { authorization = '' } = request.headers;
@@ -262,10 +278,11 @@ export class AccessControl {
   }
 
   /**
-   * Returns the code of a new invitation. The invitation ends when the secrets of the cluster change, and when the
-   * access token of the request ends. Otherwise a thief could create an invitation now, and use it to get the new
-   * secret later. For the same reason, there are no invitations while the node has an old and a new secret.
-   * Errors: BAD_INVITATION.
+   * Creates an invitation, and returns its one-time code, which a new machine can exchange for the cluster secret.
+   *
+   * The invitation becomes invalid when the secrets change or the requester's access token ends. Otherwise a thief
+   * could create an invitation now, and use it to get the new secret later. For the same reason, invitations are
+   * refused while the node has an old and a new secret. Errors: BAD_INVITATION.
    */
   invite(request: IncomingMessage, ttlMs: number): string {
     const { fingerprints = [] } = this.secret ?? {};
@@ -276,8 +293,8 @@ export class AccessControl {
       );
     const requester = this.#requesters.get(request);
     return this.invitations.create(ttlMs, () => {
-      const isSame = String(this.secret?.fingerprints ?? []) === String(fingerprints);
-      return isSame && requester?.isValid() !== false;
+      const areSecretsUnchanged = String(this.secret?.fingerprints ?? []) === String(fingerprints);
+      return areSecretsUnchanged && requester?.isValid() !== false;
     });
   }
 
@@ -306,22 +323,20 @@ export class AccessControl {
     let cancel: (() => void) | undefined;
     const check = (): void => {
       const valid = this.tokens.valid(name, hash);
-      if (valid !== undefined) checkAt(valid.until);
-      else
-        this.#log.info(
-          { token: name, ended: this.#dependants.end(hash, tokenEnded(name)) },
-          'an access token has ended, and its connections with it',
-        );
+      if (valid !== undefined) return checkAt(valid.until);
+      const ended = this.#dependants.end(hash, tokenEnded(name));
+      this.#log.info({ token: name, ended }, 'an access token has ended, and its connections with it');
     };
+    // Reschedules `check`. `time` is undefined for a token that never expires.
     const checkAt = (time: number | undefined): void => {
       cancel?.();
       cancel = time === undefined ? undefined : this.timers.after(Math.max(1, time - this.tokens.now()), check);
     };
-    // Checks in a later turn, because the end of a connection writes to the store, and watchers must not write.
+    // Defer the check to a later turn: closing a connection writes to the store, and watch callbacks must not write.
     const checkSoon = (): void => checkAt(0);
     const unwatchToken = this.tokens.watch(name, checkSoon);
     const unwatchSecret = this.secret?.watch(checkSoon);
-    // The token can have ended since the node accepted it.
+    // Run a first check, because the token may have ended since the node accepted it. This also sets the expiry timer.
     checkSoon();
     return () => {
       cancel?.();

@@ -4,8 +4,8 @@
  *
  *   Authorization: Merganser TIME NONCE PORT BODY_DIGEST FINGERPRINT PROOF [FINGERPRINT PROOF]
  *
- * A proof covers one request, and is accepted once and for a minute. While a node is stopped, another program of the
- * machine can take its port and receive requests. Their proofs are worthless to it:
+ * A proof covers one request, is valid for a minute, and is accepted only once. While a node is stopped, another
+ * program on the machine can take its port and capture requests. That program cannot misuse their proofs:
  *
  * - The stopped node refuses them when it starts again, because they were made before its start.
  * - Other nodes refuse them, because they are bound to the TLS session (channel.ts), or without TLS to the port.
@@ -19,9 +19,9 @@ import { type ClusterSecret, isEqual } from './secret.js';
 
 /** The scheme in the `Authorization` header. */
 const PROOF_SCHEME = 'Merganser';
-/** How far the clocks of the sender and the node may differ. */
+/** A proof is accepted if its timestamp differs from the node's clock by at most this much, in either direction. */
 const PROOF_MS = 60_000;
-/** How long a nonce is kept. A proof from a clock that is ahead is valid for twice the time. */
+/** How long a nonce is kept. If the sender's clock is ahead, its proof stays valid for up to twice PROOF_MS. */
 const NONCE_MS = 2 * PROOF_MS;
 /** Stands for a port or a body that the proof does not cover. */
 const NOT_COVERED = '-';
@@ -34,13 +34,13 @@ export interface ProvenRequest {
   readonly channel?: string;
   /** The port to which the request is sent; undefined: every node may accept the request. */
   readonly port?: string | undefined;
-  /** The proof covers a text, but not a stream. */
+  /** The proof covers the body only if it is a string. A stream is still unknown when the header is built. */
   readonly body?: string | AsyncIterable<Uint8Array> | undefined;
 }
 
 /**
- * The `Authorization` header of a request. It has a proof with each of the secrets, because the node may not have all
- * of them while an operator replaces one.
+ * Builds the `Authorization` header of a request. It contains one proof per secret, because during a rotation of the
+ * secret the receiving node may have only one of them.
  */
 export function administratorHeader(secret: ClusterSecret, request: ProvenRequest): string {
   const { method = 'GET', target, channel = '', port = NOT_COVERED, body } = request;
@@ -56,13 +56,13 @@ export function administratorHeader(secret: ClusterSecret, request: ProvenReques
 
 /** Checks the proofs that a node receives. */
 export class AdministratorProofs {
-  /** The random numbers of accepted proofs, usually oldest first, and the end of their validity. */
+  /** Detects replays: the nonce of each accepted proof → the time when it may be forgotten. Usually oldest first. */
   readonly #usedNonces = new Map<string, number>();
   readonly #startedAt = Date.now();
 
   /**
-   * Accepts the proof of a request, whose body is checked later. Returns the fingerprint of the secret that it proves.
-   * Errors: NOT_AUTHENTICATED.
+   * Verifies the proof of a request, and returns the fingerprint of the secret that it proves. The body has not arrived
+   * yet, so `checkProvenBody` verifies it later. Errors: NOT_AUTHENTICATED.
    */
   accept(secret: ClusterSecret, { headers, method = '', url = '', socket }: IncomingMessage): string {
     const [, time = '', nonce = '', port = '', digest = '', ...proofs] = words(headers.authorization);
@@ -88,34 +88,42 @@ export class AdministratorProofs {
       throw refusal(
         `the request was sent to port ${port}, and another program relays it to port ${socket.localPort}: use an address with https://, or an access token`,
       );
-    // Needed without TLS only: with TLS, the proof is bound to this session.
-    // A proof from long before the start has passed the check above only if the clock was wrong at the start.
+    // A restart loses `#usedNonces`, so refuse proofs from before the start. TLS needs no such check, because the proof
+    // is bound to the session. A proof dated more than PROOF_MS before the start is accepted: since it has passed the
+    // time check above, `#startedAt` must come from a clock that was wrong.
     const msBeforeStart = this.#startedAt - Number(time);
-    if (channel === '' && msBeforeStart >= 0 && msBeforeStart <= PROOF_MS)
-      throw refusal('this request was sent before the node started');
+    const predatesStart = msBeforeStart >= 0 && msBeforeStart <= PROOF_MS;
+    if (channel === '' && predatesStart) throw refusal('this request was sent before the node started');
     this.#forgetOldNonces(now);
     if (this.#usedNonces.has(nonce)) throw refusal('this request was sent before');
     this.#usedNonces.set(nonce, now + NONCE_MS);
     return proven;
   }
 
+  /** Deletes expired nonces from the front of `#usedNonces`, up to the first one that is still needed. */
   #forgetOldNonces(now: number): void {
     for (const [nonce, until] of this.#usedNonces) {
-      if (until >= now && until <= now + NONCE_MS) return;
+      const hasExpired = until < now;
+      const wasClockSetBack = until > now + NONCE_MS;
+      if (!hasExpired && !wasClockSetBack) return;
       this.#usedNonces.delete(nonce);
-      // The clock was set back, so this proof can become valid again. Its nonce moves behind the others.
-      if (until > now) return void this.#usedNonces.set(nonce, until);
+      if (wasClockSetBack) {
+        // Keep this nonce, because its proof becomes valid again when the clock catches up. Move it to the back, so
+        // that it does not block the deletion of the others.
+        this.#usedNonces.set(nonce, until);
+        return;
+      }
     }
   }
 }
 
-/** Checks that the sender of an accepted proof has sent this body. Errors: NOT_AUTHENTICATED. */
+/** Checks the body against BODY_DIGEST in a header that `accept` has verified. Errors: NOT_AUTHENTICATED. */
 export function checkProvenBody(authorization: string, body: string | Uint8Array): void {
   const [, , , , digest = ''] = words(authorization);
   if (!isEqual(digest, digestOf(body))) throw refusal('another program has changed the body of this request');
 }
 
-/** The fingerprint of the first secret that the sender of a proof has too. */
+/** Returns the first of this node's secret fingerprints that also appears in the request's `Authorization` header. */
 export function sharedFingerprint(secret: ClusterSecret | undefined, { headers }: IncomingMessage): string | undefined {
   return secret?.fingerprints.find((fingerprint) => words(headers.authorization).includes(fingerprint));
 }

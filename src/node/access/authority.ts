@@ -1,7 +1,7 @@
 /**
  * The certificate authority of a cluster. It issues the certificates of nodes that have no certificate file. Its key is
  * derived from the secret of the cluster. Every node therefore has the same authority without any exchange, and a
- * client that trusts it can connect to all nodes, also to later ones.
+ * client that trusts it can connect to all nodes, including nodes that are added later.
  *
  * While an operator replaces the secret, the secret file has two of them. Nodes then use the authority of the last
  * secret in the file, which clients know already.
@@ -16,14 +16,15 @@ const VALID_DAYS = 90;
 const EARLIER_DAYS = 1;
 const CURVE = 'prime256v1';
 
+/** A certificate and its private key, both in PEM format. */
 export interface Issued {
-  /** In the PEM format. */
   readonly cert: string;
   readonly key: string;
 }
 
-/** The certificates of the authorities of all secrets, for clients. */
+/** Returns the self-signed root certificates that clients must trust, one per secret, as concatenated PEM. */
 export async function authorityCertificates(secret: ClusterSecret): Promise<string> {
+  // Imported lazily, because its ASN.1 library is slow to load.
   const { certify } = await import('./x509.js');
   return secret.fingerprints
     .map((fingerprint) => {
@@ -59,7 +60,7 @@ function authorityName(fingerprint: string): string {
 /** Derives the private key of the authority from a secret. */
 function authorityKey(secret: ClusterSecret, fingerprint: string): KeyObject {
   const scalar = secret.derive('authority', fingerprint);
-  // Clears the first bit: every number below the order of the curve is a key, and the order is above 2^255.
+  // A private key must be below the order of the curve. That order is above 2^255, so clearing the top bit suffices.
   scalar.writeUInt8(scalar.readUInt8(0) & 0x7f, 0);
   const pair = createECDH(CURVE);
   pair.setPrivateKey(scalar);

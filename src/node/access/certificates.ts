@@ -3,9 +3,10 @@
  * can be renewed at any time: new connections then use the new certificate, and open ones continue.
  *
  * The command line uses TLS even on the node's own machine, because another program could have taken the port or a
- * similar address. It asks for the server name `NODE_NAME`. Every node with a secret issues itself a second certificate
- * for that name. The node presents it to other machines too, because connections to a published port of a container
- * come from the host. So this certificate proves that a node of the cluster answers, but not which node (recipient.ts).
+ * similar address. It requests the server name `NODE_NAME` (SNI), for which every node with a secret issues itself a
+ * second certificate. That certificate is not restricted to local connections, because in a container the connections
+ * from the host look remote. It therefore proves that a node of the cluster answers, but not which one. Administrative
+ * requests name their intended node for this reason (recipient.ts).
  *
  * Two nodes with the same cluster secret accept any certificate of each other, because their proof of the secret is
  * bound to the TLS session (peers/peer-proof.ts). If the operator gives the cluster an authority (`tlsCa`), each node
@@ -26,7 +27,7 @@ import type { CertificateStatus } from '../status.js';
 import { Dependants } from './dependants.js';
 import type { ClusterSecret } from './secret.js';
 
-/** The name under which commands with the secret connect to a node of their own machine. */
+/** The TLS server name that the command line requests from a node on its own machine, if it has the secret. */
 export const NODE_NAME = 'node.merganser.internal';
 
 /** In the PEM format. */
@@ -47,10 +48,11 @@ interface Source {
 
 /** The certificates that are in use. */
 interface Content {
+  /** The TLS options with the node's main certificate and key. */
   readonly context: SecureContextOptions;
   /** The certificates in `tlsCa`. */
   readonly authorities: readonly X509Certificate[];
-  /** For `NODE_NAME`. Undefined if the node has no secret. */
+  /** The TLS options with the second certificate, for `NODE_NAME`. Undefined if the node has no secret. */
   readonly commandContext: SecureContextOptions | undefined;
   readonly status: CertificateStatus;
   /** The extended key usages; undefined if the certificate allows all. */
@@ -71,7 +73,7 @@ const SECURE_TLS = {
     'ECDHE+AESGCM',
     'ECDHE+CHACHA20',
   ].join(':'),
-  // By default a stranger could choose Diffie-Hellman with 8,192 bits, which stops the node for 0.2 s per handshake.
+  // With the default list, any client could choose 8,192-bit Diffie-Hellman, which blocks the node for 0.2 s.
   ecdhCurve: `${POST_QUANTUM}X25519:P-256:P-384:P-521`,
 } as const;
 
@@ -79,7 +81,7 @@ const SECURE_TLS = {
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 export class Certificates {
-  /** Whether other nodes need a certificate. */
+  /** Whether mutual TLS is on: other nodes must present a certificate from the authority in `tlsCa`. */
   readonly isMutual: boolean;
   readonly #source: Source;
   readonly #secret: ClusterSecret | undefined;
@@ -118,6 +120,8 @@ export class Certificates {
   /** Whether the present authority in `tlsCa` has issued a certificate, directly or through intermediate ones. */
   hasIssued(certificate: X509Certificate): boolean {
     const { authorities } = this.#content;
+    // Walk up the chain until it reaches a trusted authority. Fail at a missing issuer, a foreign root or a bad
+    // signature.
     for (let current = certificate; ;) {
       const { fingerprint256 } = current;
       if (authorities.some((one) => one.fingerprint256 === fingerprint256 || isIssuer(one, current))) return true;
@@ -129,9 +133,11 @@ export class Certificates {
 
   /** Calls `end` when the authority in `tlsCa` is replaced. Returns a function that cancels the call. */
   followAuthority(end: () => void): () => void {
+    // No watcher is needed (the last argument), because `renew` itself ends these links.
     return this.#dependants.add(this.#authority, 'link', end, () => () => undefined);
   }
 
+  /** The content of the `tlsCa` file, which serves as the identity of the authority. */
   get #authority(): string {
     return String(this.#content.context.ca);
   }
@@ -140,7 +146,7 @@ export class Certificates {
     return this.#source.files;
   }
 
-  /** Whether addresses of the node begin with `https` and `wss`. */
+  /** Whether all connections need TLS, so that the node's URLs begin with `https` and `wss`. */
   get isRequired(): boolean {
     return this.#source.isRequired;
   }
@@ -149,7 +155,10 @@ export class Certificates {
     return this.#content.status;
   }
 
-  /** Why other nodes will refuse the certificate. The node still uses it, because they can dial this one. */
+  /**
+   * A warning if the certificate cannot serve as a client certificate, so that other nodes refuse it when this node
+   * dials them. This is not fatal, because they can still dial this node.
+   */
   get usageProblem(): string | undefined {
     const { usages, status } = this.#content;
     if (!this.isMutual || usages === undefined || usages.includes(CLIENT_AUTH)) return undefined;
@@ -157,7 +166,10 @@ export class Certificates {
     return `${cause}, so this node cannot dial nodes with --tls-ca; issue it for serverAuth and clientAuth`;
   }
 
-  /** Whether the clock is outside the validity of the certificates that the node has issued, all at the same time. */
+  /**
+   * Whether the certificates that the node has issued itself are expired or not yet valid. They are all issued
+   * together, so checking the one for `NODE_NAME` is enough.
+   */
   get areIssuedInvalid(): boolean {
     const { commandContext } = this.#content;
     return commandContext !== undefined && !isValidNow(new X509Certificate(String(commandContext.cert)));
@@ -174,7 +186,7 @@ export class Certificates {
   }
 }
 
-/** The files that the options name; undefined if they name none. Errors: BAD_CONFIG. */
+/** A source that reads the configured certificate files; undefined if there are none. Errors: BAD_CONFIG. */
 function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Source | undefined {
   if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return undefined;
   if (tlsCert === undefined || tlsKey === undefined)
@@ -190,7 +202,10 @@ function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Source | unde
   };
 }
 
-/** The node issues its certificate if it has a secret. Errors: BAD_CONFIG. */
+/**
+ * A source that issues certificates from the cluster secret; undefined if the node has no listener or TLS is off. TLS
+ * is on by default if the node has a secret. Errors: BAD_CONFIG.
+ */
 function issuerSource(
   { tls, advertise = [], allowHosts = [] }: NodeOptions,
   secret: ClusterSecret | undefined,
@@ -204,6 +219,7 @@ function issuerSource(
     files: [],
     isRequired: tls ?? !isLoopback(listen.host),
     async readContent() {
+      // Strip the brackets around IPv6 addresses.
       const hosts = [...hostsOf(listen), ...others].map((host) => host.replaceAll(/[[\]]/g, ''));
       return issueCertificate(secret, [...new Set(hosts)].filter(isHost), Date.now());
     },
@@ -231,7 +247,7 @@ const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE---
  */
 const NODE_URI = /^URI:"?merganser:/;
 
-/** The names of the nodes that a certificate is for; undefined: it names none, and is for every node. */
+/** The node names to which a certificate is restricted. Undefined if it lists none, so that any node may use it. */
 export function nodesIn(certificate: X509Certificate | undefined): ReadonlySet<string> | undefined {
   // Splits at commas outside quotes: Node.js quotes a name that contains a comma.
   const names = certificate?.subjectAltName?.match(/(?:"(?:\\.|[^"\\])*"|[^",])+/g) ?? [];
@@ -240,7 +256,7 @@ export function nodesIn(certificate: X509Certificate | undefined): ReadonlySet<s
   return nodes.length === 0 ? undefined : new Set(nodes);
 }
 
-/** The code with which TLS has refused the certificate of the other side, if that has shown one. */
+/** The error code from verifying the peer's certificate. Undefined if the certificate is valid, or there is none. */
 export function verificationCode(socket: Socket): string | undefined {
   if (!(socket instanceof TLSSocket) || socket.authorized || socket.getPeerX509Certificate() === undefined)
     return undefined;

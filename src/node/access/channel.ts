@@ -6,7 +6,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-/** Empty without TLS. */
+/** Returns the identifier of the socket's TLS session, or an empty string without TLS. */
 export function channelId(socket: Socket): string {
   if (!(socket instanceof TLSSocket)) return '';
   return socket.exportKeyingMaterial(32, 'EXPORTER-merganser', Buffer.alloc(0)).toString('base64url');

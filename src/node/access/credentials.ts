@@ -16,7 +16,7 @@ import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
 
 /** Interval for checking whether the files have changed. */
 const CHECK_MS = 5_000;
-/** Interval for checking whether the certificates fit the clock. */
+/** Interval of `#reloadIfInvalid`. */
 const VALIDITY_CHECK_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** `status` warns about a certificate this long before it expires. */
@@ -33,11 +33,11 @@ export class Credentials {
   readonly secret: ClusterSecret | undefined;
   /** Undefined: connections are not encrypted. */
   readonly certificates: Certificates | undefined;
-  /** Called after the certificate was renewed. */
+  /** Called after each renewal of the certificates. The HTTP server sets this callback to install the new ones. */
   renewed: () => void = () => undefined;
   readonly #secretFile: string | undefined;
   readonly #log: NodeLog;
-  /** Why the new content of a file is not used. */
+  /** The error of the last reload, for each kind of credential that failed to reload. */
   readonly #failures = new Map<CredentialKind, string>();
   readonly #reload = (): void => void this.reload();
   #timers: readonly NodeJS.Timeout[] = [];
@@ -74,7 +74,7 @@ export class Credentials {
     return { secrets: this.secret?.fingerprints ?? [], certificate: this.certificates?.status };
   }
 
-  /** Problems for the operator. */
+  /** Warnings for the node's status: failed reloads, and a certificate that expires soon or lacks a key usage. */
   problems(): string[] {
     const problems = [...this.#failures.values()];
     const { until = Number.POSITIVE_INFINITY, file } = this.certificates?.status ?? {};
@@ -102,7 +102,10 @@ export class Credentials {
     ];
   }
 
-  /** A failure can pass. A wrong clock also makes the node issue certificates that are invalid after its correction. */
+  /**
+   * Retries a failed reload, because the failure may be transient. Also replaces certificates that the node issued
+   * while its clock was wrong, and that became invalid when the clock was corrected.
+   */
   #reloadIfInvalid(): void {
     if (this.certificates?.areIssuedInvalid === true || this.#failures.size > 0) this.#reload();
   }
@@ -126,7 +129,8 @@ export class Credentials {
       if (this.certificates === undefined) return;
       const before = this.certificates.status;
       await this.certificates.renew();
-      // Also for an unchanged file, because the certificate for the command line is new.
+      // Call this even if the file is unchanged, because `renew` reissues the separate certificate for the command
+      // line.
       this.renewed();
       this.#warnOfUsage();
       const { fingerprint, file } = this.certificates.status;
@@ -162,7 +166,10 @@ async function secretsIn(file: string): Promise<string[]> {
   return secretsOfFile(file, content);
 }
 
-/** Only a warning, because the folder may protect the file, and containers often mount secrets in this way. */
+/**
+ * Warns if the secret file is world-readable. This is not an error, because the permissions of the folder may protect
+ * the file, and containers often mount secrets world-readable.
+ */
 async function warnIfPublic(file: string, log: NodeLog): Promise<void> {
   const isPublic = process.platform !== 'win32' && ((await stat(file)).mode & constants.S_IROTH) !== 0;
   if (isPublic) log.warn({ file }, 'all users of this machine may read the secret file; restrict it with chmod o-r');

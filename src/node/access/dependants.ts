@@ -3,8 +3,10 @@
  * their credential ends: an access token expires or is revoked, or a secret of the cluster is replaced.
  *
  * `DEPENDANTS` lists all kinds, and the tests open each kind with each credential. Invitations are not in the list:
- * their credential is checked when they are used. An HTTP connection may carry requests with other credentials, so it
- * is not closed. Like all connections of clients, it becomes a stranger (strangers.ts).
+ * their credential is checked when they are used.
+ *
+ * Ending an 'HTTP connection' does not close it, because it may carry requests with other credentials. It only counts
+ * as unauthenticated again, so the node may close it to make room (strangers.ts).
  *
  * Cost: one listener for each credential in use, however many connections have shown it.
  */
@@ -27,6 +29,7 @@ type End = (error: MerganserError) => void;
 interface Group {
   /** For each dependant: the function that ends it → its kind. */
   readonly ends: Map<End, Dependant>;
+  /** Stops watching the credential. Called when the group is removed. */
   readonly unwatch: () => void;
 }
 
@@ -61,6 +64,7 @@ export class Dependants {
   }
 
   #remove(credential: string, group: Group): void {
+    // `end` may have removed this group already, before its last dependant unregisters.
     if (this.#groups.get(credential) !== group) return;
     this.#groups.delete(credential);
     group.unwatch();

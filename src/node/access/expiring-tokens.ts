@@ -1,7 +1,7 @@
 /**
- * Warns the operator before access tokens expire, in the log and in the status. The warning begins in the last tenth of
- * the token's validity, ten days before its end at the earliest, and continues for the same time after the end. Tokens
- * for less than a day are temporary on purpose, and cause no warning.
+ * Warns the operator before access tokens expire, in the log and in the status. The warning period is a tenth of the
+ * token's lifetime, at most ten days, and applies both before and after the expiry. Example: a token for 30 days is
+ * reported from day 27 to day 33. Tokens for less than a day are meant to be temporary, and cause no warning.
  *
  * A search for expiring tokens reads all keys, so it runs only at the start and every hour. The status looks up only
  * the tokens that the last search found.
@@ -12,7 +12,7 @@ import { lifetimeOf, type Tokens, type TokenStatus } from './tokens.js';
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const LONGEST_WARNING_MS = 10 * DAY_MS;
-/** The problem in the status names this many tokens. */
+/** The maximum number of token names in the status warning. */
 const MAX_NAMES = 5;
 
 export class ExpiringTokens {
@@ -40,7 +40,7 @@ export class ExpiringTokens {
     clearInterval(this.#hourly);
   }
 
-  /** Problems for the operator. */
+  /** The warning for the node's status, if any. Rechecks each token, which may have been rotated since the search. */
   problems(): string[] {
     const expiring = [...this.#found]
       .flatMap((name) => this.#tokens.status(name) ?? [])
@@ -51,6 +51,7 @@ export class ExpiringTokens {
     return [`NOT_AUTHENTICATED: access tokens expire: ${named.join(', ')}${more}; rotate them, or revoke unused ones`];
   }
 
+  /** Refreshes `#found`, and logs the tokens that are new in it. */
   #search(): void {
     const expiring = this.#tokens.list().filter((token) => this.#isExpiring(token));
     for (const { name, until } of expiring)

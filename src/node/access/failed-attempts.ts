@@ -13,7 +13,10 @@ const FREE_ATTEMPTS = 3;
 /** After this time without another attempt, a network is forgotten. */
 const QUIET_MS = 60_000;
 const MAX_NETWORKS = 10_000;
-/** The most lines in QUIET_MS. With many addresses, a stranger could otherwise push the audit log out of a journal. */
+/**
+ * The maximum number of log lines per QUIET_MS. An attacker with many addresses could otherwise flood the system log
+ * until it drops the audit entries.
+ */
 const MAX_LINES = 100;
 const IPV6_GROUPS = 8;
 
@@ -29,12 +32,12 @@ interface Burst {
 export class FailedAttempts {
   readonly #log: NodeLog;
   readonly #now: () => number;
-  /** By network, the one with the oldest attempt first. */
+  /** By network (`networkOf`), in LRU order: the network that has been quiet longest comes first. */
   readonly #bursts = new Map<string, Burst>();
-  /** The number of lines that were due in the present period of QUIET_MS, and the end of that period. */
+  /** The current period of the log's rate limit: its number of lines, including suppressed ones, and its end time. */
   #period = { lines: 0, end: Number.NEGATIVE_INFINITY };
 
-  /** @param now milliseconds of a steady clock */
+  /** @param now a monotonic clock, in milliseconds */
   constructor(log: NodeLog, now: () => number) {
     this.#log = log;
     this.#now = now;
@@ -56,9 +59,11 @@ export class FailedAttempts {
     const { count: before = 0, codes = new Set<string>() } = this.#bursts.get(network) ?? {};
     const count = before + 1;
     const isNewCode = !codes.has(code);
+    // Delete and reinsert, to move the network to the end of the LRU order.
     this.#bursts.delete(network);
     this.#bursts.set(network, { count, codes: codes.add(code), at: now });
-    if (isNewCode || Number.isInteger(Math.log10(count)))
+    const isPowerOfTen = Number.isInteger(Math.log10(count));
+    if (isNewCode || isPowerOfTen)
       this.#logAttempt({ ...(audit !== undefined && { audit }), code, from: address, count }, now);
     if (count <= FREE_ATTEMPTS) return 0;
     return Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** Math.min(count - FREE_ATTEMPTS - 1, 16));
@@ -73,7 +78,10 @@ export class FailedAttempts {
   }
 }
 
-/** An IPv4 address, or the first half of an IPv6 address: one customer usually has all addresses that begin with it. */
+/**
+ * The unit by which senders are counted: a whole IPv4 address, or the /64 prefix of an IPv6 address. One subscriber
+ * usually controls all addresses of a /64.
+ */
 export function networkOf(address: string): string {
   if (address.includes('.') || !address.includes(':')) return address;
   // `::` stands for as many groups of zeros as are missing.

@@ -6,8 +6,8 @@
  * The key also depends on random keys of both sides (Diffie-Hellman), which the code authenticates. A used code is
  * therefore worthless, even together with a recording of the messages.
  *
- * A code works once, for a limited time, and at the node that issued it until that node stops. It ends earlier if the
- * secret changes, or the access token ends with which the operator requested it (access-control.ts).
+ * A code works once, for a limited time, and only at the node that issued it, until that node stops. It also becomes
+ * invalid if the secret changes, or if the operator's access token expires or is revoked (access-control.ts).
  *
  *   request   FINGERPRINT.PUBLIC_KEY.PROOF
  *   answer    the node's public key, nonce, authentication tag, encrypted JSON; together in base64url
@@ -25,7 +25,7 @@ import {
 import { MerganserError } from '../../base/error.js';
 import { isEqual } from './secret.js';
 
-/** The prefix lets programs find codes that were published by accident. */
+/** The prefix lets secret scanners find leaked codes. */
 const PREFIX = 'mgi_';
 const KEY_BYTES = 32;
 const CIPHER = 'aes-256-gcm';
@@ -44,17 +44,20 @@ export interface ClusterAccess {
 }
 
 interface Invitation {
+  /** The random bytes of the code. */
   readonly key: Buffer;
+  /** The expiry time, on the clock `#now`. */
   readonly until: number;
   readonly isValid: () => boolean;
 }
 
+/** The node's side: creates invitations, and answers the new machines that redeem them. */
 export class Invitations {
   readonly #now: () => number;
   /** The unused invitations, by the fingerprints of their codes. */
   readonly #open = new Map<string, Invitation>();
 
-  /** @param now milliseconds of a steady clock */
+  /** @param now a monotonic clock, in milliseconds */
   constructor(now: () => number) {
     this.#now = now;
   }
@@ -68,7 +71,10 @@ export class Invitations {
     return PREFIX + key.toString('base64url');
   }
 
-  /** Uses up an invitation, and returns the encrypted answer. Errors: BAD_INVITATION. */
+  /**
+   * Redeems an invitation, and returns `access` encrypted for the new machine. Errors: BAD_INVITATION.
+   * @param request the message from `InvitationCode.request`
+   */
   accept(request: string, access: ClusterAccess): string {
     const [fingerprint = '', theirKey = '', proof = ''] = request.split('.');
     const invitation = this.#open.get(fingerprint);

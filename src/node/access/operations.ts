@@ -40,10 +40,12 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return;
     }
     case Op.store.keys:
+      // `value` is the prefix of the keys to list.
       permissions.checkAll('read', value as string);
       return;
     case Op.store.version:
     case Op.store.ttl:
+      // `value` is the key.
       permissions.check('read', value as string);
       return;
     case Op.store.find:
@@ -55,12 +57,14 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       permissions.checkAll('read', documentPrefix(readCollectionOperand(operation).name));
       return;
     case Op.store.declareCollection: {
+      // Sets the collection's policy: its indexes, TTL and backing store. `replaces` overwrites an existing policy.
       const { name, ttl, backing, unique, replaces = false } = readCollectionOperand(operation);
       permissions.checkAll('write', documentPrefix(name));
-      // Refused writes reveal which values other documents have in the fields of a unique index.
+      // A unique index needs `read`, because a uniqueness violation reveals the values of other documents.
       const declaresUnique = Array.isArray(unique) ? unique.length > 0 : unique !== undefined;
       if (declaresUnique) permissions.checkAll('read', documentPrefix(name));
-      // An expiry deletes documents, also those that others write. A new policy can end an expiry or a backing store.
+      // A TTL needs `delete`, because it deletes documents, including those of other clients. Replacing a policy needs
+      // `delete` too, because that can remove a TTL or a backing store.
       if (ttl !== undefined || replaces) permissions.checkAll('delete', documentPrefix(name));
       if (backing !== undefined) checkBacking(permissions, name, backing);
       return;
@@ -68,6 +72,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.backing:
       return checkBackingRequest(permissions, readBackingRequest(operation));
     case Op.store.take:
+      // `take` finds a document, returns it, and deletes or updates it.
       for (const effect of ['read', 'write', 'delete'] as const)
         permissions.checkAll(effect, documentPrefix(readCollectionOperand(operation).name));
       return;
@@ -85,14 +90,21 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
   }
 }
 
-/** A backing store copies documents to objects and back, so choosing one needs all permissions for both. */
+/**
+ * A backing store copies the documents of a collection to objects in a bucket, and back. Configuring one therefore
+ * needs all permissions, both for the documents and for the objects.
+ */
 function checkBacking(permissions: Permissions, collection: string, bucket: string): void {
   const objects = permissionKey(checkBucket(bucket), folderOf(checkCollectionName(collection)));
   for (const effect of ['read', 'write', 'delete'] as const)
     for (const prefix of [documentPrefix(collection), objects]) permissions.checkAll(effect, prefix);
 }
 
-/** Errors: NOT_ALLOWED, BAD_KEY. */
+/**
+ * Checks a request to save documents to a backing store, or to load them from it. Only `fresh`, which reloads one
+ * document and returns it, counts as a read. Without `id`, the request covers the whole collection.
+ * Errors: NOT_ALLOWED, BAD_KEY.
+ */
 export function checkBackingRequest(permissions: Permissions, { method, name, id }: BackingRequest): void {
   const effect = method === 'fresh' ? 'read' : 'write';
   if (id === undefined) permissions.checkAll(effect, documentPrefix(name));

@@ -23,7 +23,7 @@ export class Permissions {
   /** Whether everything is allowed. An administrator can create tokens, and so has all permissions. */
   readonly isAdmin: boolean;
   readonly mayMonitor: boolean;
-  /** Whether all keys may be read and written. Deleting them can need a permission nevertheless. */
+  /** Whether all keys may be read and written. This does not imply the permission to delete. */
   readonly mayUseAllKeys: boolean;
   /** Names the holder of these permissions, for errors and the audit log. */
   readonly owner: string;
@@ -79,12 +79,12 @@ export class Permissions {
   }
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** Validates the syntax of rules. Errors: BAD_ARGUMENT. */
 export function checkRules(rules: readonly string[]): void {
   for (const rule of rules.filter(concernsKeys)) parseRule(checkName('a permission', rule));
 }
 
-/** Permissions of a client that has not introduced itself yet. */
+/** Permissions of a client that has not authenticated yet. */
 export const NO_PERMISSIONS: Permissions = new Permissions('a client without a session', []);
 
 /** Permissions of everyone at a node without credentials. */
@@ -98,6 +98,7 @@ function covers({ text, isPrefix }: Rule, key: string): boolean {
   return isPrefix ? key.startsWith(text) : key === text;
 }
 
+/** Parses `EFFECTS:KEY` or `EFFECTS:PREFIX*`. A `*` is allowed only at the end. Errors: BAD_ARGUMENT. */
 function parseRule(rule: string): Rule {
   const colon = rule.indexOf(':');
   const names = rule.slice(0, Math.max(0, colon)).split(',');
@@ -105,7 +106,8 @@ function parseRule(rule: string): Rule {
   const effects = new Set(EFFECTS.filter((effect) => names.includes(effect)));
   const isPrefix = keys.endsWith('*');
   const text = isPrefix ? keys.slice(0, -1) : keys;
-  if (effects.size < names.length || keys === '' || text.includes('*'))
+  const hasUnknownOrRepeatedEffect = effects.size < names.length;
+  if (hasUnknownOrRepeatedEffect || keys === '' || text.includes('*'))
     throw new MerganserError(
       'BAD_ARGUMENT',
       `"${rule}" is no permission; it is admin, monitor, or any of ${EFFECTS.join(', ')} with keys, like read,write:cart/*`,

@@ -20,21 +20,21 @@ export interface Process {
 }
 
 export interface Recipient extends Process {
-  /** The IP address and the port; undefined for another machine, because the network may translate them. */
+  /** The IP address and port to which the sender has connected. Omitted for a remote node, because of NAT. */
   readonly address?: string;
-  /** The network to which the address belongs: each machine and each container has a `127.0.0.1`. */
+  /** The sender's `ownNetwork()`. `address` alone is ambiguous: every machine and container has a `127.0.0.1`. */
   readonly network?: string;
 }
 
-/** The recipient of a request that is sent over this connection. */
+/** For the sender: builds the recipient to name in a request that it sends over `socket`. */
 export function recipientOver(socket: Socket, { node, incarnation }: Process): Recipient {
   if (!isWithinMachine(socket)) return { node, incarnation };
   return { node, incarnation, address: addressOf(socket.remoteAddress, socket.remotePort), network: ownNetwork() };
 }
 
 /**
- * The reason why a node refuses a request; undefined if it is the recipient.
- * @param socket the connection of the request; undefined if the node accepts it from every address
+ * For the receiving node, `own`: returns why it must refuse a request, or undefined if it is the named recipient.
+ * @param socket the connection of the request; undefined to skip the address check
  */
 export function recipientRefusal(
   { node, incarnation, address, network }: Partial<Recipient>,
@@ -60,12 +60,12 @@ function addressOf(host = '', port = 0): string {
   return urlHost({ host: withoutIPv6Prefix(host), port });
 }
 
-/** Removes the prefix of an IPv4 address at a listener that also accepts IPv6. */
+/** Turns an IPv4-mapped address, as a dual-stack listener reports it, into plain IPv4: `::ffff:1.2.3.4` → `1.2.3.4`. */
 export function withoutIPv6Prefix(address: string): string {
   return address.replace(/^::ffff:/, '');
 }
 
-/** Identifies the network of this process: each machine and each container has addresses of its own. */
+/** A hash of all local IP addresses, which identifies the machine or container of this process. */
 function ownNetwork(): string {
   const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
   return createHash('sha256').update(addresses.sort().join()).digest('base64url');

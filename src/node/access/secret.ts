@@ -6,14 +6,14 @@
  * A cluster can have several secrets at a time, so that an operator can replace the secret on one node after the other.
  * Two nodes use the first secret that both have. A fingerprint identifies a secret and reveals nothing about it.
  *
- * The receiver of a proof can test guesses of the secret against it without further requests. Secrets are therefore
- * random and at least 32 characters long.
+ * A proof allows an offline brute-force attack on the secret. Secrets are therefore random and at least 32 characters
+ * long.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { type Dependant, Dependants } from './dependants.js';
 
-const LEAST_CHARACTERS = 32;
+const MIN_CHARACTERS = 32;
 const FINGERPRINT_CHARACTERS = 12;
 
 /** The purpose of a proof. A proof for one purpose is worthless for another one. */
@@ -55,14 +55,18 @@ export class ClusterSecret {
     return () => void this.#listeners.delete(changed);
   }
 
-  /** Calls `end` when the secret with this fingerprint is removed. Returns a function that cancels the call. */
+  /**
+   * Registers `end` as a callback for the removal of the secret with this fingerprint. Returns a function that
+   * unregisters it.
+   * @param dependant the kind of connection that `end` closes
+   */
   follow(fingerprint: string, dependant: Dependant, end: (error: MerganserError) => void): () => void {
     const check = (): void => {
       const replaced = new MerganserError('NOT_AUTHENTICATED', 'the secret of the cluster was replaced');
       if (!this.fingerprints.includes(fingerprint)) this.#dependants.end(fingerprint, replaced);
     };
     return this.#dependants.add(fingerprint, dependant, end, () => {
-      // The secret can have been replaced since the node accepted it.
+      // Run a first check, because the secret may have been replaced since the node accepted the proof.
       setImmediate(check);
       return this.watch(check);
     });
@@ -87,7 +91,7 @@ export class ClusterSecret {
     return sign(secret.key, [purpose, ...parts]);
   }
 
-  /** Returns a key of 32 bytes for another use. The secret cannot be computed from it. */
+  /** Derives a 32-byte key, which differs for each label `use`. The secret cannot be computed from the key. */
   derive(use: string, fingerprint: string): Buffer {
     return Buffer.from(this.prove('key', [use], fingerprint), 'base64url');
   }
@@ -99,12 +103,12 @@ export class ClusterSecret {
   }
 }
 
-/** A new random secret. The prefix lets programs find secrets that were published by accident. */
+/** A new random secret. The prefix lets secret scanners find leaked secrets. */
 export function newSecret(): string {
   return `mgs_${randomBytes(32).toString('base64url')}`;
 }
 
-/** Compares texts in a time that does not depend on their content. */
+/** Compares strings in constant time, to prevent timing attacks. */
 export function isEqual(given: string, expected: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(expected)];
   return a.length === b.length && timingSafeEqual(a, b);
@@ -115,14 +119,15 @@ function sign(key: Buffer, parts: readonly string[]): string {
   return createHmac('sha256', key).update(JSON.stringify(parts)).digest('base64url');
 }
 
+/** Validates the secrets, and computes their fingerprints. Errors: BAD_CONFIG. */
 function secretsIn(texts: readonly string[]): readonly Secret[] {
   const remedy = 'merganser secret prints a new one';
   if (texts.length === 0) throw new MerganserError('BAD_CONFIG', `there is no cluster secret; ${remedy}`);
   return texts.map((text) => {
-    if (text.length < LEAST_CHARACTERS)
+    if (text.length < MIN_CHARACTERS)
       throw new MerganserError(
         'BAD_CONFIG',
-        `the cluster secret has ${text.length} characters; at least ${LEAST_CHARACTERS} are needed; ${remedy}`,
+        `the cluster secret has ${text.length} characters; at least ${MIN_CHARACTERS} are needed; ${remedy}`,
       );
     const key = Buffer.from(text);
     return { key, fingerprint: sign(key, ['fingerprint']).slice(0, FINGERPRINT_CHARACTERS) };

@@ -9,8 +9,9 @@ import type { ClusterSecret } from './secret.js';
 
 const IV_BYTES = 12;
 const TAG_BYTES = 16;
-/** By how many bytes an encrypted slice is longer. */
+/** The overhead that encryption adds to a slice. */
 export const ENCRYPTION_BYTES: number = IV_BYTES + TAG_BYTES;
+/** The label under which the encryption key is derived from the secret. */
 const USE = 'slices';
 
 /**
@@ -50,7 +51,7 @@ export function decryptSlice(secret: ClusterSecret | undefined, label: string, e
       decipher.final();
       return bytes;
     } catch {
-      // The cluster has a second secret while an operator replaces it.
+      // Try the next secret: during a rotation, the sender may have used either one.
     }
   }
   return undefined;

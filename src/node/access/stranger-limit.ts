@@ -1,6 +1,6 @@
 /**
- * Limits how much a WebSocket may send before the node has accepted its credentials. Otherwise strangers could fill
- * the memory with messages that the node never reads.
+ * Limits how much a WebSocket may send before the node has accepted its credentials. Otherwise strangers
+ * (unauthenticated connections) could fill the memory with messages that the node never reads.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';

@@ -1,74 +1,83 @@
 /**
- * Keeps strangers from taking the places of clients. A connection to a node with a secret is a stranger from its
- * beginning until the node accepts its credentials, whatever its protocol.
+ * Keeps unauthenticated connections from crowding out clients. At a node with a secret, every connection starts as a
+ * *stranger*, and becomes a *client* when the node accepts its credentials. Each connection takes one of a limited
+ * number of *places*.
  *
- * Strangers may take half of the places that clients leave free. Each further one closes the oldest stranger of the
- * network that has the most. Example: of 1,000 places, clients have 200, and an attacker opens 400 connections. A client
- * from another address closes one of these, and none of the attacker's next connections closes that client.
+ * Strangers may take half of the places that clients leave free. Beyond that, each new stranger evicts the oldest
+ * stranger of the network (IPv4 address or IPv6 /64) with the most strangers. Example: clients have 200 of 1,000
+ * places, and an attacker opens 400 connections. A new connection from another address evicts one of the attacker's.
+ * The attacker's further connections evict only its own.
  *
- * No connection is refused, so a client that shares the attacker's address, as behind a proxy, is served too if it shows
- * its credentials before it is the oldest. Cost: constant for each connection.
+ * New connections are never refused. So a client that shares the attacker's address, as behind a proxy, is still served
+ * if it authenticates before it becomes the oldest stranger.
  *
- * An HTTP connection is never refused either, so it is a stranger while clients have all places. Otherwise one access
- * token could take all files that the process may open, and no operator could connect to revoke it.
+ * While clients have all places, an HTTP connection with valid credentials is served but remains a stranger, so it can
+ * be evicted. Otherwise one access token could use up all file descriptors, and no operator could connect to revoke it.
  *
- * Each connection is a stranger again when its credentials end, because its client can ignore the request to close it.
+ * A client becomes a stranger again when its credentials expire or are revoked, because it may ignore the request to
+ * close the connection.
+ *
+ * Cost: constant for each connection.
  */
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { networkOf } from './failed-attempts.js';
 
-/** So many strangers are allowed even if clients have all places, because other nodes and operators begin as strangers. */
+/** This many strangers are allowed even if clients have all places, so that peers and operators can still connect. */
 const MIN_STRANGERS = 16;
 
 /** The strangers of one network, the oldest first. */
 type Crowd = Set<Socket>;
 
-/** The strangers of all listeners, by their TCP connection. */
-const known = new WeakMap<object, { readonly crowd: Crowd; readonly strangers: Strangers }>();
+/**
+ * The TCP socket of a stranger → its crowd, and the `Strangers` of its listener. This map and the next are global, so
+ * that the code that checks credentials needs only the socket.
+ */
+const strangerSockets = new WeakMap<object, { readonly crowd: Crowd; readonly strangers: Strangers }>();
 
-/** The connections with accepted credentials of all listeners, by their TCP connection. */
-const accepted = new WeakMap<object, Strangers>();
+/** The TCP socket of a client → the `Strangers` of its listener. */
+const clientSockets = new WeakMap<object, Strangers>();
 
-/** A TCP connection, or a TLS connection on top of one. */
+/** A TCP socket or a TLS socket. Node.js keeps the TCP socket underneath a TLS socket in `_parent`. */
 type Connection = object & { readonly _parent?: object | null };
 
 /** The part of an identity (access-control.ts) that decides whether, and how long, an HTTP connection is a client. */
 interface RequestCredentials {
   readonly permissions: { readonly isAdmin: boolean };
+  /** Registers `end` as a callback for the end of the credentials. Returns a function that unregisters it. */
   follow(dependant: 'HTTP connection', end: () => void): () => void;
 }
 
 /** Records that the node has accepted credentials on this connection. */
 export function noteCredentials(connection: Connection): void {
   const socket = (connection._parent ?? connection) as Socket;
-  known.get(socket)?.strangers.accept(socket);
+  strangerSockets.get(socket)?.strangers.accept(socket);
 }
 
 /** Like `noteCredentials`, for the credentials of one HTTP request. */
 export function noteRequestCredentials(connection: Connection, credentials: RequestCredentials): void {
   const socket = (connection._parent ?? connection) as Socket;
-  known.get(socket)?.strangers.acceptUntilEnd(socket, credentials);
+  strangerSockets.get(socket)?.strangers.acceptUntilEnd(socket, credentials);
 }
 
 /** Records that the credentials of this connection have expired or were revoked. */
 export function noteCredentialsEnd(connection: Connection): void {
   const socket = (connection._parent ?? connection) as Socket;
-  accepted.get(socket)?.dismiss(socket);
+  clientSockets.get(socket)?.dismiss(socket);
 }
 
 /** The number of strangers from the network of a stranger; 0 if the connection is no stranger. */
 export function crowdOf(connection: Connection): number {
-  return known.get(connection._parent ?? connection)?.crowd.size ?? 0;
+  return strangerSockets.get(connection._parent ?? connection)?.crowd.size ?? 0;
 }
 
 export class Strangers {
   readonly #places: number;
-  readonly #closed: (reason: MerganserError) => void;
+  readonly #onEvicted: (reason: MerganserError) => void;
   readonly #byNetwork = new Map<string, Crowd>();
-  /** Has the crowds of n strangers at index n - 1. The last set is never empty. */
+  /** Finds the largest crowd in constant time: index n - 1 holds the crowds of size n. The last set is never empty. */
   readonly #bySize: Set<Crowd>[] = [];
-  #strangers = 0;
+  #strangerCount = 0;
   /** The open connections with credentials. */
   readonly #clients = new Set<Socket>();
 
@@ -78,7 +87,7 @@ export class Strangers {
    */
   constructor(places: number, closed: (reason: MerganserError) => void) {
     this.#places = places;
-    this.#closed = closed;
+    this.#onEvicted = closed;
   }
 
   /** Adds a new TCP connection, and closes a stranger if there are too many. */
@@ -94,7 +103,7 @@ export class Strangers {
   accept(socket: Socket): void {
     this.#remove(socket);
     this.#clients.add(socket);
-    accepted.set(socket, this);
+    clientSockets.set(socket, this);
   }
 
   /** Makes a client a stranger again. */
@@ -119,35 +128,40 @@ export class Strangers {
     const crowd = this.#byNetwork.get(network) ?? new Set();
     this.#byNetwork.set(network, crowd);
     this.#change(crowd, () => crowd.add(socket));
-    known.set(socket, { crowd, strangers: this });
-    while (this.#strangers > Math.max(MIN_STRANGERS, (this.#places - this.#clients.size) / 2)) this.#closeOne();
+    strangerSockets.set(socket, { crowd, strangers: this });
+    while (this.#strangerCount > this.#maxStrangers) this.#closeOne();
   }
 
+  get #maxStrangers(): number {
+    return Math.max(MIN_STRANGERS, (this.#places - this.#clients.size) / 2);
+  }
+
+  /** Evicts the oldest stranger of the largest crowd. */
   #closeOne(): void {
     const [largest] = this.#bySize.at(-1) as Set<Crowd>;
     const [oldest] = largest as Crowd;
     const socket = oldest as Socket;
     const message = `too many connections have shown no credentials: closed the oldest ones from ${socket.remoteAddress}`;
-    // Not left to the event `close`, which comes later: more connections may have arrived by then.
+    // Remove the socket now. Its `close` event comes later, and more connections may have arrived by then.
     this.#remove(socket);
     socket.destroy();
-    this.#closed(new MerganserError('OVER_BUDGET', message));
+    this.#onEvicted(new MerganserError('OVER_BUDGET', message));
   }
 
   #remove(socket: Socket): void {
-    const crowd = known.get(socket)?.crowd;
+    const crowd = strangerSockets.get(socket)?.crowd;
     if (crowd === undefined) return;
-    known.delete(socket);
+    strangerSockets.delete(socket);
     this.#change(crowd, () => crowd.delete(socket));
     if (crowd.size === 0) this.#byNetwork.delete(networkOf(socket.remoteAddress ?? ''));
   }
 
-  /** Adds a stranger to a crowd or removes one, and keeps the counts right. */
+  /** Runs `change`, which adds or removes one stranger of `crowd`, and updates `#bySize` and `#strangerCount`. */
   #change(crowd: Crowd, change: () => unknown): void {
     this.#bySize[crowd.size - 1]?.delete(crowd);
-    this.#strangers -= crowd.size;
+    this.#strangerCount -= crowd.size;
     change();
-    this.#strangers += crowd.size;
+    this.#strangerCount += crowd.size;
     if (crowd.size > 0) (this.#bySize[crowd.size - 1] ??= new Set()).add(crowd);
     if (this.#bySize.at(-1)?.size === 0) this.#bySize.pop();
   }

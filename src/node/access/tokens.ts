@@ -10,13 +10,13 @@
  * the same name has a higher generation. Records of earlier generations are ignored, even if another region has changed
  * the revoked token before it learned of the revocation.
  *
- * A text that has ended stays ended. Each record lists the hashes of its ended texts, 43 bytes for each. Among
- * concurrent versions, the earliest end of a text counts. A region that has not learned of a rotation can therefore not
- * undo it.
+ * A text that has ended never becomes valid again. Each record lists the hashes of its ended texts as tombstones, 43
+ * bytes each. If concurrent versions disagree on when a text ends, the earliest time wins. So a region that has not
+ * learned of a rotation cannot undo it.
  *
- * Each text is signed with the secret of the cluster, together with its permissions. After a theft, a new secret
- * therefore ends all tokens, also those that the thief has created. While an operator replaces the secret in steps,
- * nodes sign the tokens with the old and the new secret.
+ * Each text is signed with the cluster secret, together with its permissions. Replacing a stolen secret outright
+ * therefore ends all tokens, including any that the thief has created. In a planned replacement, nodes have the old and
+ * the new secret for a while, and sign the tokens with both (`sign`).
  *
  * Finding a token costs one look-up by its name. Listing them reads all keys.
  */
@@ -29,34 +29,34 @@ import { checkName } from '../config.js';
 import { checkRules, Permissions } from './permissions.js';
 import { type ClusterSecret, isEqual } from './secret.js';
 
-/** The record of a token is a register with this reserved name, followed by the name of the token. */
+/** A token's record is stored in a register under a reserved (hidden) key: this prefix plus the token's name. */
 const KEY_PREFIX = 'token/';
-/** The beginning of each text. Lets programs find tokens that were published by accident. */
+/** The prefix of each text. It lets secret scanners find leaked tokens. */
 const TEXT_PREFIX = 'mgt_';
-/** The most valid signatures that are remembered. */
-const MAX_CHECKED = 1000;
+/** The capacity of `#verifiedSignatures`. The cache is cleared when it is full. */
+const MAX_CACHED_SIGNATURES = 1000;
 /** The `until` of a text that a record lists as ended: a time in the past. */
 const ENDED = 0;
 /** Longer texts cannot be tokens. */
 const MAX_CHARACTERS = MAX_NAME_BYTES + 64;
 
-/** A valid text of a token. Times are in milliseconds since 1970. */
+/** The stored form of a text, which has only its hash. Times are in milliseconds since 1970. */
 interface TokenText {
   readonly hash: string;
   /** The end of its validity; undefined for never. */
   readonly until?: number;
-  /** Signatures, by the fingerprint of the secret. A record of an unsigned backup may have none. */
+  /** Signatures, by the fingerprint of the cluster secret. May be missing if restored from an unsigned backup. */
   readonly proofs?: Readonly<Record<string, string>> | undefined;
 }
 
 interface TokenRecord {
-  /** How often the name was used before, for tokens that were revoked. Undefined for 0. */
+  /** The number of earlier, revoked tokens with the same name. Undefined means 0. */
   readonly generation?: number;
   /** The permissions, as rules like `read,write:cart/*` (permissions.ts). */
   readonly allow: readonly string[];
   /** When the newest text was created. */
   readonly created: number;
-  /** The valid texts, newest first. There are several while a token is rotated. */
+  /** The token's texts (not cluster secrets), newest first. There are several while the token is rotated. */
   readonly secrets: readonly TokenText[];
   /** The hashes of all earlier texts of this name. */
   readonly ended?: readonly string[];
@@ -75,7 +75,7 @@ export interface TokenStatus {
   readonly until: number | undefined;
   /** The end of the previous text after a rotation. */
   readonly previousUntil: number | undefined;
-  /** Whether all texts have ended with a previous secret of the cluster. */
+  /** Whether the token is unusable because no current cluster secret has signed any of its texts. */
   readonly hasEnded: boolean;
 }
 
@@ -88,11 +88,11 @@ export interface ValidToken {
 
 export class Tokens {
   readonly #store: Engine;
-  /** The time by which tokens expire, in milliseconds since 1970. */
+  /** The clock against which expiry is checked, in milliseconds since 1970. */
   readonly now: () => number;
   readonly #secret: ClusterSecret | undefined;
-  /** Signatures that were found to be valid, so that not every HTTP request computes them. */
-  readonly #checked = new Set<string>();
+  /** A cache of valid signatures, which saves computing an HMAC for every HTTP request. */
+  readonly #verifiedSignatures = new Set<string>();
 
   /** @param secret undefined if the node requires no credentials */
   constructor(store: Engine, now: () => number, secret: ClusterSecret | undefined) {
@@ -101,12 +101,16 @@ export class Tokens {
     this.#secret = secret;
   }
 
-  /** Returns the text of the new token, which is stored nowhere. Errors: BAD_ARGUMENT, BAD_CONFIG for the name. */
+  /**
+   * Creates a token, and returns its text. Only the hash is stored, so the text cannot be retrieved later.
+   * Errors: BAD_ARGUMENT, BAD_CONFIG for the name.
+   * @param ttl the lifetime in milliseconds; unlimited by default
+   */
   create(name: string, allow: readonly string[], ttl?: number): string {
     checkName(name);
     if (allow.length === 0) throw new MerganserError('BAD_ARGUMENT', `the token ${name} needs at least one permission`);
     checkRules(allow);
-    if (this.#records(name).length > 0)
+    if (this.#effectiveVersions(name).length > 0)
       throw new MerganserError('BAD_ARGUMENT', `there is a token ${name} already; rotate or revoke it`);
     const created = this.now();
     const until = ttl === undefined ? {} : { until: created + ttl };
@@ -120,10 +124,10 @@ export class Tokens {
   /**
    * Returns a new text for a token, even if the token has expired. The previous text stays valid for `overlapMs`.
    * Errors: NOT_FOUND.
-   * @param ttl the validity of the new text in milliseconds; by default that of the previous one
+   * @param ttl the lifetime of the new text in milliseconds; by default the lifetime of the previous text
    */
   rotate(name: string, overlapMs: number, ttl?: number): string {
-    const [newest] = this.#records(name);
+    const [newest] = this.#effectiveVersions(name);
     if (newest === undefined) throw new MerganserError('NOT_FOUND', `there is no token ${name}`);
     const created = this.now();
     const end = created + overlapMs;
@@ -140,19 +144,19 @@ export class Tokens {
 
   /** Ends all texts of a token at once. Errors: NOT_FOUND. */
   revoke(name: string): void {
-    const [newest] = this.#records(name);
+    const [newest] = this.#effectiveVersions(name);
     if (newest === undefined) throw new MerganserError('NOT_FOUND', `there is no token ${name}`);
     this.#write(name, { ...newest, allow: [], secrets: [], isRevoked: true });
   }
 
-  /** Signs all valid tokens with the present secrets. Reads all keys. */
+  /** Adds missing signatures, so that every valid token is signed with every current cluster secret. Scans all keys. */
   sign(): void {
     const { fingerprints = [] } = this.#secret ?? {};
     for (const name of this.#names()) {
       const texts = this.#signedTexts(name);
       const isFullySigned = texts.every(({ proofs = {} }) => fingerprints.every((one) => one in proofs));
       if (isFullySigned) continue;
-      const newest = this.#records(name)[0] as TokenRecord;
+      const newest = this.#effectiveVersions(name)[0] as TokenRecord;
       const secrets = texts.map((text) => ({ ...text, proofs: this.#proofs(name, newest, text.hash) }));
       this.#write(name, { ...newest, secrets });
     }
@@ -162,12 +166,14 @@ export class Tokens {
     return this.#names().flatMap((name) => this.status(name) ?? []);
   }
 
+  /** Scans the store for the names of all tokens, including revoked ones. */
   #names(): string[] {
     const { cells } = this.#store.replica;
     const names = new Set<string>();
     cells.forEach((cell) => {
-      if ((cells.flags(cell) & (LIVE | INTERNAL)) !== (LIVE | INTERNAL)) return;
-      // Without the character that marks a reserved name.
+      const isLiveReservedKey = (cells.flags(cell) & (LIVE | INTERNAL)) === (LIVE | INTERNAL);
+      if (!isLiveReservedKey) return;
+      // Strip the first character, which marks the key as reserved.
       const name = cells.name(cell).slice(1);
       if (name.startsWith(KEY_PREFIX)) names.add(name.slice(KEY_PREFIX.length));
     });
@@ -176,7 +182,7 @@ export class Tokens {
 
   /** Undefined if there is no such token. */
   status(name: string): TokenStatus | undefined {
-    const [newest] = this.#records(name);
+    const [newest] = this.#effectiveVersions(name);
     if (newest === undefined) return undefined;
     const [current, previous] = newest.secrets;
     const { allow, created } = newest;
@@ -193,7 +199,7 @@ export class Tokens {
 
   /** The token with this name and hash, if it is still valid. */
   valid(name: string, hash: string): ValidToken | undefined {
-    const records = this.#records(name);
+    const records = this.#effectiveVersions(name);
     for (const record of records) {
       const text = record.secrets.find((one) => isEqual(one.hash, hash));
       if (text === undefined || !this.#isSigned(name, record, text)) continue;
@@ -205,13 +211,13 @@ export class Tokens {
   }
 
   /**
-   * The valid texts of a token, each with the secret keys that S3 clients can have for it: one for each secret of the
-   * cluster. Only nodes can compute them, so a backup does not contain them.
+   * Returns the valid texts of a token, each with the S3 secret keys that a client may sign its requests with. There is
+   * one key per cluster secret. The keys are derived on demand and never stored, so a backup does not contain them.
    */
   signers(name: string): { readonly valid: ValidToken; readonly secretKeys: readonly string[] }[] {
     const { fingerprints = [] } = this.#secret ?? {};
-    const texts = this.#records(name).flatMap(({ secrets }) => secrets.map(({ hash }) => hash));
-    return [...new Set(texts)].flatMap((hash) => {
+    const hashes = this.#effectiveVersions(name).flatMap(({ secrets }) => secrets.map(({ hash }) => hash));
+    return [...new Set(hashes)].flatMap((hash) => {
       const valid = this.valid(name, hash);
       const keyFor = (fingerprint: string): string =>
         (this.#secret as ClusterSecret).prove('S3 client', [name, hash], fingerprint);
@@ -224,16 +230,17 @@ export class Tokens {
     return this.#store.watchReserved('register', KEY_PREFIX + name, changed);
   }
 
-  /** The versions of a token that count, the one with the newest text first; none if the token is revoked. */
-  #records(name: string): readonly TokenRecord[] {
+  /** The concurrent versions of the token's last generation, newest first. Empty if the token is unknown or revoked. */
+  #effectiveVersions(name: string): readonly TokenRecord[] {
     return unlessRevoked(this.#versionsOfLastGeneration(name));
   }
 
-  /** The concurrent versions of the last token with this name, also if it was revoked. */
+  /** The versions with the highest generation, including revocations. Signed versions take precedence over unsigned. */
   #versionsOfLastGeneration(name: string): readonly TokenRecord[] {
     const versions = this.#versions(name);
     const signed = this.#withoutUnsigned(name, versions);
-    // After the secret was replaced at once, no version is signed. Operators can still see and rotate the token.
+    // If the cluster secret was replaced without an overlap, no version is signed. Fall back to the unsigned versions,
+    // so that operators can still list and rotate the token.
     return lastGeneration(signed.length > 0 ? signed : versions);
   }
 
@@ -249,14 +256,15 @@ export class Tokens {
     return this.#store
       .reservedRegister<TokenRecord>(KEY_PREFIX + name)
       .values()
-      .filter(isRecord);
+      .filter(isTokenRecord);
   }
 
   /**
-   * The texts of all versions whose signature covers the newest permissions, the newest text first. Texts that a
-   * version lists as ended are left out. The others have their earliest end as `until`, which may have passed.
+   * Merges the texts of all concurrent versions into one list without duplicates, newest first. A text is included if
+   * its signature is valid for the permissions of the newest version, and no version lists it as ended. Its `until` is
+   * the earliest one in any version, and may be in the past.
    */
-  #signedTexts(name: string, records = this.#records(name)): TokenText[] {
+  #signedTexts(name: string, records = this.#effectiveVersions(name)): TokenText[] {
     const [newest] = records;
     if (newest === undefined) return [];
     const texts = records.flatMap(({ secrets }) => secrets).filter((text) => this.#isSigned(name, newest, text));
@@ -276,14 +284,15 @@ export class Tokens {
     return secret.fingerprints.some((fingerprint) => {
       const proof = String(proofs[fingerprint]);
       const checked = JSON.stringify([fingerprint, proof, covered]);
-      if (this.#checked.has(checked)) return true;
+      if (this.#verifiedSignatures.has(checked)) return true;
       if (!secret.isProof(proof, 'access token', covered, fingerprint)) return false;
-      if (this.#checked.size >= MAX_CHECKED) this.#checked.clear();
-      this.#checked.add(checked);
+      if (this.#verifiedSignatures.size >= MAX_CACHED_SIGNATURES) this.#verifiedSignatures.clear();
+      this.#verifiedSignatures.add(checked);
       return true;
     });
   }
 
+  /** Signs a text with each current cluster secret. */
   #proofs(name: string, record: SignedFields, hash: string): TokenText['proofs'] {
     const secret = this.#secret;
     if (secret === undefined) return {};
@@ -298,7 +307,7 @@ export class Tokens {
     return { text, hash, proofs: this.#proofs(name, record, hash) };
   }
 
-  /** Replaces all versions of a token. Their texts that the new record lacks have ended. */
+  /** Replaces all concurrent versions with `record`. Every earlier text that `record` omits is added to `ended`. */
   #write(name: string, record: TokenRecord): void {
     const register = this.#store.reservedRegister<TokenRecord>(KEY_PREFIX + name);
     if (record.isRevoked === true) {
@@ -317,16 +326,16 @@ export class Tokens {
 }
 
 /** Whether a value has the form of a record. An unsigned backup can contain any value. */
-function isRecord(value: unknown): boolean {
+function isTokenRecord(value: unknown): boolean {
   const { generation = 0, allow, created, secrets, ended = [] } = Object(value) as Partial<TokenRecord>;
-  const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
+  const areStrings = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
   const isTokenText = (text: unknown): boolean => {
     const { hash, until = 0, proofs = {} } = Object(text) as Partial<TokenText>;
-    return typeof hash === 'string' && Number.isFinite(until) && areTexts(Object.values(Object(proofs)));
+    return typeof hash === 'string' && Number.isFinite(until) && areStrings(Object.values(Object(proofs)));
   };
   return (
-    areTexts(allow) &&
-    areTexts(ended) &&
+    areStrings(allow) &&
+    areStrings(ended) &&
     Array.isArray(secrets) &&
     secrets.every(isTokenText) &&
     Number.isFinite(created) &&
@@ -357,7 +366,7 @@ function generationOf({ generation = 0 }: SignedFields): number {
   return generation;
 }
 
-/** The parts that the signature of a text covers. Generation 0 is left out, so records without the field stay valid. */
+/** The strings that a text's signature covers. Generation 0 is omitted, so records without `generation` stay valid. */
 function signedContent(name: string, record: SignedFields, hash: string): string[] {
   const generation = generationOf(record);
   return [name, hash, ...record.allow, ...(generation === 0 ? [] : [`generation ${generation}`])];
@@ -373,7 +382,7 @@ export function isToken(text: string): boolean {
   return text.startsWith(TEXT_PREFIX);
 }
 
-/** A fast hash is enough, because a random text cannot be guessed. */
+/** Hashes a text. A slow password hash is unnecessary, because the text is random and cannot be guessed. */
 function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('base64url');
 }

@@ -17,7 +17,7 @@ export interface CertificateContent {
   readonly key: KeyObject;
   readonly from: Date;
   readonly until: Date;
-  /** Host names and IP addresses. Without any, the certificate is that of an authority. */
+  /** The host names and IP addresses of a node. Omit them to create the certificate of an authority (CA). */
   readonly hosts?: readonly string[];
 }
 
@@ -27,9 +27,10 @@ const COMMON_NAME = '2.5.4.3';
 /** Signs a certificate. Returns it in the PEM format. */
 export function certify({ subject, issuer, signedBy, key, from, until, hosts }: CertificateContent): string {
   const signatureAlgorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_SHA256 });
+  // "TBS" means "to be signed": the certificate without its signature.
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
-    // A positive number, because the first bit is 0.
+    // Serial numbers must be positive, so the first byte is fixed, with a sign bit of 0.
     serialNumber: Uint8Array.of(0x40, ...randomBytes(15)).buffer,
     signature: signatureAlgorithm,
     issuer: nameOf(issuer),
@@ -77,7 +78,7 @@ function extension(extnID: string, content: object): x509.Extension {
   return new x509.Extension({ extnID, extnValue: new OctetString(AsnConvert.serialize(content)) });
 }
 
-/** An extension that readers must understand. */
+/** A critical extension: a verifier that does not understand it must reject the certificate. */
 function critical(extnID: string, content: object): x509.Extension {
   return Object.assign(extension(extnID, content), { critical: true });
 }

@@ -1,13 +1,14 @@
 /**
- * Frees ended subscriptions and waits over several turns, because one client can have thousands.
+ * Frees ended subscriptions and the waits of blocking commands in the background, over several turns of the event loop,
+ * because one client can leave thousands behind.
  *
- * The budget for connections no longer counts this memory. It stays bounded because each new subscription or wait
- * first frees as many bytes from this queue as it takes (`free`).
+ * Queued items no longer count towards the memory budget for connections. Their memory is still bounded, because each
+ * new subscription or wait first calls `free` with its own size.
  */
 import type { InternalErrors } from '../internal-errors.js';
 import { runInTurns, type TurnQueue } from './turn-queue.js';
 
-/** So many items of each cleanup are freed at once. Most have no more. */
+/** `add` frees this many items immediately. Most cleanups have fewer, and so never enter the queue. */
 const ITEMS_AT_ONCE = 32;
 
 /** Each step frees one item, and yields its size in bytes. */
@@ -32,7 +33,7 @@ export class CleanupQueue {
     runInTurns(this.#turns, this.#freeAll());
   }
 
-  /** Frees at least so many bytes now, or all that is left. */
+  /** Frees queued items now, until at least `bytes` are freed or the queue is empty. */
   free(bytes: number): void {
     let left = bytes;
     while (left > 0 && this.#cleanups.length > 0) {
@@ -42,7 +43,9 @@ export class CleanupQueue {
     }
   }
 
-  /** Frees all that is left, for work that must not find ended items. */
+  /**
+   * Empties the queue, one item per step. Run it before work that must not see ended items, such as listing channels.
+   */
   *drain(): Generator<undefined, void> {
     while (this.#cleanups.length > 0) {
       this.#internalErrors.run(() => this.free(1));

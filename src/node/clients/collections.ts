@@ -35,7 +35,11 @@ export function isDocumentWrite(code: number): boolean {
   return code === Op.store.setDocument || code === Op.store.updateDocument;
 }
 
-/** Executes a read. The result may be steps that produce it. Errors: those of the collection; MALFORMED_MESSAGE. */
+/**
+ * Executes a read of a collection. Returns the result, or a generator (`Steps`) that the caller runs to get it.
+ * Errors: those of the collection; MALFORMED_MESSAGE.
+ * @param follower for a subscription: the live query from `followCollection`, which tracks the result of this read
+ */
 export function readCollection(store: Engine, operation: Operation, follower?: Follower): unknown {
   const { name, query = {}, prefix, options } = readCollectionOperand(operation);
   const collection = store.collection(name);
@@ -66,15 +70,18 @@ export function* readSnapshotCollection(view: SnapshotView, operation: Operation
   return operation.code === Op.store.count ? found.length : found;
 }
 
-/** Follows the query of a read. Errors: those of `Collection.follow`; MALFORMED_MESSAGE. */
+/**
+ * Turns a read into a live query: calls `changed` whenever its result may have changed. Errors: those of
+ * `Collection.follow`; MALFORMED_MESSAGE.
+ */
 export function followCollection(store: Engine, operation: Operation, changed: () => void): Follower {
   const { name, query = {} } = readCollectionOperand(operation);
   return store.collection(name).follow(query, changed);
 }
 
 /**
- * Sets or updates a document. Returns false if an update finds no document. While a unique index is being built, returns
- * steps that wait for it and then write. Errors: those of the collection; MALFORMED_MESSAGE.
+ * Sets or updates a document. Returns false if an update finds no document. While a unique index is being built,
+ * returns steps that wait for it and then write. Errors: those of the collection; MALFORMED_MESSAGE.
  */
 export function writeDocument(store: Engine, key: string, operation: Operation): boolean | Steps<boolean> {
   const [name, id] = readDocumentKey(key) ?? [];
@@ -86,10 +93,13 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
   return preparation === undefined ? write() : writeAfter(preparation, write);
 }
 
-/** Before a transaction, which cannot pause: waits for the unique indexes that writes of these documents need. */
+/**
+ * Waits until the unique indexes of these documents' collections are built. Call it before a transaction, because a
+ * transaction cannot pause to wait for them.
+ */
 export function* prepareDocumentWrites(store: Engine, keys: Iterable<string>): Steps<void> {
-  for (const name of new Set(Array.from(keys, (key) => readDocumentKey(key)?.[0])))
-    if (name !== undefined) yield* store.collection(name).prepareWriteInSteps() ?? [];
+  const collectionNames = new Set(Array.from(keys, (key) => readDocumentKey(key)?.[0]));
+  for (const name of collectionNames) if (name !== undefined) yield* store.collection(name).prepareWriteInSteps() ?? [];
 }
 
 function* writeAfter(preparation: Steps<void>, write: () => boolean): Steps<boolean> {
@@ -106,6 +116,7 @@ function writeNow(store: Engine, collection: Collection, id: string, operation: 
     collection.set(id, fields as never, expiry);
     return true;
   }
+  // An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove.
   const { set, remove } = fields;
   const changes = changesIn({ set: openValue(set), remove: decoded(remove) });
   store.checkDocumentWrite(key, changes, 'update');
@@ -113,10 +124,13 @@ function writeNow(store: Engine, collection: Collection, id: string, operation: 
 }
 
 /**
- * Takes a document that matches a query (`Collection.take`), in steps, which wait for indexes as `find` does. Returns
- * the result of `keep`. Errors: those of the collection and of `keep`; MALFORMED_MESSAGE.
- * @param keep receives the document with its id, undefined if none matches, and the prefix of the collection's keys
- * @param waiter for a request that this node repeats; the SDK names its waiter in the operand
+ * Claims one document that matches a query, as from a job queue: deletes the document, or updates it if the operation
+ * has `set`. The steps wait for indexes as `find` does, and return the result of `keep`. Errors: those of the
+ * collection and of `keep`; MALFORMED_MESSAGE.
+ * @param keep saves the result for the client. Receives the document (undefined if none matches) and the key prefix of
+ *   the collection
+ * @param waiter identifies the caller across retries, if this node does the retrying. The SDK retries by itself, and
+ *   sends its waiter in the operation
  */
 export function takeDocument<R>(
   store: Engine,
@@ -124,17 +138,17 @@ export function takeDocument<R>(
   keep: (taken: Entry<AnyDocument> | undefined, prefix: string) => Synchronous<R>,
   waiter?: Waiter,
 ): Steps<R> {
-  const { name, query = {}, atLeastOnce = false, waiter: sent, ...changes } = readCollectionOperand(operation);
+  const { name, query = {}, atLeastOnce = false, waiter: sdkWaiter, ...changes } = readCollectionOperand(operation);
   const options = changes.set === undefined ? { atLeastOnce } : { atLeastOnce, set: changesIn(changes) };
   const collection = store.collection(name);
-  // A transaction, so that the document stays if its result is too large to keep.
+  // Use a transaction, so that the take is rolled back if `keep` throws because the document is too large.
   const complete = (take: () => Entry<AnyDocument> | undefined): R =>
     store.transaction<R>(() => keep(take(), documentPrefix(name)));
   return collection.takeInSteps(
     query,
     options,
     complete,
-    sent === undefined ? waiter : { id: sent[0], timeoutMs: sent[1] },
+    sdkWaiter === undefined ? waiter : { id: sdkWaiter[0], timeoutMs: sdkWaiter[1] },
   );
 }
 
@@ -144,7 +158,10 @@ function changesIn({ set, remove }: { readonly set?: unknown; readonly remove?: 
   return { ...(set as object | undefined), ...Object.fromEntries(removed) } as Partial<AnyDocument> as AnyDocument;
 }
 
-/** Declares the policy of a collection. Errors: those of the policy; MALFORMED_MESSAGE. */
+/**
+ * Declares the policy of a collection: its indexes, TTL and backing store. With `replaces`, overwrites the existing
+ * policy. Errors: those of the policy; MALFORMED_MESSAGE.
+ */
 export function declareCollection(store: Engine, operation: Operation): void {
   const operand = readCollectionOperand(operation);
   if (operand.replaces) store.collection(operand.name).configure(policyIn(operand));
@@ -154,7 +171,8 @@ export function declareCollection(store: Engine, operation: Operation): void {
 /** Applies a declaration that a client repeats after a reconnect. Errors: those of the policy; MALFORMED_MESSAGE. */
 export function restorePolicy(store: Engine, operation: Operation): void {
   const operand = readCollectionOperand(operation);
-  // A `configure` without a `ttl` has ended the expiry, whereas such a declaration leaves it open.
+  // A missing `ttl` means "never expire" if the client called `configure` (`replaces`), but "unspecified" in a plain
+  // declaration. So make the first meaning explicit.
   store.restorePolicy(operand.name, {
     ...(operand.replaces && { ttl: Number.POSITIVE_INFINITY }),
     ...policyIn(operand),
@@ -173,6 +191,6 @@ function policyIn({ indexes = [], unique = [], ttl, backing }: CollectionOperand
 
 function* explain(collection: Collection, query: Query<AnyDocument>): Steps<object> {
   const explanation = yield* collection.explainInSteps(query);
-  // Without undefined fields, because undefined has no encoding.
+  // Drop undefined fields, because the protocol cannot encode undefined.
   return Object.fromEntries(Object.entries(explanation).filter(([, value]) => value !== undefined));
 }

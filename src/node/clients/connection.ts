@@ -43,18 +43,18 @@ import { ClientRequests, type RequestGateway } from './requests.js';
 import type { TurnQueue } from './turn-queue.js';
 import { TurnShare } from './turn-share.js';
 
-/** The gateway, as connections use it. */
+/** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {
   readonly turns: TurnQueue;
   /** Receives the duration of each message, in seconds; undefined until metrics are first requested. */
   readonly durations: { observe(seconds: number): void } | undefined;
-  /** Calls `requirePong` of all connections if the process was suspended (suspension.ts). */
+  /** Detects whether the process was frozen for seconds, and if so calls `requirePong` on all connections. */
   checkSuspension(): void;
   /** Calls `push` of the connection in the next step of the driver. */
   requestPush(connection: ClientConnection): void;
 }
 
-/** Interval of signs of life during long work. The SDK gives up a connection that is silent for seconds. */
+/** Interval of keep-alive pongs during long work. The SDK drops a connection that is silent for seconds. */
 const SIGN_OF_LIFE_MS = 200;
 
 /** A client's first message of a turn does not wait for other clients if it has at most this size. */
@@ -66,13 +66,14 @@ interface ReceivedMessage {
   readonly bytes: Uint8Array;
   readonly isBinary: boolean;
   readonly arrivedAt: number;
-  /** The operations that were not executed yet; undefined if the message was not begun. */
+  /** The remaining operations of an interrupted message; undefined if its execution has not started. */
   readonly rest?: UnreadItems;
 }
 
 export class ClientConnection implements RequestConnection {
   readonly address: string;
   readonly answers: AnswerWriter;
+  // The owner of the TCP socket sets these two callbacks, to track whether the socket is authenticated.
   onCredentials: (() => void) | undefined;
   onCredentialsEnd: (() => void) | undefined;
   readonly #gateway: ConnectionGateway;
@@ -83,14 +84,15 @@ export class ClientConnection implements RequestConnection {
   #interruptedOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
   #waitingMessages: ReceivedMessage[] = [];
-  /** Whether the next message comes before the next changed value. If both wait, they alternate. */
+  /** Set after sending a changed value, so that a waiting message goes next. Neither kind can starve the other. */
   #isMessageNext = false;
   /** Whether `#pushLater` has scheduled a call of `push`. */
   #isPushWaiting = false;
+  /** Set by `fail` or `closed`. No further message is executed, although the socket may still be open. */
   #isClosed = false;
   /** The callback of `closed`, until it is called. */
   #onEnded: (() => void) | undefined;
-  /** The arrival of the message that is being executed; undefined between two messages. */
+  /** The arrival time of the message that is being executed; undefined between two messages. */
   #arrivedAt: number | undefined;
   /** The time of the last message from the client, or of the last sign of life during long work. */
   #aliveAt = 0;
@@ -102,8 +104,9 @@ export class ClientConnection implements RequestConnection {
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
   #requiredPongs = 0;
-  /** Whether no pong has arrived since the last `challenge`. */
+  /** Set by `challenge`, and cleared when the client answers with a pong. */
   #isChallenged = false;
+  /** Whether the function that `challenge` last returned has yet to be called. */
   #hasChallengeDeadline = false;
 
   /** @param address the IP address of the client */
@@ -122,7 +125,7 @@ export class ClientConnection implements RequestConnection {
     this.#requests = new ClientRequests(gateway, this);
   }
 
-  /** Whether the client has a session. */
+  /** Whether the node has accepted the client's hello, and this connection still serves that session. */
   get hasSession(): boolean {
     return this.#requests.session !== undefined;
   }
@@ -133,6 +136,7 @@ export class ClientConnection implements RequestConnection {
     this.push();
   }
 
+  /** Executes a message from the socket, or queues it if the connection must wait. */
   receive(bytes: Uint8Array, isBinary: boolean): void {
     if (this.#isClosed) return;
     this.isActive = true;
@@ -151,6 +155,7 @@ export class ClientConnection implements RequestConnection {
    * it. Called for each chunk from the socket, after the messages that the chunk has completed.
    */
   noteChunk(length: number): void {
+    // A chunk this short may be just a ping or pong, rather than a part of a long message.
     if (length <= CONTROL_FRAME_BYTES || this.#isClosed || !this.hasSession) return;
     if (this.#sendSignOfLife()) this.requestPush();
   }
@@ -158,7 +163,7 @@ export class ClientConnection implements RequestConnection {
   /** Lets other clients go first if this one has used up its time, or if its message is long and the node is busy. */
   #pauseBeforeMessage(length: number): void {
     const { number: turn, isFull: isTurnFull } = this.#gateway.turns;
-    // A single read of the socket can contain thousands of small messages.
+    // One read of the socket can deliver thousands of small messages, so check the time slice between them.
     const isFurtherMessageOfTurn = turn === this.#lastTurn;
     this.#lastTurn = turn;
     if (isFurtherMessageOfTurn) this.#pauseIfTimeIsUp();
@@ -223,11 +228,11 @@ export class ClientConnection implements RequestConnection {
     return readClientMessage(bytes, this.#requests);
   }
 
-  /** Executes requests, and sends the answers. */
+  /** Runs `work`, charges it to the client's time slice, and sends the answers. An error ends the connection. */
   #runAndAnswer(work: () => void): void {
     this.#turnShare.beginWork();
     const workError = this.#catchError(work);
-    // `finishTurn` also runs after an error, because earlier writes of the message were executed.
+    // `finishTurn` saves and confirms the executed writes. Run it even after an error, for the writes before the error.
     const answerError = this.#catchError(() => this.#requests.finishTurn());
     this.#turnShare.endWork();
     this.#reportDuration();
@@ -253,14 +258,14 @@ export class ClientConnection implements RequestConnection {
     this.#arrivedAt = undefined;
   }
 
-  // `finishItem`, `checkTimeNext`, `runInSteps` and `requestPush` are explained in request-connection.ts.
-
+  /** Called after each operation of a message. Returns false if the message must be interrupted here. */
   finishItem(): boolean {
     this.#outlet.sendIfMany();
     if (this.#turnShare.countOperation()) this.#pauseIfTimeIsUp();
     return !this.#outlet.isBusy;
   }
 
+  /** Makes the next `finishItem` check the time slice, because the current operation may be slow. */
   checkTimeNext(): void {
     this.#turnShare.checkNext();
   }
@@ -270,6 +275,7 @@ export class ClientConnection implements RequestConnection {
     if (this.#turnShare.renewIfUsedUp()) this.#outlet.pauseForOthers();
   }
 
+  /** Starts a long operation. If it is interrupted, `#continue` resumes it before any further request. */
   runInSteps(operation: SteppedOperation): void {
     this.#interruptedOperation = operation;
     this.#continueOperation(operation);
@@ -303,9 +309,9 @@ export class ClientConnection implements RequestConnection {
   }
 
   /**
-   * Keeps both sides from giving up the connection during long work. The node does not read the socket then, so it sees
-   * neither the client's pings nor its pongs. It therefore sends a pong unprompted, and counts the client as active.
-   * Returns whether a pong was due.
+   * Prevents heartbeat timeouts on both sides during long work. The node does not read the socket during such work, so
+   * it sees neither the client's pings nor its pongs. It therefore queues an unsolicited pong, at most once per
+   * SIGN_OF_LIFE_MS, and counts the client as active. Returns whether it queued a pong.
    */
   #sendSignOfLife(): boolean {
     const now = performance.now();
@@ -352,6 +358,7 @@ export class ClientConnection implements RequestConnection {
     });
   }
 
+  /** Confirms the writes numbered `from` to `to`. Called once they have reached the required regions or the disk. */
   becameDurable(from: number, to: number): void {
     this.answers.writesDone(from, to);
     this.requestPush();
@@ -371,28 +378,37 @@ export class ClientConnection implements RequestConnection {
     this.#outlet.stopExecuting();
   }
 
-  /** Requests a sign of life. A client that sends none until the next check is terminated. */
+  /** Pings the client. The gateway calls this periodically, and terminates a client that stays silent between calls. */
   probe(): void {
     this.isActive = false;
     this.#outlet.probe();
   }
 
-  /** Executes no further requests until the client has answered a ping. Called after a suspension (suspension.ts). */
+  /**
+   * Executes no further requests until the client has answered a ping. Called after this process was frozen for
+   * seconds, because the client may meanwhile have failed over and retried its writes at another node.
+   */
   requirePong(): void {
     this.#expectedPong = `${++this.#requiredPongs}`;
     this.#outlet.probe(this.#expectedPong);
   }
 
+  /**
+   * Pings the client to find out whether its browser tab still exists, after a new session has claimed the same tab.
+   * Returns a function to call at the deadline: it terminates the connection if the client is dead, and returns whether
+   * it did. Returns undefined if an earlier challenge is still pending.
+   */
   challenge(): (() => boolean) | undefined {
     if (this.#isChallenged && this.#hasChallengeDeadline) return undefined;
     this.#hasChallengeDeadline = true;
     this.#isChallenged = true;
-    // Later answers follow the ping, so they cannot delay it.
+    // Sample the backlog now: only answers that were sent before the ping can delay it.
     const { hasBacklog } = this.#outlet;
     this.#outlet.probe();
     return () => {
       this.#hasChallengeDeadline = false;
-      // The socket of a busy outlet is not read.
+      // A missing pong proves nothing if the ping is stuck behind a backlog, or if the outlet is busy, because the node
+      // then does not read the socket.
       const mayBeLate = hasBacklog || this.#outlet.isBusy;
       const isDead = this.#isChallenged && (this.#isClosed || !mayBeLate);
       if (isDead) this.terminate();
@@ -404,6 +420,8 @@ export class ClientConnection implements RequestConnection {
     // A pong counts as activity only with a session: port scanners and abandoned proxies also answer pings.
     if (this.hasSession) this.isActive = true;
     const label = this.#outlet.notePong(content);
+    // The outlet sends progress pings by itself, between answers. Their pongs satisfy neither `challenge` nor
+    // `requirePong`.
     if (label === PROGRESS_PING) return;
     this.#isChallenged = false;
     if (label !== this.#expectedPong) return;
@@ -420,15 +438,15 @@ export class ClientConnection implements RequestConnection {
   }
 
   /**
-   * Ends the connection, because the node's budget of memory is exceeded. If the client cannot receive the error, the
-   * caller terminates the socket, and the session reports the error when the client reconnects.
+   * Ends the connection, because the node's memory budget is exceeded.
+   * @param isReachable whether the client can still receive the error. If not, the caller terminates the socket, and
+   *   the session reports the error when the client reconnects
    */
   release(error: MerganserError, isReachable: boolean): void {
     const { session } = this.#requests;
     if (isReachable) this.fail(error);
-    // If the client has already connected again, the reason would fail a later, unrelated connection.
-    else if (session !== undefined && (session.connection ?? this.#requests) === this.#requests)
-      session.noteCloseReason(error);
+    // `session` is undefined if the client has already reconnected, so the error cannot hit a later connection.
+    else session?.noteCloseReason(error);
   }
 
   /** Closes the socket without an error message, because the client does not answer. */

@@ -17,13 +17,13 @@ import { ON_DISK } from '../../protocol/request.js';
 
 /** Reports how far the writes of this node have reached other regions and its own disk. */
 export interface Copies {
-  /** Number of other regions that have acknowledged everything up to an own dot. */
+  /** The number of other regions that have acknowledged all of this node's writes up to `dot`. */
   countRegionsCovering(dot: number): number;
   /** The other regions that have a member, whether it is up or not. */
   readonly otherRegions: readonly string[];
-  /** Whether everything up to an own dot is on this node's disk; undefined without a data folder. */
+  /** Whether all of this node's writes up to `dot` are on its disk. Undefined if the node has no data folder. */
   readonly isOnDisk: ((dot: number) => boolean) | undefined;
-  /** Makes the disk sync as soon as possible. */
+  /** Requests an fsync as soon as possible. */
   requestSync(): void;
 }
 
@@ -51,6 +51,7 @@ export function unreachableDurability(durable: number, copies: Copies): Merganse
   return new MerganserError('TOO_FEW_REGIONS', `${message}: ${remedy}`);
 }
 
+/** A client connection with writes that wait to become durable. */
 export interface DurabilityWaiter {
   /** Called when the writes `from` to `to` have the required copies. */
   becameDurable(from: number, to: number): void;
@@ -96,7 +97,7 @@ export class DurabilityQueue {
     queue.push({ dot, waiter, from, to });
   }
 
-  /** Answers the writes that have become durable, through acknowledgements of other regions or a sync of the disk. */
+  /** Answers the writes that have become durable. The gateway calls this after each step of the driver. */
   answerDurable(): void {
     for (const [durable, queue] of this.#queues) {
       const firstPending = queue.findIndex(({ dot }) => !isDurable(this.#copies, durable, dot));

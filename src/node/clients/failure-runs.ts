@@ -1,14 +1,16 @@
 /**
- * The refused writes of a session that its client has not acknowledged, as runs of consecutive numbers with one error
- * code, because a cause usually affects many writes in a row. Example: if the writes 4 to 9 were refused, the run is
- * `[4, 9, 'NOT_ALLOWED']`. The runs are replicated with the session's record (result-window.ts).
+ * Remembers which writes of a session were refused, until the client acknowledges the errors. One cause usually fails
+ * many writes in a row, so the write numbers are run-length encoded. Example: if the writes 4 to 9 were refused, the
+ * run is `[4, 9, 'NOT_ALLOWED']`. The runs replicate with the session's record (result-window.ts), so that another node
+ * can report the errors after a failover.
  */
 export type FailureRun = readonly [from: number, to: number, code: string];
 
-/** A client with so many runs cannot write until it has acknowledged some. */
+/** A client with this many runs cannot write until it has acknowledged some. */
 const MAX_RUNS = 1024;
 
 export class FailureRuns {
+  /** Sorted by write number, without overlaps. */
   #runs: [from: number, to: number, code: string][];
 
   constructor(runs: readonly FailureRun[] = []) {

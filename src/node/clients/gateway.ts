@@ -47,6 +47,7 @@ export interface GatewayOptions {
   readonly times: SessionTimes;
   readonly log: NodeLog;
   readonly internalErrors: InternalErrors;
+  /** Reports how far this node's writes have reached other regions and the disk. */
   readonly copies: Copies;
   readonly waits: NodeWaits;
   readonly isReady: () => boolean;
@@ -54,7 +55,7 @@ export interface GatewayOptions {
   readonly isSettling: () => boolean;
   readonly connectionMemory: ConnectionMemory;
   readonly access: AccessControl;
-  /** Commands that take at least so many milliseconds appear in the slow log. */
+  /** Commands that take at least this many milliseconds appear in the slow log. */
   readonly slowMs: number;
 }
 
@@ -74,9 +75,10 @@ export class Gateway implements ConnectionGateway {
   readonly longWrites: LongWrites;
   readonly topics: Topics;
   readonly waits: NodeWaits;
+  /** Backpressure for reads with large answers. */
   readonly readPace: ReadPace;
   readonly turns: TurnQueue = new TurnQueue();
-  /** Docs that are edited over /doc/KEY. */
+  /** The Yjs docs that are edited over /doc/KEY. Their connections are called editors. */
   readonly rooms: Rooms;
   readonly sessions: ClientSessions;
   readonly #options: GatewayOptions;
@@ -84,13 +86,14 @@ export class Gateway implements ConnectionGateway {
   readonly #connections = new Set<ClientConnection>();
   /** Connections with answers or changed values to send in the next step. */
   #pushRequests = new Set<ClientConnection>();
-  /** After a suspension of the process, each client must prove that it has not continued at another node. */
+  /** After this process was frozen for seconds, each client must prove that it has not failed over to another node. */
   readonly #suspension = new SuspensionDetector(() => {
     for (const connection of this.#connections) connection.requirePong();
   });
   #stopProbing: () => void;
   #isStopping = false;
-  #isSuspended = false;
+  /** True between `suspend` and `resume`, while all peers refuse this node. */
+  #isRefusedByPeers = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
   /** Number of writes that clients sent, and their size in bytes. */
@@ -98,7 +101,7 @@ export class Gateway implements ConnectionGateway {
   #writeBytes = 0;
   /** How often each method was called, by its code. */
   readonly #calls = new Float64Array(CODES);
-  /** Receives the duration of each message of a client, in seconds. */
+  /** The histogram of message durations, in seconds. Set when metrics are first requested. */
   durations: { observe(seconds: number): void } | undefined;
 
   constructor(options: GatewayOptions) {
@@ -187,10 +190,10 @@ export class Gateway implements ConnectionGateway {
     this.#suspension.check();
   }
 
-  /** The reason why no client can be served now. */
+  /** The reason why no client can be served now; undefined if the node serves clients. */
   get refusal(): MerganserError | undefined {
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
-    if (this.#isSuspended) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
+    if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
     if (this.#options.isReady()) return undefined;
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
   }
@@ -203,17 +206,19 @@ export class Gateway implements ConnectionGateway {
     const { session, isCurrent } = this.sessions.find(hello.session, hello.acked, hello.lastProcess);
     session.checkOwner(owner);
     session.checkOpen();
+    // Throws if the node closed the previous connection without being able to deliver the reason.
     session.reportCloseReason();
     session.countsOnce ||= hello.exactlyOnce === true;
-    // The results of the session may still be on their way from a peer. Without them, writes could be executed twice.
+    // A node that has just started may not have received the record of a resumed session yet. Refuse the client until
+    // it has settled: without the record, retried writes would be executed twice.
     const isUnknown = !isCurrent && !session.isStored;
     if (hello.isResumed && isUnknown && this.#options.isSettling()) {
       throw new MerganserError('NOT_READY', 'the node has just started and has not received this session yet');
     }
     this.sessions.attach(session, connection, hello.page);
-    // `durable` waits only for acknowledgements of this node's own writes. So a session that comes from another process
-    // is saved here. That write causally follows the session's earlier writes, so a region that acknowledges it has
-    // them too.
+    // The client may still wait for writes from its previous node to become durable, but this node tracks
+    // acknowledgements only for its own writes. So save the session, which is such a write. It causally follows the
+    // session's earlier writes, so a region that acknowledges it has those too.
     const hasMovedHere = !isCurrent && session.isStored;
     if (hasMovedHere) session.save();
     return { session, isCurrent };
@@ -229,10 +234,12 @@ export class Gateway implements ConnectionGateway {
     this.sessions.detach(session, connection);
   }
 
+  /** Returns an error if the option `durable` cannot be met, because there are too few regions or no disk. */
   checkDurability(durable: number): MerganserError | undefined {
     return unreachableDurability(durable, this.#options.copies);
   }
 
+  /** Notifies `waiter` about its writes `from` to `to` once everything that this node has written so far is durable. */
   awaitDurability(durable: number, waiter: DurabilityWaiter, from: number, to: number): void {
     this.#durability.wait(durable, this.store.dot, waiter, from, to);
   }
@@ -268,7 +275,10 @@ export class Gateway implements ConnectionGateway {
     this.#pushRequests.add(connection);
   }
 
-  /** The last part of the driver's step, after acknowledgements arrived and watchers were notified. */
+  /**
+   * Answers the writes that have become durable, and serves `#pushRequests`. The driver calls this at the end of each
+   * step, after it has processed acknowledgements and notified watchers.
+   */
   step(): void {
     this.#durability.answerDurable();
     if (this.#pushRequests.size === 0) return;
@@ -284,13 +294,13 @@ export class Gateway implements ConnectionGateway {
 
   /** Disconnects every client, and refuses new ones until `resume`. Their sessions end as after any lost connection. */
   suspend(): void {
-    this.#isSuspended = true;
+    this.#isRefusedByPeers = true;
     for (const connection of this.#connections) connection.fail(this.refusal as MerganserError);
     this.rooms.disconnectEditors('NOT_READY');
   }
 
   resume(): void {
-    this.#isSuspended = false;
+    this.#isRefusedByPeers = false;
   }
 
   /**

@@ -1,7 +1,8 @@
 /**
- * Knows which writes in steps are *half done*: they have changed data, and have further steps. Such a write is completed
- * even if its client leaves or the node begins to stop. Any other paused write is given up then, because its client may
- * repeat it at another node, or never receive the document that it takes.
+ * Tracks which multi-step writes are *half done*: they have changed data, and have further steps. A half-done write is
+ * completed even if its client leaves or the node begins to stop. A paused write that has changed nothing is abandoned
+ * instead: its client may retry it at another node, and a `take` would remove a document that the client never
+ * receives.
  *
  * Example: `assign` with 10,000 fields first checks all values, and then writes them in portions. It is half done from
  * the first portion on. A transaction writes only in its last step, so it is not half done.
@@ -11,6 +12,7 @@ import type { Engine } from '../../store/engine.js';
 
 export class LongWrites {
   readonly #store: Engine;
+  /** The writers (see `track`) that have a half-done write. */
   readonly #halfDone = new Set<object>();
 
   constructor(store: Engine) {
@@ -32,21 +34,23 @@ export class LongWrites {
 
   /**
    * Runs the steps of a write, and notes whether it is half done.
-   * @param writer has one write at a time: a session, or the socket of an HTTP request
-   * @param check is called between two steps, and ends the write by throwing
+   * @param writer identifies the write: a session, or the socket of an HTTP request. Each runs one write at a time
+   * @param check called between two steps; may throw to abort the write
    */
   *track<T>(writer: object, steps: Steps<T>, check?: () => void): Steps<T> {
     try {
       for (;;) {
-        const { dot } = this.#store;
+        // `dot` counts this node's writes, so it advances if the step changes data.
+        const dotBefore = this.#store.dot;
         const step = steps.next();
         if (step.done === true) return step.value;
-        if (this.#store.dot !== dot) this.#halfDone.add(writer);
+        if (this.#store.dot !== dotBefore) this.#halfDone.add(writer);
         yield step.value;
         check?.();
       }
     } finally {
       this.#halfDone.delete(writer);
+      // If the write was abandoned, let its generator run its `finally` blocks.
       steps.return(undefined as T);
     }
   }

@@ -29,6 +29,7 @@ interface Write {
   readonly operation: Operation;
 }
 
+/** How a transaction treats the update of a missing document: skip the update, or fail as a whole. */
 type IfMissing = 'ignore' | 'refuse';
 
 /**
@@ -51,7 +52,9 @@ export function performWrite(
   if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
   if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
-  // The usual write allocates nothing. A closure in this function would cost an allocation in each call.
+  // Take the slower path only if the write sets an expiry, or if some expired key may still await removal
+  // (`mayHideKeys`). `addContent` is a separate function, because its closure would cost an allocation in every call of
+  // this one.
   const concernsExpiry = expiry !== undefined || store.replica.expiryIndex.mayHideKeys;
   return concernsExpiry && addsContent(code) ? addContent(store, target, operation, call) : call(handle, operation);
 }
@@ -66,13 +69,13 @@ function addContent(store: Engine, target: Target, operation: Operation, call: t
   const handle = target.handle(store);
   return writeAfterExpiry(store, target, () => {
     if (expiry === undefined) return call(handle, operation);
-    // Faster, for the most frequent write with an expiry.
+    // A fast path for the most frequent write with an expiry.
     if (code === Op.register.set) return (handle as Register).set(operation.value, expiry);
     return store.writeExpiring(target.type, target.key, expiry, () => call(handle, operation));
   });
 }
 
-/** Deletes a key in steps. Returns false if there is none. */
+/** Returns the steps that delete a key, or false if the key does not exist. */
 function deleteKey(store: Engine, target: Target): unknown {
   const exists = store.type(target.name) !== undefined;
   const steps = target.delete(store);
@@ -81,7 +84,10 @@ function deleteKey(store: Engine, target: Target): unknown {
   return false;
 }
 
-/** Executes a write that creates a missing key. If a large key has expired, returns steps that remove it first. */
+/**
+ * Executes a write that may create its key. A large expired key of the same name must be removed first, which takes
+ * several steps. In that case, returns steps that remove the old key and then write.
+ */
 export function writeAfterExpiry(store: Engine, target: Target, write: () => unknown): unknown {
   const removal = store.removeBeforeCreation([target.name]);
   return removal === undefined ? write() : writeAfter(removal, write);
@@ -94,9 +100,9 @@ function* writeAfter(removal: Steps<void>, write: () => unknown): Steps<unknown>
 }
 
 /**
- * Executes all writes of a transaction, or none. They are read and checked in steps, and then executed in a single one.
- * Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the writes.
- * @param ifMissing what happens to the update of a document that does not exist; `refuse` ends the whole transaction
+ * Executes all writes of a transaction, or none. The writes are decoded and validated over several steps, and then
+ * applied in a single step. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the
+ * writes.
  */
 export function* performTransaction(store: Engine, { value }: Operation, ifMissing: IfMissing): Steps<void> {
   const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
@@ -113,15 +119,17 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
     prepared.push({ target, operation });
     if (prepared.length % ITEMS_PER_STEP === 0) yield;
   }
+  // The transaction itself cannot pause, so do the slow work first: wait for unique indexes to be built, and remove
+  // large expired keys that it will recreate.
   if (documentKeys.length > 0) yield* prepareDocumentWrites(store, documentKeys);
   const options = { if: Object.fromEntries(conditions) };
   const removal = store.removeBeforeCreation([...createdKeys]);
   if (removal !== undefined) {
-    // No rollback undoes this removal, so an empty transaction checks the conditions first.
+    // The removal cannot be rolled back. So first run an empty transaction, which throws if a condition fails.
     store.transaction(() => undefined, options);
     yield* removal;
   }
-  // Many writes get a turn of the event loop to themselves, because they cannot be interrupted.
+  // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
   store.transaction(() => performTogether(store, prepared, ifMissing), options);
 }
@@ -132,8 +140,9 @@ function createsKey(operation: Operation): boolean {
 }
 
 /**
- * Executes the writes without a pause, also those with steps. Each step stands for ITEMS_PER_STEP changes.
- * Errors: NOT_FOUND; BAD_ARGUMENT if they change too much.
+ * Executes the writes without a pause, and enforces the size limits of a transaction. A multi-step write is run to
+ * completion, and each of its steps counts as ITEMS_PER_STEP changes. Errors: NOT_FOUND; BAD_ARGUMENT if a limit is
+ * exceeded.
  */
 function performTogether(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
   let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
@@ -167,7 +176,8 @@ export function concernsSnapshots({ code }: Operation): boolean {
 }
 
 /**
- * Executes a read, also for a subscription. Single requests for snapshots and waits are handled before they get here.
+ * Executes a read, for a request or a subscription. requests.ts handles requests for snapshots and waits itself, so
+ * these operations get here only if a client tries to subscribe to them.
  * Errors: those of the read; MALFORMED_MESSAGE for a subscription to a snapshot, or to a wait for replication.
  */
 export function performRead(store: Engine, target: Target, operation: Operation): unknown {

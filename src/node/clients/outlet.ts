@@ -24,9 +24,12 @@ const TURN_FRAGMENT_BYTES = 2 << 20;
 /** Maximum length of the reason in a close frame. */
 const REASON_BYTES = 120;
 /**
- * A ping with this label follows each PING_BYTES of answers. Its pong shows that a slow client is still reading,
- * while the regular ping waits behind megabytes in the buffers of the system or of a proxy. It also confirms a long answer
- * at once, which otherwise would excuse the silence of a page that has ended since (`hasBacklog`).
+ * The label of the progress ping, which is sent after every PING_BYTES of answers. It has two purposes:
+ *
+ * - Its pong shows that a slow client is still reading, while the regular heartbeat ping is stuck behind megabytes in
+ *   the buffers of the kernel or a proxy.
+ * - Its pong confirms that a long answer has arrived, which clears `hasBacklog`. Otherwise a browser tab that was
+ *   closed after a long answer would be taken for a slow reader.
  */
 export const PROGRESS_PING = 'progress';
 const PING_BYTES = LONG_ANSWER_BYTES;
@@ -44,11 +47,12 @@ const POLICY_VIOLATION = 1008;
 
 /** The part of the turn queue that an outlet uses (turn-queue.ts). */
 export interface Turns {
+  /** Runs `work` in a later turn of the event loop, after the clients that have waited longer. */
   add(work: () => void): void;
 }
 
 export interface OutletEvents {
-  /** Called when the client has read from a socket that was full, or a part of a long answer. */
+  /** Called when the client proves to be alive by reading: from a full socket, or a part of a long answer. */
   progressed(): void;
   /** Called when the next request can be executed, after `isBusy` was true. */
   ready(): void;
@@ -57,30 +61,34 @@ export interface OutletEvents {
 }
 
 export class Outlet {
+  /** The buffer to which callers append answers. `send` flushes it. */
   readonly answers: AnswerWriter = new AnswerWriter();
   readonly #socket: WebSocket;
   readonly #events: OutletEvents;
   readonly #turns: Turns;
+  /** The node-wide backpressure for long answers. It decides how many unsent bytes make a socket full. */
   readonly #pace: ReadPace;
-  /** The messages that wait in the socket. */
+  /** Sends messages, and counts the memory of those that the socket has not flushed yet. */
   readonly #messages: UnsentMessages;
   /** The fragments of a large message that were not sent yet. Later answers wait behind them. */
   #unsentFragments: Iterator<Uint8Array, void> | undefined;
   /** The size of the unsent fragments. */
   #unsentBytes = 0;
   // No request is executed while one of the next three is true.
-  /** Whether the client does not read its answers. */
+  /** Set when too many unsent bytes have piled up in the socket. `#noteSent` clears it. */
   #isFull = false;
-  /** Whether other clients are served first. */
+  /** Set by `pauseForOthers`, until this client's next turn. */
   #isPaused = false;
-  /** Whether the node stops. */
+  /** Set by `stopExecuting`, and never cleared. */
   #isStopping = false;
   /** Bytes read, and bytes sent in fragments, since the last pause. */
   #readBytes = 0;
   #fragmentBytes = 0;
-  /** Bytes sent: in total, before the last ping, and before the last ping that the client has answered. */
+  /** The total number of bytes sent. */
   #sentBytes = 0;
+  /** The value of `#sentBytes` at the last ping. */
   #pingedBytes = 0;
+  /** The value of `#sentBytes` at the last ping that the client has answered. The client has received these bytes. */
   #confirmedBytes = 0;
 
   constructor(socket: WebSocket, turns: Turns, pace: ReadPace, events: OutletEvents) {
@@ -143,7 +151,10 @@ export class Outlet {
     if (this.answers.size >= MESSAGE_BYTES) this.send();
   }
 
-  /** Sends the answers so far, as far as the client reads them. */
+  /**
+   * Flushes `answers`, after any remaining fragments of a large message. Sending fragments stops when the socket is
+   * full or this turn's quota is used up, and resumes automatically.
+   */
   send(): void {
     while (this.#socket.readyState === this.#socket.OPEN) {
       if (this.#unsentFragments !== undefined) {
@@ -164,12 +175,13 @@ export class Outlet {
         this.#unsentFragments = fragmentsOf(message);
         this.#unsentBytes = bytes;
       }
+      // Report a long answer to `#pace`, which delays other long reads while too many such answers are unsent.
       if (bytes >= LONG_ANSWER_BYTES) this.#pace.noteUnsent(this, () => this.#unreceivedBytes);
       if (this.#unsentFragments === undefined) return;
     }
   }
 
-  /** The bytes that wait for the client. */
+  /** The bytes that this process still holds for the client: unsent fragments, and the socket's buffer. */
   get #unreceivedBytes(): number {
     return this.#socket.readyState === this.#socket.OPEN ? this.#unsentBytes + this.#socket.bufferedAmount : 0;
   }
@@ -186,6 +198,7 @@ export class Outlet {
     }
   }
 
+  /** Writes one message to the socket. If that fills the socket, stops reading requests. */
   #transmit(message: Uint8Array): void {
     this.#messages.send(message);
     this.#sentBytes += message.length;
@@ -197,9 +210,9 @@ export class Outlet {
 
   /** Sends the error and closes the connection. */
   fail(error: MerganserError): void {
-    // The rest of a large message is not sent, and the client ignores its beginning. The answers behind it are dropped
-    // too: they may confirm a write although its error or result was in the dropped message. The next welcome repeats
-    // both.
+    // Abandon a partly sent large message; the client ignores the fragments that it has. Discard the answers behind it
+    // too, because they may confirm a write that had its error or result in the abandoned message. The node sends
+    // errors and results again when the client reconnects.
     if (this.#unsentFragments !== undefined) this.answers.take();
     this.#unsentFragments = undefined;
     this.#unsentBytes = 0;
@@ -213,13 +226,13 @@ export class Outlet {
     this.#socket.resume();
   }
 
-  /** Requests a sign of life. The pong repeats the label, and the number of bytes that were sent before the ping. */
+  /** Sends a ping with the payload `label@sentBytes`. The client's pong echoes the payload (see `notePong`). */
   probe(label = ''): void {
     this.#pingedBytes = this.#sentBytes;
     this.#socket.ping(`${label}@${this.#sentBytes}`);
   }
 
-  /** Returns the label of the ping. A client may also send a pong unprompted, with any content. */
+  /** Records how many bytes a pong confirms, and returns its label. An unsolicited pong may have any content. */
   notePong(content: string): string {
     const [label = '', bytes] = content.split('@');
     if (Number(bytes) > this.#confirmedBytes) this.#confirmedBytes = Number(bytes);
@@ -235,12 +248,12 @@ export class Outlet {
     this.#socket.terminate();
   }
 
-  /** Called after each message. */
+  /** Called when the socket has flushed a message. Ends the backpressure once the socket has drained. */
   #noteSent(): void {
     // The callback also runs when the connection closes.
     if (!this.#isFull || this.#socket.readyState !== this.#socket.OPEN) return;
     this.#events.progressed();
-    // The socket has drained if even twice as much would not fill it.
+    // Hysteresis: stay full until the unsent bytes have fallen below half of the limit.
     if (this.#pace.isFull(2 * this.#messages.usedBytes)) return;
     this.#isFull = false;
     this.send();

@@ -1,11 +1,16 @@
 /**
- * After the node has refused a client's policy for a collection, refuses the client's writes to that collection too. A
- * client sends its writes right after the declaration of a policy, without waiting for the answer. They would otherwise
- * create documents with another expiry than the program has declared.
+ * After the node has refused a client's policy for a collection (its indexes, TTL and backing store), refuses the
+ * client's writes to that collection too. The client pipelines its writes behind the declaration of the policy, so they
+ * would otherwise create documents with a different TTL than the application has declared.
  *
- * The node cannot tell which handle of the client has sent a write. So the valid policy of another handle does not end a
- * refusal; only `configure` or the same policy does. Otherwise, a refusal applies until the client has received it, or the connection ends. From then on, the client declares the
- * policy again before each new write, and itself rejects the writes that it has queued or would have to repeat.
+ * A refusal ends in one of these cases:
+ *
+ * - The client acknowledges the error, or the connection ends. The client then takes over: it rejects its queued and
+ *   unanswered writes itself, and declares the policy again before each new write.
+ * - The client declares the same policy again, or replaces the policy with `configure`.
+ *
+ * Declaring a different, valid policy does not end a refusal. The client may have several handles for one collection,
+ * each with its own policy, and the node cannot tell which handle has sent a write.
  */
 import { checkCollectionName, readDocumentKey } from '../../base/collection-name.js';
 import type { MerganserError } from '../../base/error.js';
@@ -19,8 +24,9 @@ import { isDocumentWrite } from './collections.js';
 const MAX_COLLECTIONS = 100;
 
 interface Refusal {
-  /** The number of the declaration among the writes of the client. */
+  /** The write number of the refused declaration. */
   readonly number: number;
+  /** Recognises a later declaration of the same policy. */
   readonly policyHash: number;
   readonly error: MerganserError;
 }
@@ -29,7 +35,7 @@ export class RefusedPolicies {
   /** By the name of the collection. */
   readonly #refusals = new Map<string, Refusal>();
 
-  /** Must be called before each write. Errors: that of the declaration. */
+  /** Must be called before each write. If the policy of the write's collection was refused, throws that error again. */
   check(key: string, operation: Operation): void {
     if (this.#refusals.size === 0) return;
     if (operation.code === Op.store.declareCollection) this.#noteDeclaration(operation);
@@ -44,11 +50,12 @@ export class RefusedPolicies {
     if (declared !== undefined) this.#refusals.set(declared.name, { number, policyHash: declared.policyHash, error });
   }
 
-  /** Forgets the refusals that the client has received: those of the writes up to this number. */
+  /** Forgets the refusals up to the write number `last`, because the client has received their errors. */
   acknowledge(last: number): void {
     for (const [name, { number }] of this.#refusals) if (number <= last) this.#refusals.delete(name);
   }
 
+  /** Ends a refusal if the client retries or replaces the policy. If that fails too, `noteRefusal` records it anew. */
   #noteDeclaration(operation: Operation): void {
     const declared = declarationIn(operation);
     if (declared === undefined) return;
@@ -57,7 +64,7 @@ export class RefusedPolicies {
   }
 }
 
-/** Undefined if the operation is no write of a collection. */
+/** The name of the collection in which an operation changes documents; undefined for other operations. */
 function collectionWrittenBy(key: string, operation: Operation): string | undefined {
   const { code } = operation;
   if (code === Op.store.take) return readCollectionOperand(operation).name;

@@ -1,7 +1,10 @@
 /**
- * Requests of a client that wait for replication: until this node shows everything that a session token covers, or
- * everything that any node had acknowledged. Requests to the backing store of a collection wait in the same way. The
- * client's other requests continue meanwhile.
+ * The requests of one client that wait in the background, while its other requests continue. There are three kinds:
+ *
+ * - `waitFor` waits until this node has all writes that a session token covers. The token is an encoded version vector,
+ *   which gives a client read-your-writes across nodes.
+ * - `fresh` waits until this node has all writes that any node had acknowledged when the request began.
+ * - `backing` waits while documents are saved to, or loaded from, the backing store of a collection, such as S3.
  *
  * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
  */
@@ -27,15 +30,19 @@ export interface NodeWaits {
   useBacking<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T>;
 }
 
-/** After this time, `fresh` names the regions whose writes have not arrived. */
+/** The timeout of `fresh`. Its result then lists the regions from which writes are still missing. */
 const FRESH_MS = 60_000;
-/** The most waits of one connection at a time: for replication, and for backing stores. */
+/** Limits per connection: for concurrent waits for replication, and for concurrent requests to backing stores. */
 const MAX_WAITS = 100;
 const MAX_BACKING_REQUESTS = 100;
-/** Limit for the total length of their session tokens. In most clusters, a token has a few hundred characters. */
+/**
+ * Limit for the total length of the session tokens that one connection waits for. A typical token has a few hundred
+ * characters.
+ */
 const MAX_CHARACTERS = 4 * MAX_TOKEN_CHARACTERS;
-/** Measured memory of a wait, and the most for each character of a decoded token. */
+/** The measured memory of one wait. */
 const WAIT_BYTES = 6000;
+/** The maximum memory of a decoded token, per character of its encoded form. */
 const CHARACTER_BYTES = 25;
 
 /** Whether an operation waits for replication or a backing store. */
@@ -47,7 +54,7 @@ export class ReplicationWaits {
   readonly #waits: NodeWaits;
   readonly #store: Engine;
   readonly #closed = new AbortController();
-  /** The waits for replication, by the id of their read, each with the length of its token. */
+  /** The pending waits for replication, by request id. `length` is the length of the session token. */
   readonly #open = new Map<number, { readonly abort: AbortController; readonly length: number }>();
   /** The total length of these tokens. */
   #characters = 0;
@@ -64,14 +71,14 @@ export class ReplicationWaits {
   }
 
   /**
-   * Never settles after `cancel` or `close`. The `value` of `waitFor` is a session token. Errors: those of the wait;
-   * QUEUE_FULL.
+   * Executes an operation for which `isWait` is true, and resolves with its result. After `cancel` or `close` the
+   * promise never settles, so that no answer is sent. Errors: those of the wait; QUEUE_FULL.
    */
   async wait(id: number, operation: Operation): Promise<unknown> {
     if (operation.code === Op.store.backing) return this.#useBacking(operation);
     const token = operation.code === Op.store.waitFor ? (operation.value as string) : undefined;
     if (token !== undefined && this.#store.coverageOf(token).check() === 'yes') return undefined;
-    // Only a faulty client uses an id twice.
+    // Replace any pending wait with the same id. Only a faulty client reuses an id.
     this.cancel(id);
     const length = token?.length ?? 0;
     if (this.#open.size >= MAX_WAITS || this.#characters + length > MAX_CHARACTERS)
@@ -87,7 +94,9 @@ export class ReplicationWaits {
     return unlessAborted(signal, waiting).finally(() => this.#remove(id));
   }
 
-  /** A request cannot be cancelled, because the backing store would still work on it. */
+  /**
+   * Executes a `backing` request. `cancel` does not apply to it, because the backing store would keep working on it.
+   */
   async #useBacking(operation: Operation): Promise<unknown> {
     if (this.#backingRequests >= MAX_BACKING_REQUESTS) throw queueFull(this.#backingRequests, 'a backing store');
     const { signal } = this.#closed;

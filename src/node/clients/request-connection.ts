@@ -1,4 +1,4 @@
-/** A client's connection (connection.ts), as its requests use it (requests.ts, writes.ts). */
+/** The interface through which requests.ts and writes.ts use a client's connection. connection.ts implements it. */
 import type { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
@@ -10,13 +10,13 @@ export interface SteppedOperation {
   /** Receives the result of the steps. */
   readonly done: (result: unknown) => void;
   readonly failed: (error: MerganserError) => void;
-  /** Called before `done` or `failed`, but not if the operation is given up. */
+  /** Called before `done` or `failed`. Not called if the operation is abandoned because the connection ends. */
   readonly ended?: () => void;
   /** Memory of the unfinished result, in bytes. */
   readonly usedBytes?: () => number;
   /** Absent if the operation changes nothing. */
   readonly write?: {
-    /** Whether the write continues although its client has left or the node stops (long-writes.ts). */
+    /** Whether the write has already changed data, and must finish even if its client has left or the node stops. */
     mustComplete(): boolean;
     /** Called after each pause. Errors: NOT_READY if another node has executed the write meanwhile. */
     checkNotMoved(): void;
@@ -26,6 +26,7 @@ export interface SteppedOperation {
 export interface RequestConnection extends DurabilityWaiter {
   /** The IP address of the client. */
   readonly address: string;
+  /** The buffer for answers, which the connection flushes to the socket. */
   readonly answers: AnswerWriter;
   /** Call this when the node has accepted the credentials of the client. */
   readonly onCredentials?: (() => void) | undefined;
@@ -40,11 +41,14 @@ export interface RequestConnection extends DurabilityWaiter {
   runInSteps(operation: SteppedOperation): void;
   /** Call this if the current operation may take long. The connection then checks the client's time right after it. */
   checkTimeNext(): void;
-  /** Sends the answers, and changed values, now. Not during the execution of a message. */
+  /** Sends the buffered answers and changed subscription values now. Must not be called while a message is executed. */
   push(): void;
-  /** Sends the answers, and changed values, in the next step of the driver. */
+  /** Schedules `push` for the next step of the driver. */
   requestPush(): void;
-  /** See `SessionConnection.challenge`. */
+  /**
+   * Pings the client. Returns a function to call at the deadline: it ends the connection if the client is dead, and
+   * returns whether it did. Returns undefined if an earlier challenge is still pending.
+   */
   challenge(): (() => boolean) | undefined;
   /** Reads nothing more, sends the error after the delay, and closes the connection. */
   fail(error: MerganserError, delayMs?: number): void;

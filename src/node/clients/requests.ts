@@ -41,7 +41,7 @@ export interface GatewayIdentity {
   readonly incarnation: number;
 }
 
-/** The gateway, as requests use it. */
+/** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
 export interface RequestGateway extends WriteGateway {
   readonly identity: GatewayIdentity;
   readonly topics: Topics;
@@ -58,18 +58,19 @@ export interface RequestGateway extends WriteGateway {
   countRead(code: number): void;
 }
 
-/** After a read that takes longer, the connection checks whether other clients must be served. */
+/** After a read that takes longer than this, the connection checks whether the client's time slice is used up. */
 const LONG_READ_MS = 1;
 /** The key of operations that concern the whole store. */
 const NO_KEY = '';
-/** The id under which a probe waits. The reads of clients are numbered from 1. */
+/** The request id for the wait in `#answerProbe`. It cannot collide with a client's ids, which start at 1. */
 const PROBE_ID = 0;
-/** Interval for checking whether there is memory again for shares that were refused. */
+/** The polling interval of `#disconnectWhenRoomIsBack`. */
 const ROOM_CHECK_MS = 1000;
 
 export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #gateway: RequestGateway;
   readonly #connection: RequestConnection;
+  /** The keys that the client has numbered with `define`. Operations refer to keys by these numbers. */
   readonly #targets = new Targets();
   readonly #subscriptions: Subscriptions;
   #permissions: Permissions = NO_PERMISSIONS;
@@ -78,11 +79,14 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #waits: ReplicationWaits;
   /** The last session token that was sent; '' before the first, undefined if the client wants none. */
   #sentToken: string | undefined;
-  /** The last value that `#sendPartsIfChanged` has sent. Before the first, the client may have that of another node. */
+  /**
+   * The last value that `#sendPartsIfChanged` has sent. It starts as undefined, so that the first call always sends:
+   * the client may still have a value from its previous node.
+   */
   #sentParts: PartSet | undefined;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
-  /** Defined once `repeatShare` has lacked memory. */
+  /** Cancels the timer of `#disconnectWhenRoomIsBack`; undefined if that was never started. */
   #cancelRoomCheck: (() => void) | undefined;
   /** Cancels the callback that closes the connection when its access token expires or is revoked. */
   #unfollowToken: (() => void) | undefined;
@@ -109,6 +113,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     return this.#connection.finishItem();
   }
 
+  /** Authenticates the client, opens or resumes its session, and answers with a welcome. */
   hello(hello: ClientHello): void {
     if (this.#writes !== undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a second hello');
     const identity = this.#identify(hello.token);
@@ -118,7 +123,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
     this.#permissions = identity.permissions;
     this.#sentToken = hello.wantsTokens === true ? '' : undefined;
-    // The connection may have had another session before.
+    // A connection can open another session after `bye`, so unregister the callback for the previous access token.
     this.#unfollowToken?.();
     this.#unfollowToken = identity.follow('SDK client', (error) => {
       this.#connection.fail(error);
@@ -128,12 +133,16 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
     const welcome = (): void => this.#welcome(session, isCurrent);
     if (!this.#gateway.longWrites.isHalfDone(session)) return welcome();
-    // The previous connection completes its write first. Otherwise the client would repeat it meanwhile.
+    // The session's previous connection is still completing a long write. Delay the welcome until that write is done,
+    // because the client would otherwise retry it while it runs.
     const failed = (error: MerganserError): void => this.#connection.fail(error);
     this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
   }
 
-  /** Greets the client again once this node shows everything that the token covers (`ClientHello.probe`). */
+  /**
+   * Answers a probe: a hello that opens no session, and only tests whether the client could move to this node. Sends
+   * READY once this node has all writes that the client's session token covers.
+   */
   async #answerProbe(token: string): Promise<void> {
     try {
       await this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token });
@@ -144,19 +153,25 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
   }
 
-  /** Ends a message with a session token that covers its answers, if the client wants one and the last is outdated. */
+  /**
+   * Appends a session token to the outgoing message, if the client wants tokens and the token has changed. A session
+   * token encodes this node's version vector, so it covers every write that the answers reflect.
+   */
   addSessionToken(): void {
     if (this.#sentToken === undefined) return;
-    // Not `store.token`, which throws after an eviction. The message may have answers from before.
+    // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
     const { vv, actors } = this.#gateway.store.replica;
     const token = writeToken(vv, actors);
     if (token !== this.#sentToken) this.#connection.answers.sessionToken(token);
     this.#sentToken = token;
   }
 
-  /** Errors: NOT_ALLOWED if the session has a result that the client may not read. */
+  /**
+   * Answers the hello. Errors: NOT_ALLOWED if the session has a result that the client may not read.
+   * @param isCurrent whether this process was the last one to serve the session
+   */
   #welcome(session: ClientSession, isCurrent: boolean): void {
-    // A returning client learns the outcome of its unanswered writes: their results, and in the welcome their errors.
+    // A returning client needs the outcome of its unanswered writes. Results go first; errors are part of the welcome.
     for (const [number] of session.results.list()) {
       const result = session.results.get(number, this.#permissions);
       if (result !== undefined) this.#connection.answers.writeResult(number, result);
@@ -170,7 +185,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     });
   }
 
-  /** Tells the client in which parts `add` should choose ids, so that this node is the home of the new documents. */
+  /**
+   * Document ids are divided into *parts* (partitions), each of which has one home node. Sends this node's parts to the
+   * client, so that its `add` can generate ids for which this node is the home.
+   */
   #sendPartsIfChanged(): void {
     const parts = this.#gateway.store.rights.partsForNewIds;
     if (parts !== this.#sentParts) this.#connection.answers.partsForNewIds(parts);
@@ -193,10 +211,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
   }
 
+  /** Ends the session at the client's request. The connection stays open. */
   bye(): void {
     const { session } = this.#writesOfSession();
     this.#writes = undefined;
-    // The next session can have other permissions.
+    // Close the subscriptions, because the next session on this connection may have other permissions.
     this.#subscriptions.closeAll();
     this.#gateway.closeSession(session, this);
   }
@@ -219,6 +238,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#writes = undefined;
   }
 
+  /**
+   * Begins the operations of one message.
+   * @param first the number of its first write
+   * @param acked the client has received the answers up to this write
+   * @param durable the number of other regions that must have the writes before they are confirmed, or ON_DISK
+   */
   batch(first: number, acked: number, durable: number): void {
     const writes = this.#writesOfSession();
     writes.acknowledge(acked);
@@ -230,14 +255,16 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   }
 
   write(operation: Operation, bytes: number): void {
+    // `batch` always comes first, and has checked that `#writes` is set.
     (this.#writes as ClientWrites).write(this.#targets.of(operation), operation, bytes);
   }
 
+  /** After a reconnect: confirms the already executed writes `from` to `to` once they are durable. */
   confirm(from: number, to: number): void {
     this.#writesOfSession().confirm(from, to);
   }
 
-  /** Ends the writes of this turn (writes.ts). */
+  /** Saves and confirms the writes executed so far. The connection calls this when a message ends or is interrupted. */
   finishTurn(): void {
     if (this.#writes === undefined) return;
     this.#sendPartsIfChanged();
@@ -250,9 +277,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const target = this.#targets.of(operation);
     this.#gateway.countRead(operation.code);
     if (isWait(operation)) {
-      // Decoding a long token takes milliseconds.
+      // Decoding a long session token takes milliseconds, so check the time slice afterwards.
       this.#connection.checkTimeNext();
-      // The wait gets a copy, because the reader reuses the operation object for the next item.
+      // Pass a copy, because the decoder reuses the operation object for the next item.
       return void this.#answerAfterWait(id, { ...operation });
     }
     const began = performance.now();
@@ -272,7 +299,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
     const ms = performance.now() - began;
     if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
-    // A read in steps is noted when it ends.
+    // `#readInSteps` reports a long read to the slow log when it ends.
     if (!isLong) slowLog.note(operation.code, target.key, ms, address);
   }
 
@@ -295,7 +322,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#connection.push();
   }
 
-  /** Reads and encodes a large value, as soon as the node has room for it. */
+  /**
+   * Reads and encodes a large value in steps. If long answers already take too much memory, `readPace` discards this
+   * first attempt, waits, and executes the read again.
+   */
   #readInSteps(id: number, value: unknown, target: Target, operation: Operation): void {
     const { answers, address } = this.#connection;
     const { slowLog, readPace } = this.#gateway;
@@ -314,7 +344,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const target = this.#targets.of(operation);
     try {
       checkOperation(this.#permissions, target.key, operation);
-      // The time of an answer reveals a change of the target, even if the operation reads something else.
+      // Also require `read` on the watched key, even if the operation reads another key: the timing of updates reveals
+      // when the watched key changes.
       if (!isCollectionRead(operation.code)) this.#permissions.check('read', target.key);
       this.#subscriptions.open(id, target, operation);
     } catch (error) {
@@ -323,6 +354,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
   }
 
+  /** Cancels the subscription or the pending wait with this id. */
   unsubscribe(id: number): void {
     this.#subscriptions.close(id);
     this.#waits.cancel(id);
@@ -344,7 +376,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     );
   }
 
-  /** Restores the client's part (share) of a gauge or presence, its sum of a counter, or a collection's policy. */
+  /**
+   * Restores state that a client resends after a reconnect: its share (contribution) of a gauge or presence, the sum of
+   * its `exactlyOnce` increments of a counter, or a collection's policy. There is no answer, so a failure is logged.
+   */
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
@@ -365,10 +400,14 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
   }
 
-  /** A client repeats its shares only when it connects. Until there is room for them, it can still read and remove. */
+  /**
+   * Recovers shares that were refused for lack of memory. A client resends its shares only when it connects, so this
+   * polls until memory is available, and then forces a reconnect. Meanwhile, the client can still read and delete.
+   */
   #disconnectWhenRoomIsBack(): void {
     this.#cancelRoomCheck = this.#gateway.access.timers.after(ROOM_CHECK_MS, () => {
       try {
+        // Throws while the memory is full.
         this.#gateway.store.withCheckedMemory(() => undefined);
       } catch {
         return this.#disconnectWhenRoomIsBack();
@@ -389,6 +428,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   }
 }
 
+/** Wraps the encoding of a value for `readPace`, which needs to know the size of the answer so far. */
 function encodingOf(value: unknown, encoder: ValueEncoder): Attempt<Pieces> {
   const known = knownBytes(value);
   return { steps: encoder.encode(value), bytes: () => Math.max(known, encoder.size) };

@@ -6,10 +6,10 @@
  * Example: `{ done: 9, acked: 7, failures: [[8, 8, 'NOT_ALLOWED']] }`. The client may repeat the writes 8 and 9. It
  * then receives the error of the first and the confirmation of the second, and nothing is executed.
  *
- * Normally the process that served the session last deletes the window. Other nodes delete the windows of dead
- * processes, one hour after the time in `until`. No node deletes the window of a running process, even if its own
- * clock is wrong: the client would repeat its last writes, and these would count twice. If several running processes
- * have written concurrent versions, the one with the latest version decides, once it has forgotten the session.
+ * Normally the process that served the session last deletes the window. If that process has died, another node deletes
+ * the window one hour after `until`. A node never deletes the window of another running process, because its own clock
+ * may be wrong, and without the window the client's retried writes would count twice. If several running processes have
+ * written concurrent versions, the writer of the latest version is responsible (`keeperOf`).
  */
 import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
@@ -29,16 +29,19 @@ export interface ResultWindow {
   readonly results?: readonly ResultEntry[];
   /** Time after which the window may be deleted, in milliseconds since 1970. */
   readonly until: number;
-  /** Only for sessions with `exactlyOnce`: whether nodes may still execute writes (session-closing.ts). */
+  /**
+   * Only for sessions with `exactlyOnce`, for which each counter keeps a separate sum of the session's increments. Once
+   * this is 'closed', nodes refuse further writes of the session (session-closing.ts).
+   */
   readonly sums?: 'open' | 'closed';
   /** The name of the client's access token, if it has one. */
   readonly owner?: string;
 }
 
-/** If a result contains a document, `prefix` is that of the keys of its collection. */
+/** A write's number and result. For a document, `prefix` is its collection's key prefix, for permission checks. */
 export type ResultEntry = readonly [number: number, result: KeptResult, prefix?: string];
 
-/** An encoded result, or the parts in which it is stored. */
+/** An encoded result or, if it is too large for the window, a list of the separate keys that hold its parts. */
 export type KeptResult = Uint8Array | ResultParts;
 
 export interface ResultParts {
@@ -48,7 +51,7 @@ export interface ResultParts {
   readonly names: readonly string[];
 }
 
-/** What the search for expired windows needs from the sessions of this process. */
+/** The sessions of this process, as `forgetExpired` needs them. */
 export interface LocalSessions {
   /** Whether the client of a session is neither connected here nor expected to return. */
   isForgotten(session: string): boolean;
@@ -56,20 +59,20 @@ export interface LocalSessions {
   close(session: string): void;
 }
 
-/** Prefix of the reserved names of windows. */
+/** A window is stored under a reserved (hidden) key: this prefix plus the session id. */
 export const SESSION_PREFIX = 'session/';
 /** Prefix of the reserved names of the parts of results. */
 const PART_PREFIX = 'result/';
 
-/** How far the clock of a node may be wrong. */
+/** A window is kept this long beyond `until`, to tolerate clock skew. */
 const MARGIN_MS = 3_600_000;
 
-/** Number of cells that one call searches, in a few milliseconds. */
+/** The number of cells that one call of `forgetExpired` scans, which takes a few milliseconds. */
 const CELLS_PER_CALL = 1 << 20;
 /** The flags of a cell with a reserved name that was not deleted. */
 const LIVE_INTERNAL = LIVE | INTERNAL;
 
-/** The reserved name of a part of a result. The name of the session ends at the last slash. */
+/** The reserved name of a part of a result. Slashes in `part` are escaped, so the session id ends at the last slash. */
 export function partName(session: string, part: string): string {
   return `${PART_PREFIX}${session}/${part.replaceAll('/', '%2F')}`;
 }
@@ -86,13 +89,13 @@ function isRunning({ replica: { actors } }: Engine, process: string): boolean {
   const node = process.slice(0, at);
   const incarnation = Number(process.slice(at + 1));
   const isKnown = actors.newestIncarnation(node) !== undefined;
+  // `isHidden`: the incarnation has ended, or its node is down.
   return isKnown && !actors.nodes.isHidden(node, incarnation);
 }
 
 /**
- * Searches the next part of the store's cells. Deletes windows that expired more than an hour ago, and the counter
- * sums (store/handles/session-sums.ts) and parts of results of sessions without a window. Returns the cell at which the
- * next call begins.
+ * Collects the garbage of sessions incrementally: scans the next CELLS_PER_CALL cells of the store. Returns the cell at
+ * which the next call must begin.
  * @param from the result of the last call, or 0
  */
 export function forgetExpired(store: Engine, now: number, from: number, sessions: LocalSessions): number {
@@ -100,7 +103,9 @@ export function forgetExpired(store: Engine, now: number, from: number, sessions
   const names = reservedNames(store, from, to);
   const lacksWindow = (session: string): boolean =>
     store.reservedRegister(SESSION_PREFIX + session).get() === undefined;
+  // 1. Delete the counter sums of `exactlyOnce` sessions that no longer have a window.
   for (const name of names) if (name.startsWith(SUMS_PREFIX)) store.dropRemainsOfSums(name, lacksWindow);
+  // 2. Delete the windows that expired more than MARGIN_MS ago, unless a running process still needs them.
   for (const name of names) {
     if (!name.startsWith(SESSION_PREFIX)) continue;
     const register = store.reservedRegister<ResultWindow>(name);
@@ -110,11 +115,13 @@ export function forgetExpired(store: Engine, now: number, from: number, sessions
     const session = name.slice(SESSION_PREFIX.length);
     const keeper = keeperOf(store, versions);
     const isKeptHere = keeper === `${store.replica.node}@${store.replica.incarnation}`;
-    if (keeper !== undefined && !(isKeptHere && sessions.isForgotten(session))) continue;
+    const isAbandoned = keeper === undefined || (isKeptHere && sessions.isForgotten(session));
+    if (!isAbandoned) continue;
     const isExactlyOnce = versions.some(({ sums }) => sums !== undefined);
     if (isExactlyOnce) sessions.close(session);
     else register.delete();
   }
+  // 3. Delete the result parts of sessions that no longer have a window.
   for (const name of names) {
     const isLeftOver =
       name.startsWith(PART_PREFIX) && lacksWindow(name.slice(PART_PREFIX.length, name.lastIndexOf('/')));
@@ -138,7 +145,7 @@ function reservedNames({ replica: { cells } }: Engine, from: number, to: number)
  * @param versions of the session's window, the latest first
  */
 function keeperOf(store: Engine, versions: readonly ResultWindow[]): string | undefined {
-  // A closed session is over even if the process that closed it is running. If several processes closed it at once,
-  // only one of them is responsible for its removal, and that process may have died.
+  // Ignore closed versions, even from a running process. If several processes closed the session concurrently, only one
+  // of them removes it. Should that one die, the versions of the others must not keep the window forever.
   return versions.find(({ process, sums }) => sums !== 'closed' && isRunning(store, process))?.process;
 }

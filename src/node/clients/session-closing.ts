@@ -1,7 +1,7 @@
 /**
- * Ends sessions with `exactlyOnce`. While such a session is open, each counter keeps its increments as a separate sum
- * (store/handles/session-sums.ts). At its end, one node adds these sums to its own, and deletes the session's record
- * (result-window.ts).
+ * Ends sessions with `exactlyOnce`. While such a session is open, each counter keeps the session's increments as a
+ * separate sum (store/handles/session-sums.ts). When the session ends, one node folds each sum into its own part of
+ * that counter, and deletes the session's record (result-window.ts).
  *
  * This must happen exactly once, and after the last write of the session. So a node first marks the record of the
  * session as closed. From then on, every node that has received the mark refuses writes of the session. Once all
@@ -25,15 +25,15 @@ import type { ClientSession } from './session.js';
 
 /** Interval between two checks whether all members have the mark, and the pause after an error. */
 const INTERVAL_MS = 1000;
-/** Time for the sums of closed sessions in one turn of the event loop. */
+/** The maximum work in one turn of the event loop, and the pause before the next such time slice. */
 const SLICE_MS = 5;
 const SLICE_PAUSE_MS = 1;
 
 interface Closing {
   readonly session: ClientSession;
-  /** The number of the write of this node that marked the session as closed. */
+  /** The sequence number, among this node's writes, of the write that marked the session as closed. */
   readonly dot: number;
-  /** The transfer of its sums, once it has begun. */
+  /** The running transfer of the sums into the counters. Its result is false if an expired counter requires a retry. */
   steps: Steps<boolean> | undefined;
   /** Whether the transfer must be repeated after a pause. */
   isPostponed?: boolean;
@@ -48,7 +48,7 @@ export class SessionClosing {
   #closings: Closing[] = [];
   #cancelNext: (() => void) | undefined;
 
-  /** @param onRemoved called when a session takes no more memory here */
+  /** @param onRemoved called when this node has removed a session, or has left its removal to another node */
   constructor(
     store: Engine,
     timers: Timers,
@@ -61,7 +61,7 @@ export class SessionClosing {
     this.#onRemoved = onRemoved;
   }
 
-  /** Marks a session as closed, and removes its remains as soon as possible. */
+  /** Marks a session as closed, and queues the transfer of its sums and the deletion of its record. */
   close(session: ClientSession): void {
     session.close();
     this.#closings.push({ session, dot: this.#store.dot, steps: undefined });
@@ -72,6 +72,7 @@ export class SessionClosing {
     this.#cancelNext?.();
   }
 
+  /** Schedules `#finishClosings`, unless it is already scheduled. */
   #runAfter(ms: number): void {
     this.#cancelNext ??= this.#timers.after(ms, () => {
       this.#cancelNext = undefined;
@@ -79,7 +80,7 @@ export class SessionClosing {
         this.#finishClosings();
       } catch (error) {
         this.#internalErrors.reportTask(error);
-        // This session is tried again after all others.
+        // The session at the head of the queue has failed. Move it to the back, so that it does not block the others.
         const { session, dot } = this.#closings.shift() as Closing;
         this.#closings.push({ session, dot, steps: undefined });
         this.#runAfter(INTERVAL_MS);
@@ -92,13 +93,15 @@ export class SessionClosing {
     const { cluster } = this.#store.replica;
     const end = performance.now() + SLICE_MS;
     for (let first = this.#closings[0]; first !== undefined; first = this.#closings[0]) {
-      // A fenced store accepts no writes, because the node stops or was evicted.
+      // Wait while the store refuses writes (it is fenced: the node stops or was evicted), and until all members have
+      // the mark and their earlier writes have arrived here.
       if (this.#store.isFenced || !cluster.isKnownToAll(first.dot)) return this.#runAfter(INTERVAL_MS);
       if (first.isPostponed === true) {
+        // The queue has come round to a postponed session. Pause once, and then retry all postponed sessions.
         for (const closing of this.#closings) closing.isPostponed = false;
         return this.#runAfter(INTERVAL_MS);
       }
-      // Another node may have taken over since the last slice.
+      // If another node has written a later version of the record meanwhile, that node is responsible for the sums.
       const outcome = first.session.isClosedHere ? this.#removeRemains(first, end) : 'done';
       if (outcome === 'paused') return this.#runAfter(SLICE_PAUSE_MS);
       this.#closings.shift();
@@ -112,9 +115,12 @@ export class SessionClosing {
     const { session } = closing;
     closing.steps ??= this.#store.takeOverSums(session.id);
     let step = closing.steps.next();
-    for (; step.done !== true; step = closing.steps.next())
+    while (step.done !== true) {
       if (step.value === LATER || performance.now() >= end) return 'paused';
-    if (!step.value) return 'postponed';
+      step = closing.steps.next();
+    }
+    const areAllTransferred = step.value;
+    if (!areAllTransferred) return 'postponed';
     session.refresh();
     session.deleteWindow();
     return 'done';

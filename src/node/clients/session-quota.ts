@@ -9,7 +9,7 @@ import { MerganserError } from '../../base/error.js';
 import { exactlyOnceLimit } from '../memory/budgets.js';
 import type { ClientSession } from './session.js';
 
-/** The limit for new sessions while the node has no memory for writes. Clients must still connect to delete data. */
+/** The lower limit for new sessions while memory is full. It is not 0, because clients must connect to delete data. */
 const SESSIONS_WHILE_FULL = 500;
 
 export class SessionQuota {
@@ -19,6 +19,7 @@ export class SessionQuota {
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
   add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
+    // A session that is already in the store (`isStored`) is being resumed, so the lower limit does not apply.
     const limit = isMemoryFull && !isStored ? Math.min(SESSIONS_WHILE_FULL, this.#limit) : this.#limit;
     const sessions = this.#sessions.get(owner) ?? new Set();
     if (sessions.size >= limit && !sessions.has(id))

@@ -42,8 +42,9 @@ export interface SessionConnection {
   /** Called when another connection continues the session. */
   superseded(): void;
   /**
-   * Requests a sign of life. Returns a function that ends the connection if none has arrived, and returns whether it did.
-   * Returns undefined while an earlier request is unanswered and has time left, so that its deadline stays.
+   * Pings the client. Returns a function to call at the deadline: it ends the connection if the client is dead, and
+   * returns whether it did. Returns undefined if an earlier challenge is still pending, so that its deadline is not
+   * extended.
    */
   challenge?(): (() => boolean) | undefined;
 }
@@ -72,14 +73,11 @@ export class ClientSession {
   connection: SessionConnection | undefined;
   /** Why the last connection was closed, if the client could not receive the reason. The next connection reports it. */
   #closeReason: MerganserError | undefined;
-  /** Identifies a browser tab across reloads, each of which begins a new session; otherwise the session's id. */
+  /** The id of the browser tab. It survives reloads, which begin new sessions. Defaults to the session's id. */
   page: string;
   /** The name of the session's access token; empty if there is none. */
   #owner = '';
-  /**
-   * The number of the last write that was executed or refused: here, or at another node as far as its changes have
-   * arrived.
-   */
+  /** The number of the last write that is known to be executed or refused, here or at another node. */
   done = 0;
   /** The number of the last write whose answer the client has received. */
   #acked = 0;
@@ -89,7 +87,7 @@ export class ClientSession {
   isStored = false;
   /** The expiry time of the window that this process has saved; 0 if it has saved none. */
   expiresAt = 0;
-  /** The option `exactlyOnce`: each increment of a counter counts once, also if several nodes execute it. */
+  /** The option `exactlyOnce`: each increment of a counter counts once, even if several nodes execute it. */
   countsOnce = false;
 
   constructor(context: SessionContext, id: string) {
@@ -129,7 +127,7 @@ export class ClientSession {
     this.#closeReason = error;
   }
 
-  /** Throws the reason for closing the last connection, once, when the client connects again. */
+  /** Called when the client reconnects. Throws the error from `noteCloseReason`, if any, and clears it. */
   reportCloseReason(): void {
     const reason = this.#closeReason;
     this.#closeReason = undefined;
@@ -166,9 +164,9 @@ export class ClientSession {
   }
 
   /**
-   * Creates the window before the first write is executed, because creating it can fail. After the write, a failure
-   * would leave no record that the write is done, and the client could repeat it. Errors: those of a write; then
-   * nothing has changed.
+   * Creates the window if there is none. Call this before executing a write, because the creation can fail: a failure
+   * after the write would leave no record of it, and a retry would execute it twice. Errors: those of any write to the
+   * store; nothing has changed in that case.
    */
   ensureStored(): void {
     if (!this.isStored) this.save();
@@ -189,7 +187,10 @@ export class ClientSession {
     if (!this.isOpen) throw new MerganserError('SESSION_EXPIRED', 'the node has ended this session');
   }
 
-  /** Whether another node has executed the write with this number, or has closed the session. */
+  /**
+   * Whether the client has failed over: another node has executed the write `number`, or has deleted the window.
+   * @param number a write that this process has not completed
+   */
   hasMoved(number: number): boolean {
     const windows = this.#window.values();
     // If a window was stored and is gone, another node has deleted it.
@@ -204,7 +205,8 @@ export class ClientSession {
   checkNotMoved(number: number): void {
     if (!this.hasMoved(number)) return;
     const isDeleted = this.#window.values().length === 0;
-    // A client that returns gets a new window. A session with `exactlyOnce` stays closed (`isOpen`).
+    // Clear `isStored`, so that a returning client gets a new window. A session with `exactlyOnce` must stay closed, so
+    // it keeps `isStored`, which makes `isOpen` false.
     if (isDeleted && !this.countsOnce) this.isStored = false;
     throw new MerganserError('NOT_READY', 'another node has continued this session; connect again');
   }
@@ -260,6 +262,7 @@ export class ClientSession {
     this.#deleteWindowIf((window) => window.process === this.#context.process);
   }
 
+  /** Deletes the window and its stored results, if all concurrent versions meet the condition. */
   #deleteWindowIf(condition: (window: ResultWindow) => boolean): void {
     const windows = this.#window.values();
     if (windows.length === 0 || !windows.every(condition)) return;
@@ -281,11 +284,15 @@ export class ClientSession {
     this.#shares.change(type, key, open, (share) => void perform(share, operation));
   }
 
-  /** Sets the session's sum of a counter to the value that the client has computed up to one of its writes. */
+  /**
+   * Sets the sum of this session's increments of a counter, up to the write `writeNumber`. A client with `exactlyOnce`
+   * reports this sum after a failover, because this node may lack some of the increments.
+   */
   #stateSum(target: Target, { n: sum, at: writeNumber = 0, step }: Operation): void {
     if (target.type !== 'counter') throw new MerganserError('MALFORMED_MESSAGE', 'only counters have sums of sessions');
     this.ensureStored();
     const { store } = this.#context;
+    // The operand `step` serves as a flag here: the session has reset or deleted the counter since that write.
     const isReset = step === 1;
     store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum, isReset);
   }

@@ -9,9 +9,9 @@
  *
  * A lost session ends early if its shares would count twice: when its browser tab (`page`) connects again after a
  * reload, or when another node continues it. A session that its client closes disappears at once. A client that returns
- * from another process states its shares again, so its old shares here are removed.
+ * from another process resends its shares, so its old shares here are removed.
  *
- * Invariant: a returning session knows everything that the store has about it, because another node may have served it
+ * Invariant: a session is reloaded from the store whenever its client returns, because another node may have served it
  * meanwhile.
  */
 import { EXACTLY_ONCE_MS } from '../../base/limits.js';
@@ -52,9 +52,9 @@ export interface FoundSession {
 
 /** Approximate memory of a lost or ended session. */
 const SESSION_BYTES = 3000;
-/** How long the previous session of a page has to show that it is a duplicated tab, and not a reloaded one. */
+/** The time that a client has to answer the ping of `#challenge`. */
 const CHALLENGE_MS = 3000;
-/** A new session challenges at most this many others, so that many clients with one session name cost no more. */
+/** A new session challenges at most this many others. This bounds the cost if many clients use the same `page`. */
 const MAX_TABS = 8;
 /** Interval for extending the windows of active sessions and deleting expired ones. */
 const SWEEP_MS = 600_000;
@@ -73,16 +73,20 @@ export class ClientSessions {
   #lostBytes = 0;
   /** Page → its newest connected sessions, up to MAX_TABS. */
   readonly #connected = new Map<string, readonly ClientSession[]>();
-  /** Connected session → the last request for a sign of life (`SessionConnection.challenge`), with its timer. */
+  /**
+   * Connected session → its last `#challenge`: the check to run at the deadline, and a function to cancel the timer.
+   */
   readonly #challenges = new Map<ClientSession, { endIfSilent(): boolean; cancel(): void }>();
   /** Ended sessions without `exactlyOnce`, oldest first → function that deletes their results. */
   readonly #ended = new Map<string, () => void>();
-  /** Lost and ended sessions → function that cancels the timer of their next state. */
+  /**
+   * The id of a lost or ended session → a function that cancels its grace or retention timer. `#leaveState` calls it.
+   */
   readonly #stateTimers = new Map<string, () => void>();
   #stopSweeping: () => void;
   #isStopped = false;
   /** The cell at which the next search for expired windows begins. */
-  #nextSwept = 0;
+  #sweepCursor = 0;
 
   constructor(options: SessionsOptions) {
     const { store, identity, timers, times, log, internalErrors } = options;
@@ -117,8 +121,9 @@ export class ClientSessions {
   }
 
   /**
-   * Frees memory: deletes the results of the older half of the ended sessions. If lost sessions take most of it, the
-   * older half of them ends first, before their grace period is over.
+   * Called when the memory budget is exceeded. Deletes the results of the older half of the ended sessions. If lost
+   * sessions take more memory than ended ones, first cuts short the grace period of the older half of the lost
+   * sessions.
    */
   release(): void {
     if (this.#lostBytes > this.#ended.size * SESSION_BYTES)
@@ -127,7 +132,8 @@ export class ClientSessions {
   }
 
   /**
-   * Returns the session with everything that the store has about it.
+   * Finds or creates a session, and loads its window from the store. Drops its shares if another process has served it
+   * meanwhile. Call `attach` next.
    * @param acked the client has received the answers up to this write. If that write is not visible here, another node
    *   has served the session, and its data may still arrive
    * @param lastProcess the process that has served the session last, if the client names one
@@ -161,21 +167,25 @@ export class ClientSessions {
     for (const other of others) if (other.hasShares && other.hasSameOwner(session)) this.#challenge(other);
   }
 
-  /** Ends a session unless its client answers. The node may notice the end of a page only after its reload, or never. */
+  /**
+   * Pings an earlier session of a page that has connected again, and ends the session unless its client answers. This
+   * tells a reloaded tab from a duplicated one: after a reload, the old socket may close late, or never.
+   */
   #challenge(session: ClientSession): void {
-    // A connection that is ended calls `detach`.
+    // `endIfSilent` only closes the connection. That leads to `detach`, which ends the session.
     const endIfSilent = session.connection?.challenge?.();
     if (endIfSilent === undefined) return;
     this.#challenges.get(session)?.cancel();
     const { timers } = this.#options;
-    // Two timers, so that a process that was paused reads its sockets before it decides.
+    // Split the timeout over two timers. If this process freezes past the deadline, the second timer gives it time to
+    // read a pong that has already arrived.
     let cancel = timers.after(CHALLENGE_MS / 2, () => {
       cancel = timers.after(CHALLENGE_MS / 2, endIfSilent);
     });
     this.#challenges.set(session, { endIfSilent, cancel: () => cancel() });
   }
 
-  /** Takes the connection from a session. */
+  /** Undoes the state `connected`: clears the session's connection and its challenge. Does not close the socket. */
   #disconnect(session: ClientSession): void {
     session.connection = undefined;
     const others = this.#connected.get(session.page)?.filter((other) => other !== session) ?? [];
@@ -187,21 +197,28 @@ export class ClientSessions {
 
   /** Starts the grace period after a lost connection. The session ends unless its client returns. */
   detach(session: ClientSession, connection: SessionConnection): void {
+    // Nothing to do if a newer connection has taken over the session.
     if (session.connection !== connection) return;
-    const isReplaced = this.#challenges.get(session)?.endIfSilent() === true;
+    // A connection that closes with an unanswered challenge belonged to a tab that was reloaded.
+    const wasTabReloaded = this.#challenges.get(session)?.endIfSilent() === true;
     this.#disconnect(session);
     if (this.#isStopped) return;
-    // A store that refuses writes could not remove the shares anyway.
-    const mayDouble = (): boolean => session.hasShares && !this.#options.store.isFenced;
-    const hasMoved = (): boolean => mayDouble() && session.isStored && !session.isOwn;
-    if (isReplaced || hasMoved()) return this.#end(session);
+    // If the client has moved to another node, it has resent its shares there, so they count twice until the session
+    // ends here. Ignore this if the store is fenced (refuses writes), because the shares could not be removed anyway.
+    const mayCountTwice = (): boolean => session.hasShares && !this.#options.store.isFenced;
+    const hasMoved = (): boolean => mayCountTwice() && session.isStored && !session.isOwn;
+    if (wasTabReloaded || hasMoved()) return this.#end(session);
     const lost = this.#lost.get(session.page);
     if (lost === undefined) this.#lost.set(session.page, new Set([session]));
     else lost.add(session);
     const bytes = SESSION_BYTES + session.snapshots.bytes;
     this.#lostBytes += bytes;
     const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
-    const unwatch = mayDouble() ? session.watchWindow(() => hasMoved() && this.#end(session)) : undefined;
+    // The move may become visible only during the grace period, when the other node's version of the window arrives.
+    const endIfMoved = (): void => {
+      if (hasMoved()) this.#end(session);
+    };
+    const unwatch = mayCountTwice() ? session.watchWindow(endIfMoved) : undefined;
     this.#stateTimers.set(session.id, () => {
       this.#lostBytes -= bytes;
       cancel();
@@ -215,6 +232,8 @@ export class ClientSessions {
     this.#disconnect(session);
     session.dropShares();
     session.snapshots.end();
+    // With `exactlyOnce`, the session's increments are kept as separate sums. `#closing` folds them into the counters
+    // before it deletes the window.
     if (session.countsOnce && session.isStored) this.#closing.close(session);
     else {
       session.deleteWindow();
@@ -257,8 +276,9 @@ export class ClientSessions {
   }
 
   /**
-   * For a session with `exactlyOnce`. Its sums must be added to the counters when it is closed. It is therefore not put
-   * into `#ended`, from where `release` would delete it early.
+   * Closes an ended session with `exactlyOnce` after the retention time, unless another process has continued it. The
+   * session is not put into `#ended`, because `release` would delete its window before its sums are added to the
+   * counters.
    */
   #closeAfterRetention(session: ClientSession): void {
     const { internalErrors, timers, times } = this.#options;
@@ -270,6 +290,7 @@ export class ClientSessions {
     this.#stateTimers.set(session.id, timers.after(Math.max(times.retentionMs, EXACTLY_ONCE_MS), close));
   }
 
+  /** Deletes the window of an ended session after the retention time. `release` may do so earlier. */
   #forgetAfterRetention(session: ClientSession): void {
     const { internalErrors, timers, times } = this.#options;
     const forget = (): void => {
@@ -282,8 +303,9 @@ export class ClientSessions {
   }
 
   /**
-   * The wall clock, and the time without its recent jumps. Either can be the right one, and a window that is deleted
-   * early lets a write count twice. So an expiry is set by the later time, and checked by the earlier one.
+   * The current time by two clocks: the wall clock, and the store's expiry clock, which ignores recent jumps of the
+   * wall clock. Either may be the correct one, and deleting a window too early lets a write count twice. So callers use
+   * the later time to set an expiry, and the earlier time to check it.
    */
   #clocks(): [number, number] {
     return [this.#options.wall(), this.#options.store.replica.expiryIndex.clock.now()];
@@ -295,7 +317,7 @@ export class ClientSessions {
     this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
     if (store.isFenced) return;
     for (const session of this.#sessions.values()) if (session.connection !== undefined) this.#extendWindow(session);
-    this.#nextSwept = forgetExpired(store, Math.min(...this.#clocks()), this.#nextSwept, {
+    this.#sweepCursor = forgetExpired(store, Math.min(...this.#clocks()), this.#sweepCursor, {
       isForgotten: (id) => !this.#sessions.has(id) && !this.#stateTimers.has(id),
       close: (id) => this.#closing.close(new ClientSession(this.#context, id)),
     });

@@ -15,7 +15,7 @@ import type { Timers } from '../timers.js';
 
 /** The number of small shares that one slice removes. */
 const SLICE_SHARES = 1000;
-/** A large share is removed in parts. One part takes as long as this many small shares. */
+/** A large share is removed in parts. Each part counts as this many small shares towards SLICE_SHARES. */
 const PART_SHARES = 250;
 /** Time between two slices. */
 const SLICE_INTERVAL_MS = 5;
@@ -32,6 +32,7 @@ export class ShareRemoval {
   #waiting: [key: string, share: Share][] = [];
   /** The number of shares that the present slice may still remove. */
   #sharesLeft = 0;
+  /** Cancels the timer that ends the current slice; undefined if no slice is running. */
   #cancelNextSlice: (() => void) | undefined;
 
   constructor(timers: Timers, log: NodeLog, internalErrors: InternalErrors) {
@@ -57,6 +58,7 @@ export class ShareRemoval {
     this.#continueSlice();
   }
 
+  /** Removes waiting shares until the quota of the current slice is used up. */
   #continueSlice(): void {
     let count = 0;
     for (; count < this.#waiting.length && this.#sharesLeft > 0; count++)

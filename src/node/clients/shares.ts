@@ -9,7 +9,7 @@ import type { ShareRemoval } from './share-removal.js';
 
 export class Shares {
   readonly #removal: ShareRemoval;
-  /** By the type and the key. */
+  /** The non-empty shares, by the type and name of their key. */
   readonly #shares = new Map<string, { readonly key: string; readonly share: Share }>();
 
   constructor(removal: ShareRemoval) {

@@ -11,11 +11,11 @@ import type { SlowCommand, SlowCommands } from './slow-commands.js';
 
 /** Number of commands that the log keeps. */
 export const MAX_COMMANDS = 128;
-/** Small writes take less time than this. */
+/** A small write is assumed to take less time than this. */
 const SMALL_WRITE_MS = 1;
 
 export class SlowLog {
-  /** Commands that take at least so long are listed. Can change while the node runs. */
+  /** Commands that take at least this long are logged. Can change while the node runs. */
   thresholdMs: number;
   /** In the order in which they ended. */
   readonly #commands: SlowCommand[] = [];

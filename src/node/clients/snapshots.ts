@@ -16,7 +16,7 @@ import type { Timers } from '../timers.js';
 import { readSnapshotCollection } from './collections.js';
 import { Target } from './target.js';
 
-/** Measured memory of a snapshot without earlier states, which have a budget of their own. */
+/** The measured memory of a snapshot, excluding its copies of changed cells, which have a separate budget. */
 const SNAPSHOT_BYTES = 6000;
 
 /** The number of snapshots that this process has taken; part of their ids. */
@@ -74,6 +74,7 @@ export class ClientSnapshots {
     }
     if (STORE_READS.includes(operation.code)) return perform(view, operation);
     if (COLLECTION_READS.includes(operation.code)) return yield* readSnapshotCollection(view, operation);
+    // A read of one key runs on a copy of the key as it was when the snapshot was taken.
     const target = new Target(key.type, key.key, key.options);
     return yield* view.readInSteps(target.name, function* (copyOfKey): Generator<unknown, unknown, undefined> {
       const result = perform(target.open(copyOfKey), operation);

@@ -2,8 +2,8 @@
  * The subscriptions of one client connection. Each refers to a topic (topics.ts): one watched value, which is encoded
  * once for all connections that subscribe to it.
  *
- * Invariant: a change only marks a subscription. The connection takes marked ones when its socket has room, and sends
- * the value that is current then.
+ * Invariant: a change only marks a subscription as changed, and queues no value. When the socket has room, the
+ * connection calls `takeChanged`, reads the topic's current value, and passes it to `send`.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_SUBSCRIPTIONS } from '../../base/limits.js';
@@ -20,9 +20,12 @@ const SUBSCRIPTION_BYTES = 300;
 export interface Subscription extends Subscriber {
   readonly id: number;
   readonly topic: Topic;
-  /** Identifies the last value or error that was sent. The value itself would stay while the client does not read. */
+  /**
+   * The topic's version of the last value or error that was sent, to suppress duplicates. Keeping the value itself
+   * would pin it in memory for as long as the client does not read.
+   */
   sentVersion: number | undefined;
-  /** Its memory when it last sent a value, for the queue of cleanups. */
+  /** The estimated memory of the subscription at its last `send`. The cleanup queue counts this much for freeing it. */
   bytes: number;
   /** Marks the subscription, because its value may have changed. */
   changed(): void;
@@ -35,7 +38,7 @@ export class Subscriptions {
   readonly #open = new Map<number, Subscription>();
   /** Subscriptions whose value may have changed since it was last sent. */
   readonly #changed = new Set<Subscription>();
-  /** The part of the memory of topics that belongs to the open subscriptions. */
+  /** This connection's portion of the memory of its topics. The topics keep it up to date. */
   #account = { bytes: 0 };
 
   /** @param requestPush called when a value may have changed */
@@ -75,6 +78,7 @@ export class Subscriptions {
       },
     };
     topic.add(subscription);
+    // Free as much memory of ended subscriptions as this one takes, so that the cleanup queue stays bounded.
     this.#topics.cleanups.free(subscription.bytes);
     this.#open.set(id, subscription);
     subscription.changed();
@@ -89,12 +93,13 @@ export class Subscriptions {
     this.#topics.leave(subscription.topic, subscription);
   }
 
-  /** Ends all subscriptions at once. If they are many, they leave their topics in later turns. */
+  /** Ends all subscriptions at once. If there are many, the cleanup queue detaches them from their topics later. */
   closeAll(): void {
     const ended = [...this.#open.values()];
     for (const subscription of ended) subscription.changed = ignoreChange;
     this.#open.clear();
     this.#changed.clear();
+    // Start a new account, because the topics keep adjusting the old one until the cleanup is done.
     this.#account = { bytes: 0 };
     this.#topics.cleanups.add(leaveTopics(this.#topics, ended));
   }
@@ -129,7 +134,10 @@ export class Subscriptions {
   }
 }
 
-/** Outside the class, like `leaveTopics`, so that ended subscriptions do not keep their connection in memory. */
+/**
+ * Replaces `changed` in ended subscriptions. This function and `leaveTopics` are outside the class, because a closure
+ * over `this` would keep the connection in memory until the cleanup is done.
+ */
 function ignoreChange(): void {
   return undefined;
 }

@@ -8,7 +8,7 @@
  * like a suspension, which is harmless.
  */
 const CHECK_MS = 500;
-/** A gap that counts as a suspension. Less than the time after which a client leaves a node (client/heartbeat.ts). */
+/** A gap this long between checks is a suspension. It is below the client's failover timeout (client/heartbeat.ts). */
 const SUSPENDED_MS = 3000;
 
 export class SuspensionDetector {
@@ -22,7 +22,10 @@ export class SuspensionDetector {
     this.#timer = setInterval(() => this.check(), CHECK_MS).unref();
   }
 
-  /** Must also be called before requests are executed or continued, because that can happen before the timer runs. */
+  /**
+   * Calls `onResume` if the process was suspended since the last check. Also call this before executing or continuing a
+   * request, because after a suspension a request can run before the timer fires.
+   */
   check(): void {
     const now = Date.now();
     const isResumed = now - this.#ranAt >= SUSPENDED_MS;

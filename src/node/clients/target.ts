@@ -22,6 +22,7 @@ import type { Operation } from '../../protocol/operands.js';
 
 export class Target {
   readonly type: TypeName;
+  /** The unvalidated key; empty if it was too long. Use `name` to access the store. */
   readonly key: string;
   readonly options: HandleOptions;
   /** The length of the key as the client sent it. A key that is too long is not kept, and each use of it fails. */
@@ -37,7 +38,7 @@ export class Target {
 
   /** The store's handle. Errors: BAD_KEY, KEY_TOO_LONG, BAD_ARGUMENT (invalid options). */
   handle(store: Engine): unknown {
-    // The handle of a doc holds the doc in memory, so all clients share it.
+    // A handle of a Yjs doc holds the whole doc in memory. So use the store's shared handle, and do not cache it here.
     if (this.type === 'doc') {
       refuseOptions(this.options as NoOptions);
       return store.docCopies.open(this.name);
@@ -55,7 +56,7 @@ export class Target {
     return dataTypeOf(this.type).open(copy, this.name, this.options);
   }
 
-  /** Creates a session's share of a gauge or presence. Errors: as `handle`. */
+  /** Creates an empty share: one session's contribution to a gauge or presence. Errors: as `handle`. */
   newShare(store: Engine): Share {
     const { share } = dataTypeOf(this.type);
     assert(share !== undefined, 'only types with shares have operations on them');
@@ -78,7 +79,7 @@ export class Target {
     return store.deleteInSteps(name);
   }
 
-  /** Changes the expiry of the key, whatever its type. Errors: as `Store.expire`. */
+  /** Changes the expiry of the key, regardless of its type. Errors: as `Store.expire`. */
   expire(store: Engine, options: ExpiryOptions): void {
     store.changeExpiry(this.name, options);
   }
@@ -95,7 +96,10 @@ export class Target {
   }
 }
 
-/** Errors: MALFORMED_MESSAGE if the operation belongs to another type than the target, which no SDK sends. */
+/**
+ * Checks that the operation `code` applies to the target's type. Methods of the store itself apply to every type.
+ * Errors: MALFORMED_MESSAGE, because the SDK never sends a mismatch.
+ */
 export function checkType(target: Target, code: number): void {
   const needed = typeOf(code);
   if (needed !== undefined && needed !== target.type) {
@@ -120,7 +124,7 @@ export class Targets {
   /** The memory of all targets. */
   bytes = 0;
 
-  /** Assigns a number to a key. Another key can have had the number before. Errors: MALFORMED_MESSAGE. */
+  /** Assigns a number to a key: either the next unused number, or a used one to replace. Errors: MALFORMED_MESSAGE. */
   define(number: number, type: TypeName, key: string, options: HandleOptions): void {
     if (number >= MAX_TARGETS || number > this.#targets.length)
       throw new MerganserError('MALFORMED_MESSAGE', `target ${number} is out of order`);

@@ -3,9 +3,9 @@
  * the value per change, regardless of the number of subscribers. Example: a thousand clients subscribe to the counter
  * `calls`. After an increment, the node reads and encodes the value once, and sends it a thousand times.
  *
- * A failing read does not end a subscription, because its cause can disappear: a conflicting type can be deleted, a list
- * that is too long can become shorter, and a node at its limit of live queries has room again when others end.
- * Subscribers receive the error, and the value once it can be read again.
+ * A failing read does not end a subscription, because the error may be transient: a conflicting type can be deleted, a
+ * list that is too long can shrink, and a node at its limit of live queries has room again when others end. Subscribers
+ * receive the error, and later the value once it can be read again.
  *
  * Invariant: a change only marks the subscribers, and each one reads the value when its socket has room. Nothing is
  * queued in between, so a slow reader costs one mark and skips intermediate values. A value that takes long to read is
@@ -35,7 +35,7 @@ import { Target, targetBytes } from './target.js';
 import { TurnQueue } from './turn-queue.js';
 
 export interface Subscriber {
-  /** The topic keeps the subscriber's part of its memory in this sum. */
+  /** The subscriber's memory counter. A topic divides its own memory evenly among the counters of its subscribers. */
   readonly account?: { bytes: number };
   /** Called when the value may have changed. */
   changed(): void;
@@ -48,16 +48,18 @@ export interface TopicHost {
   readonly timers: Timers;
 }
 
-/** A value that takes longer to read is read again only after a pause. */
+/** A read that takes longer than this is followed by a pause of the same length (`#pausedUntil`). */
 const LONG_READ_MS = 5;
 /** Measured memory of a topic with its watcher, and of an error with its stack. */
 const TOPIC_BYTES = 1200;
 const ERROR_BYTES = 2600;
-/** Approximate memory for each byte of an encoded read, which is kept as the id and as operands. */
+/** Approximate memory per byte of a topic's id. The id is the encoded read, and the operands are kept as well. */
 const READ_FACTOR = 3;
-/** The same for the query of a collection, which is also kept in decoded form. */
+/** Replaces READ_FACTOR for the query of a collection, which is also kept in decoded form. */
 const QUERY_FACTOR = 40;
-/** Accounts are corrected when they are wrong by this factor. So not each subscriber that leaves visits all others. */
+/**
+ * Accounts are updated only once they are off by this factor, so that not every join or leave visits all subscribers.
+ */
 const TOLERATED_FACTOR = 1.125;
 
 export class Topic {
@@ -68,11 +70,11 @@ export class Topic {
   readonly #target: Target;
   readonly #operation: Operation;
   readonly #subscribers = new Set<Subscriber>();
-  /** The memory that is in the account of each subscriber. */
+  /** The number of bytes that this topic has currently added to each subscriber's account. */
   #chargedBytes = 0;
-  /** For the read of a key. */
+  /** Stops watching the key. Undefined for the query of a collection, which uses `#follower` instead. */
   readonly #unwatch: (() => void) | undefined;
-  /** For the query of a collection, as soon as the store has room for it. */
+  /** The live query that reports changes of a collection's result. Undefined while the store has too many of them. */
   #follower: Follower | undefined;
   #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
@@ -81,21 +83,21 @@ export class Topic {
   #version = 0;
   /** Whether the value may have changed since the last read. */
   #isStale = true;
-  /** Whether the next read can find a change of which the earlier subscribers were not notified. */
-  #mayFindNews = false;
-  /** The position of the changes feed at the start of the last read. */
-  #readAt = 0;
+  /** Set by `catchUp`: the next read may see a change that the store has not reported to the existing subscribers. */
+  #mayFindUnreported = false;
+  /** The position of the store's changes feed at the start of the last read. Any write advances the feed. */
+  #feedPosition = 0;
   #isReading = false;
-  /** The encoder of the read that runs. */
+  /** The encoder of the read in progress, for `valueBytes`. */
   #encoder: ValueEncoder | undefined;
   /** The number of reads that have begun, and the number of the last complete one. */
   #reads = 0;
   #lastCompleteRead = 0;
   /** The end of the pause after a long read, by `performance.now`. Subscribers learn of changes only after it. */
   #pausedUntil = 0;
-  /** Cancels the report of a change that waits for the end of the pause. */
+  /** Cancels the notification that `#changed` has deferred until `#pausedUntil`. */
   #cancelNotification: (() => void) | undefined;
-  /** The current day, for subscriptions to a value of today. */
+  /** The calendar day of the last read, if the value depends on the date. `refresh` uses it to detect midnight. */
   #currentDay: Span | undefined;
 
   constructor(id: string, host: TopicHost, target: Target, operation: Operation) {
@@ -104,13 +106,13 @@ export class Topic {
     this.#target = target;
     this.#ownBytes = targetBytes(target) + id.length * (isCollectionRead(operation.code) ? QUERY_FACTOR : READ_FACTOR);
     const { value } = operation;
-    // A copy, because the value of a client would keep its whole message in memory.
+    // Copy the operand's bytes, because they are a view that would keep the client's whole message in memory.
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
     try {
       if (isCollectionRead(operation.code)) this.#follow();
       else this.#unwatch = host.store.watch(target.type, target.key, () => this.#changed());
     } catch (error) {
-      // Each read tries again, and reports this error.
+      // At the limit of live queries, create the topic anyway. Each read retries `#follow`, and reports the error.
       if (!(error instanceof MerganserError && error.code === 'TOO_MANY_SUBSCRIPTIONS')) throw error;
     }
   }
@@ -121,26 +123,30 @@ export class Topic {
     return TOPIC_BYTES + this.#ownBytes + errorBytes + (this.#follower?.usedBytes() ?? 0);
   }
 
-  /** Follows the query, unless that was done. A read that was waiting can begin after the end of the topic. */
+  /** Starts the live query if necessary. Never starts it after `end`, when a delayed read can still get here. */
   #follow(): Follower | undefined {
     if (!this.#hasEnded) this.#follower ??= followCollection(this.#host.store, this.#operation, () => this.#changed());
     return this.#follower;
   }
 
   /**
-   * Lets the next read include all writes so far. The store reports changes only at the end of a step, and a new
-   * subscriber must not receive a value that lacks its own acknowledged write. So a key is read again if any key was
-   * written earlier in this step.
+   * Called before a new subscriber joins an existing topic. Marks the cached value as stale if it may lack a write. The
+   * store notifies watchers only at the end of a step, so without this, a client that writes and then subscribes could
+   * receive a value without its own write.
    */
   catchUp(): void {
     const { store } = this.#host;
     const { changes, overlay } = store.replica;
-    // If all writes are reported, those that concern this topic have marked it as stale.
+    // Once the store has reported all writes, `#changed` has already set `#isStale` if necessary.
     const areAllReported = (): boolean =>
       !this.#errorMayDisappear && (this.#follower?.catchUp() ?? store.hasNotifiedKeyWatchers);
-    if (overlay === undefined && (changes.seal() === this.#readAt || areAllReported())) return;
+    // An overlay is a large frame from a peer that counts as applied, but is still being merged into the cells.
+    if (overlay === undefined) {
+      const isStoreUnchanged = changes.seal() === this.#feedPosition;
+      if (isStoreUnchanged || areAllReported()) return;
+    }
     this.#isStale = true;
-    this.#mayFindNews = true;
+    this.#mayFindUnreported = true;
   }
 
   /** The length of the last value, or of the one that is being encoded if that is longer. */
@@ -150,26 +156,30 @@ export class Topic {
     return Math.max(lastBytes, this.#encoder?.size ?? 0);
   }
 
-  /** Like `read`, for a subscriber that waits for room (memory/read-pace.ts). The topic keeps a withdrawn value. */
+  /**
+   * Wraps `read` for `ReadPace`, which may discard a long answer and retry it when more memory is free. `withdraw` has
+   * nothing to discard, because the value stays cached in the topic.
+   */
   attempt(): Attempt<Pieces | MerganserError> {
     return { steps: this.read(), bytes: () => this.valueBytes, withdraw: () => undefined };
   }
 
   /** Returns the encoded value, or the error of reading it. Returns the same object until the value has changed. */
   *read(): Steps<Pieces | MerganserError> {
-    // A read that begins after this call is recent enough, because the subscriber is notified of later changes.
+    // Subscribers share reads. Any read that begins after this call is recent enough, even if the value is stale again
+    // when it ends, because the subscriber is notified of those later changes.
     const earlierReads = this.#reads;
     const isAnswered = (): boolean => this.#lastCompleteRead > earlierReads;
-    // Another subscriber is reading the value.
+    // Only one read runs at a time, so wait while another subscriber is reading.
     while (this.#isReading && !isAnswered()) yield LATER;
     const last = this.#lastAnswer;
     if (last !== undefined && (!this.#isStale || isAnswered())) return last;
     this.#isStale = false;
     this.#isReading = true;
     this.#reads++;
-    this.#readAt = this.#host.store.replica.changes.seal();
-    const mayFindNews = this.#mayFindNews;
-    this.#mayFindNews = false;
+    this.#feedPosition = this.#host.store.replica.changes.seal();
+    const mayFindUnreported = this.#mayFindUnreported;
+    this.#mayFindUnreported = false;
     let isComplete = false;
     const began = performance.now();
     try {
@@ -188,10 +198,12 @@ export class Topic {
       this.#isReading = false;
       this.#encoder = undefined;
       this.#divideMemory();
-      // The read was interrupted because its subscriber disconnected.
+      // If the read was abandoned because its subscriber disconnected, the next subscriber must read again.
       if (!isComplete) this.#isStale = true;
-      // The follower tracks the new result now, so it would not report a document that has left the previous one.
-      if (mayFindNews && (!isComplete || this.#lastAnswer !== last)) this.#notify();
+      // A read forced by `catchUp` may have seen a change before the store reported it. Notify the other subscribers
+      // here, because the report may never come: `#follower` now tracks the new result, and would miss a document that
+      // has left the old one.
+      if (mayFindUnreported && (!isComplete || this.#lastAnswer !== last)) this.#notify();
     }
   }
 
@@ -200,7 +212,7 @@ export class Topic {
     return answer === this.#lastAnswer ? this.#version : undefined;
   }
 
-  /** Notifies the subscribers if the value may have changed without a write: a new day has begun, or it is an error. */
+  /** Triggers a new read if the answer may have changed without a write: after midnight, or after a transient error. */
   refresh(): void {
     const { wall } = this.#host.store.replica.clock;
     const isAnotherDay =
@@ -208,7 +220,7 @@ export class Topic {
     if (isAnotherDay || this.#errorMayDisappear) this.#changed();
   }
 
-  /** Whether the last read has failed for a cause that can disappear without a notification. */
+  /** Whether the last read failed with an error that may be transient, and can go away without any notification. */
   get #errorMayDisappear(): boolean {
     // VALUE_TOO_LARGE is not tried again: only a write makes the value smaller, and encoding takes long.
     return this.#lastAnswer instanceof MerganserError && this.#lastAnswer.code !== 'VALUE_TOO_LARGE';
@@ -235,7 +247,7 @@ export class Topic {
     this.#divideMemory();
   }
 
-  /** Divides the memory among the present subscribers, also among those that do not read. */
+  /** Charges the topic's memory evenly to all subscribers, including those that are not reading their sockets. */
   #divideMemory(): void {
     if (this.size === 0) return;
     const before = this.#chargedBytes;
@@ -264,6 +276,7 @@ export class Topic {
     this.#cancelNotification?.();
   }
 
+  /** Marks the value as stale, and notifies the subscribers: now, or at the end of the pause after a long read. */
   #changed(): void {
     this.#isStale = true;
     const pause = this.#pausedUntil - performance.now();
@@ -314,7 +327,10 @@ export class Topics {
     return this.#topics.size;
   }
 
-  /** Returns the topic for a read of a key. Errors: those of the key and its options. */
+  /**
+   * Finds or creates the topic for a read. The caller must `add` its subscriber to the topic, and later call `leave`.
+   * Errors: those of the key and its options.
+   */
   open(target: Target, operation: Operation): Topic {
     if (operation.code === Op.store.keys || operation.code === Op.store.ids)
       throw new MerganserError('BAD_ARGUMENT', 'a list of keys cannot be subscribed to');
@@ -333,6 +349,7 @@ export class Topics {
     for (const topic of this.#topics.values()) topic.refresh();
   }
 
+  /** Removes a subscriber, and ends the topic if that was the last one. */
   leave(topic: Topic, subscriber: Subscriber): void {
     if (!topic.remove(subscriber)) return;
     topic.end();
@@ -340,7 +357,7 @@ export class Topics {
   }
 }
 
-/** Identifies a query by its encoding, which is the same for identical queries only. */
+/** The id of a topic: the encoded key and operation. It omits `targetNumber`, which differs between connections. */
 function queryId(target: Target, operation: Operation): string {
   const writer = new Writer();
   writeTarget(writer, target);

@@ -1,8 +1,8 @@
 /**
  * Shares the event loop between busy clients. A turn is one round of the event loop. In each turn, the clients that
  * have waited longest continue, until `TURN_MS` have passed. So a new request of any other client is served after some
- * milliseconds, however many clients are busy. If new requests fill a turn, further ones wait too, ahead of the busy
- * clients.
+ * milliseconds, however many clients are busy. If new requests alone fill a turn, further new requests are queued too,
+ * but ahead of the busy clients.
  */
 
 /**
@@ -11,33 +11,38 @@
  */
 export const TURN_MS = 5;
 
-/** Less time than this is not worth a callback at the end of its turn, and counts towards the next turn as well. */
+/**
+ * Resetting `#usedMs` at the end of a turn costs a callback. Below this time, it is carried into the next turn instead.
+ */
 const CARRIED_MS = 1;
 
 export class TurnQueue {
-  /** Requests that have arrived in a full turn, and work that has paused. */
+  /** New requests that were queued because their turn was full. */
   readonly #arrived: (() => void)[] = [];
+  /** Work that has paused for other clients, oldest first. */
   readonly #waiting: (() => void)[] = [];
   #isScheduled = false;
-  /** The number of the present turn. Only turns in which `number` is read are counted, so idling costs nothing. */
+  /**
+   * The number of the current turn. It advances only in turns that call `#scheduleTurnEnd`, so idling costs nothing.
+   */
   #number = 0;
-  /** Whether the end of the present turn will increase the number. */
-  #isCounted = false;
+  #isTurnEndScheduled = false;
   /** Time that clients have used in the present turn. */
   #usedMs = 0;
 
   /** The number of the present turn of the event loop. */
   get number(): number {
-    this.#countTurn();
+    this.#scheduleTurnEnd();
     return this.#number;
   }
 
-  #countTurn(): void {
-    if (this.#isCounted) return;
-    this.#isCounted = true;
+  /** Makes sure that the end of this turn advances `#number` and resets `#usedMs`. */
+  #scheduleTurnEnd(): void {
+    if (this.#isTurnEndScheduled) return;
+    this.#isTurnEndScheduled = true;
     setImmediate(() => {
       this.#number++;
-      this.#isCounted = false;
+      this.#isTurnEndScheduled = false;
       this.#usedMs = 0;
     });
   }
@@ -45,7 +50,7 @@ export class TurnQueue {
   /** Counts time that a client has used in the present turn. */
   countTime(ms: number): void {
     this.#usedMs += ms;
-    if (this.#usedMs >= CARRIED_MS) this.#countTurn();
+    if (this.#usedMs >= CARRIED_MS) this.#scheduleTurnEnd();
   }
 
   /**

@@ -1,6 +1,9 @@
 /**
- * Measures the time that the node works for one client. The client's share is `TURN_MS`. When the share is used up, the
- * connection pauses so that other clients are served, and a new share begins.
+ * Measures the time that the node works for one client. The client's *share* is a time slice of `TURN_MS`. When the
+ * share is used up, the connection pauses so that other clients are served, and a new share begins.
+ *
+ * The connection wraps all work in `beginWork` and `endWork`. In between, it calls `beginBatch` for each message and
+ * `countOperation` after each operation. If that returns true, `renewIfUsedUp` decides whether to pause.
  *
  * A pause within a batch (the operations of one message) makes a part of its writes visible before the rest. Ordinary
  * batches should stay whole, also when the system suspends the process for some milliseconds. So operations are timed
@@ -15,8 +18,8 @@
  * group is slow, so the batch stays whole. In a batch of operations of 0.9 ms each, the first two groups are slow, and
  * the client pauses after 8 operations.
  *
- * A Redis command in steps should also stay whole if it is short, although the share ends in its middle. So after
- * `beginCommand`, the share lasts until the command itself has taken `WHOLE_COMMAND_MS`.
+ * A short multi-step Redis command should not be interrupted either, even if the share runs out halfway through it. So
+ * after `beginCommand`, the share is extended until the command itself has taken `WHOLE_COMMAND_MS`.
  */
 import { performance } from 'node:perf_hooks';
 import { TURN_MS, type TurnQueue } from './turn-queue.js';
@@ -34,7 +37,7 @@ const WHOLE_COMMAND_MS = 2;
 
 export class TurnShare {
   readonly #turns: TurnQueue;
-  /** Time used before the current work, since others were last served. */
+  /** The time used of the current share, excluding the work since `#workBegan`. */
   #usedMs = 0;
   #workBegan = 0;
   /** Operations until the next check of the time. */
@@ -43,13 +46,16 @@ export class TurnShare {
   #groupLeft = GROUP_OPERATIONS;
   #groupBegan = 0;
   #wasGroupSlow = false;
-  /** Time of the groups since the last check. A slow group counts as `SLOW_MS`: the process may have been suspended. */
+  /**
+   * The total time of the groups since the last check. Each group counts as at most `SLOW_MS`, because a slow group may
+   * only mean that the process was suspended.
+   */
   #groupsMs = 0;
   /** The rest of `WHOLE_COMMAND_MS` for the present command; 0 or less if it may pause. */
   #wholeMsLeft = 0;
   #stepBegan = 0;
 
-  /** @param turns is told all time that the client uses */
+  /** @param turns adds up the time that all clients use in a turn */
   constructor(turns: TurnQueue) {
     this.#turns = turns;
   }
@@ -94,7 +100,7 @@ export class TurnShare {
     return this.countQuickOperation();
   }
 
-  /** Like `countOperation`, for one that never takes long. Reading the clock would be a tenth of its time. */
+  /** Like `countOperation`, for an operation that is always fast. Skips reading the clock, which would add 10%. */
   countQuickOperation(): boolean {
     return --this.#uncheckedLeft <= 0;
   }
@@ -114,7 +120,7 @@ export class TurnShare {
     this.#wholeMsLeft = 0;
   }
 
-  /** Begins a new share if the present one is used up. Returns whether it was, so that the client must pause. */
+  /** If the share is used up, begins a new one and returns true. The caller must then pause the client. */
   renewIfUsedUp(): boolean {
     this.#uncheckedLeft = UNCHECKED_OPERATIONS;
     this.#groupsMs = 0;

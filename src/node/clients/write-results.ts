@@ -2,8 +2,9 @@
  * Keeps the results of a session's writes, such as taken documents, until the client has received them. They replicate,
  * so that a client that continues at another node receives them there.
  *
- * The result window (result-window.ts) is a single value, and a document can be larger than that. A large result is
- * therefore stored in *parts*, under reserved names that the window lists.
+ * Results are stored in the session's replicated record, the *window* (result-window.ts). The window is a single value
+ * of limited size, and a document can exceed that size. A large result is therefore split into *parts*, which are
+ * stored under reserved (hidden) keys. The window lists only the names of these keys.
  *
  * Invariant: parts are written in the same turn of the event loop as the window that lists them.
  */
@@ -18,7 +19,7 @@ import { type KeptResult, partName, type ResultEntry, type ResultParts } from '.
 
 /** Limit for the results in the window, and for each part. */
 const MAX_BYTES = MAX_VALUE_BYTES / 2;
-/** A result up to this size would save no room in the window, which has to list its part. */
+/** A result up to this size is always stored inline, because listing the name of a part would save no room. */
 const SMALL_BYTES = 1 << 10;
 
 export class WriteResults {
@@ -27,7 +28,9 @@ export class WriteResults {
   readonly #process: string;
   /** By the number of the write. */
   readonly #kept = new Map<number, ResultEntry>();
-  /** Parts that the client has received, and that the stored window may still list. */
+  /**
+   * The names of parts that the client has received. They are deleted only once the stored window no longer lists them.
+   */
   #receivedParts: string[] = [];
 
   /** @param process this process, as `node@incarnation` */
@@ -43,14 +46,16 @@ export class WriteResults {
    */
   keep(number: number, result: unknown, prefix?: string): Uint8Array {
     const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
-    let [inWindow, total] = [Buffer.byteLength(prefix ?? ''), encoded.length];
+    // Two sizes are limited: the bytes in the window itself, and the total of all results including their parts.
+    let inWindow = Buffer.byteLength(prefix ?? '');
+    let total = encoded.length;
     for (const [, other, otherPrefix = ''] of this.#kept.values()) {
       inWindow += bytesInWindow(other) + Buffer.byteLength(otherPrefix);
       total += isInParts(other) ? other.bytes : other.length;
     }
-    // Half of the room stays free for small results and the names of parts.
-    const fits = encoded.length <= SMALL_BYTES || inWindow + encoded.length <= MAX_BYTES / 2;
-    const kept = fits ? encoded : this.#partsFor(number, encoded.length);
+    // Larger results may fill only half of the window. The rest is reserved for small results and the names of parts.
+    const isInline = encoded.length <= SMALL_BYTES || inWindow + encoded.length <= MAX_BYTES / 2;
+    const kept = isInline ? encoded : this.#partsFor(number, encoded.length);
     if (inWindow + bytesInWindow(kept) > MAX_BYTES || total > MAX_ANSWER_BYTES)
       throw new MerganserError(
         'VALUE_TOO_LARGE',
@@ -63,8 +68,8 @@ export class WriteResults {
   }
 
   /**
-   * The encoded result of a write; undefined if it has none. A session belongs to the name of an access token, and a
-   * later token of that name can have fewer permissions. Errors: NOT_ALLOWED.
+   * The encoded result of a write; undefined if it has none. Checks the permissions again, because the client may have
+   * resumed the session with a new access token that has the same name but fewer permissions. Errors: NOT_ALLOWED.
    */
   get(number: number, permissions: Permissions): Uint8Array | undefined {
     const [, kept, prefix] = this.#kept.get(number) ?? [];
@@ -100,6 +105,7 @@ export class WriteResults {
     this.#receivedParts = [];
   }
 
+  /** Chooses the names for the parts of a result. `keep` writes their content. */
   #partsFor(number: number, bytes: number): ResultParts {
     // The name contains the process, because two nodes can execute the same write with different results.
     const nameOf = (i: number): string => partName(this.#session, `${this.#process}:${number}:${i}`);

@@ -5,8 +5,8 @@
  * (session.ts) records `done`, the number of the last executed write, so that no write up to `done` is executed again.
  * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
- * A write therefore runs once at the same node. Another node knows `done` only as far as replication has brought it,
- * and may execute a write again. The option `exactlyOnce` prevents that increments then count twice.
+ * One node therefore never executes a write twice. After a failover, the new node may have an outdated `done`, and
+ * execute a write again. The option `exactlyOnce` keeps increments from counting twice in that case.
  *
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
  * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
@@ -42,7 +42,7 @@ import { type ClientSession, describeCode } from './session.js';
 import type { SlowLog } from './slow-log.js';
 import type { Target } from './target.js';
 
-/** The gateway, as writes use it. */
+/** The part of the gateway (gateway.ts, the state that all SDK connections share) that writes need. */
 export interface WriteGateway {
   readonly store: Engine;
   readonly internalErrors: InternalErrors;
@@ -50,7 +50,7 @@ export interface WriteGateway {
   readonly longWrites: LongWrites;
   /** Counts a new write and its size in bytes. */
   countWrite(code: number, bytes: number): void;
-  /** The error for writes that require copies which can never exist. */
+  /** Returns an error if the option `durable` cannot be met, because there are too few regions or no disk. */
   checkDurability(durable: number): MerganserError | undefined;
   /**
    * Calls `waiter.becameDurable(from, to)` once `durable` other regions, or the disk for ON_DISK, have everything
@@ -59,7 +59,7 @@ export interface WriteGateway {
   awaitDurability(durable: number, waiter: DurabilityWaiter, from: number, to: number): void;
 }
 
-/** Larger writes are timed for the slow log, and the connection may pause after them. */
+/** Writes above this size are timed for the slow log, and the connection may pause after them. */
 const LARGE_BYTES = 32 * 1024;
 
 /** Operations whose answer shows whether the key or document existed. */
@@ -73,7 +73,7 @@ export class ClientWrites {
   readonly #refusedPolicies = new RefusedPolicies();
   /** The number of the next write. */
   #next = 0;
-  /** The number of the first write that was not answered. */
+  /** The first write of the range that the next `finishTurn` confirms. */
   #firstUnanswered = 0;
   /** The option `durable` of the batch: the number of other regions that must have its writes, or ON_DISK. */
   #durable = 0;
@@ -113,8 +113,8 @@ export class ClientWrites {
     const { internalErrors, slowLog } = this.#gateway;
     const number = this.#next;
     if (number <= session.done) return this.#answerRepeated(number);
-    // Another node may have closed the session, or executed this write. One check per turn suffices: its changes arrive
-    // only between turns.
+    // Check that no other node has closed the session or executed this write. Once per turn is enough, because changes
+    // from other nodes are merged only between turns.
     const isFirstWriteOfTurn = !this.#hasUnsavedResults;
     if (isFirstWriteOfTurn) {
       session.checkOpen();
@@ -134,6 +134,7 @@ export class ClientWrites {
       this.#hasUnsavedResults = true;
       if (this.#durabilityError !== undefined) throw this.#durabilityError;
       checkOperation(this.#permissions, target.key, operation);
+      // Throws if the write goes to a collection for which the client has just declared a policy that was refused.
       this.#refusedPolicies.check(target.key, operation);
       const result = countsOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
@@ -154,11 +155,12 @@ export class ClientWrites {
     const { done, doneElsewhere } = this.session;
     if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
     if (this.#lacksDisk) {
-      // The code of a refusal would say that nothing was done.
+      // The client has failed over to a node without a disk. Report TIMEOUT, because NO_DATA_FOLDER would imply that
+      // the writes were not executed. WRITES_AWAITING_DISK addresses all writes that wait for a disk.
       const message = 'the write is done, but may not be on a disk: the client is now at a node without --data';
       return this.#connection.answers.writeFailed(WRITES_AWAITING_DISK, 'TIMEOUT', message);
     }
-    // Another region executed these writes, so two regions have them already.
+    // If another region executed these writes, both that region and this one have them, which satisfies `durable: 1`.
     if (this.#durable === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
     else this.#answerWhenDurable(from, to);
   }
@@ -196,7 +198,10 @@ export class ClientWrites {
     );
   }
 
-  /** Takes a document of a collection for the client. Errors: those of the collection, VALUE_TOO_LARGE. */
+  /**
+   * Claims a document of a collection, and sends it to the client. The session keeps a copy, in case the answer is
+   * lost. Errors: those of the collection, VALUE_TOO_LARGE.
+   */
   #take(operation: Operation): Steps<void> {
     const number = this.#next;
     return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
@@ -220,13 +225,15 @@ export class ClientWrites {
       done: (result) => this.#noteResult(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
       ended: () => {
-        // Each pause has saved a `done` below this write. Without another save, other nodes would execute it again.
+        // If the write has paused, `finishTurn` has already saved the session with a `done` that excludes it. Request
+        // another save, or other nodes would execute the write again after a failover.
         this.#hasUnsavedResults = true;
         slowLog.note(code, key, performance.now() - began, address);
       },
     });
   }
 
+  /** Marks a write as done after it has run without an error. */
   #noteResult(number: number, result: unknown, code: number, key: string): void {
     const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
     if (!wasMissing) return this.#noteDone(number);
@@ -246,7 +253,7 @@ export class ClientWrites {
     this.#connection.answers.writeFailed(number, code, message);
   }
 
-  /** Answers a write that was executed when the client sent it for the first time. */
+  /** Answers a retry of an already executed write with its stored result or error. */
   #answerRepeated(number: number): void {
     this.#next = number + 1;
     const result = this.session.results.get(number, this.#permissions);
@@ -255,11 +262,14 @@ export class ClientWrites {
     if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));
   }
 
-  /** Whether the batch requires a disk that this node does not have. Unlike a region, none can be added later. */
+  /**
+   * Whether the batch requires a disk that this node lacks. Waiting is pointless: a region can be added, a disk cannot.
+   */
   get #lacksDisk(): boolean {
     return this.#durabilityError?.code === 'NO_DATA_FOLDER';
   }
 
+  /** Confirms a range of writes once they are durable. With `#lacksDisk`, they never are, so nothing is sent. */
   #answerWhenDurable(from: number, to: number): void {
     if (this.#durable === 0) this.#connection.answers.writesDone(from, to);
     else if (!this.#lacksDisk) this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);

@@ -21,7 +21,7 @@
  * a frame of large values, is sent uncompressed.
  *
  * Compressed or random values do not get smaller: if the last `SAMPLES` messages of a link saved less than a tenth, the
- * next `SKIPPED` ones are sent uncompressed.
+ * next `SKIP_COUNT` ones are sent uncompressed.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MerganserError } from '../../base/error.js';
@@ -29,11 +29,11 @@ import type { Compression, Packer } from '../../sync/wire/compressed-message.js'
 
 // The header explains these numbers.
 const LEVEL = 1;
-const LEAST_BYTES = 512;
+const MIN_MESSAGE_BYTES = 512;
 const TURN_BYTES = 1 << 20;
 const SAMPLES = 8;
-const LEAST_SAVING = 0.1;
-const SKIPPED = 256;
+const MIN_SAVING = 0.1;
+const SKIP_COUNT = 256;
 /** Bounds for the size of zlib's buffers, in bytes. There is a maximum because a peer may announce a wrong length. */
 const MIN_CHUNK = 64;
 const MAX_CHUNK = 64 << 10;
@@ -52,11 +52,11 @@ export class Deflation implements Compression {
   packer(): Packer {
     const savings = new Savings();
     return (message) => {
-      if (!this.#compressesOutgoing || message.length < LEAST_BYTES) return undefined;
+      if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.skipMessage() || !this.#trySpend(message.length)) return undefined;
       const deflated = deflateRawSync(message, { level: LEVEL });
       savings.add(message.length, deflated.length);
-      return deflated.length < message.length * (1 - LEAST_SAVING) ? deflated : undefined;
+      return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;
     };
   }
 
@@ -105,7 +105,7 @@ class Savings {
     this.#plainBytes += plainBytes;
     this.#packedBytes += Math.min(deflatedBytes, plainBytes);
     if (this.#samples < SAMPLES) return;
-    if (this.#packedBytes > this.#plainBytes * (1 - LEAST_SAVING)) this.#skipsLeft = SKIPPED;
+    if (this.#packedBytes > this.#plainBytes * (1 - MIN_SAVING)) this.#skipsLeft = SKIP_COUNT;
     this.#samples = this.#plainBytes = this.#packedBytes = 0;
   }
 }

@@ -18,10 +18,11 @@ import { CERTIFICATE_HEADER, MEMBER_HEADER, MEMBER_PROTOCOLS, PEER_SOCKET, START
 const HANDSHAKE_MS = 5_000;
 /** The error message of `ws` after a refusal because of credentials. */
 const UNAUTHORISED = 'Unexpected server response: 401';
+/** The error message of `ws` if the other node is still starting. */
 const STARTING = `Unexpected server response: ${STARTING_STATUS}`;
 /** The error message of `ws` after a timeout of the handshake. */
 const TIMED_OUT = 'Opening handshake has timed out';
-/** Replaces NO_TLS if the address does not ask for TLS, so that a change of the address would not help. */
+/** Reported instead of NO_TLS if this node has switched to TLS by itself, so that changing the URL would not help. */
 const NO_TLS_ANY_MORE =
   'the node required TLS before, and no longer accepts it; start it with the secret of the cluster and without --no-tls, or restart this node if the change is intended';
 
@@ -37,6 +38,7 @@ export interface AttemptEvents {
 
 export class DialAttempt {
   readonly #target: DialTarget;
+  /** This node's side of the exchange in which both nodes prove the secret; undefined without a secret. */
   readonly #challenge: Challenge | undefined;
   readonly #socket: WebSocket;
   /** The proof of this node, which is its first message. */
@@ -67,7 +69,7 @@ export class DialAttempt {
       events.opened(socket, this.#certifiedNodes);
     });
     socket.once('close', () => {
-      // Replaces the code of an earlier connection, which does not explain why this attempt has failed.
+      // Overwrite the target's error code, because the code of an earlier connection does not explain this failure.
       if (!this.#wasOpen) target.noteFailedAttempt(this.#refusalCode);
       // A silent node accepts the TCP connection and does not answer the handshake.
       target.isSilent = this.#wasReached && this.#reason === TIMED_OUT;
@@ -83,6 +85,8 @@ export class DialAttempt {
     const { actualUrl, ownAddresses, isMember } = this.#target;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
+      // If the address has belonged to a member, announce that in a header and through ALPN. The ALPN list is sent in
+      // plain text, so it reaches the other node even if the TLS handshake fails.
       ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: MEMBER_PROTOCOLS }) }),
       headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
@@ -93,7 +97,7 @@ export class DialAttempt {
       generateMask: (mask) => mask.fill(0),
       finishRequest: (request) => {
         request.once('socket', (socket) => socket.once('connect', () => this.#noteReached(socket)));
-        // Runs before the listener of `ws`, whose error has only the status.
+        // Read the headers of a refusal before `ws` handles it, because the error of `ws` contains only the status.
         request.prependOnceListener('response', (response) => this.#noteCertificateFault(response));
         request.end();
       },
@@ -107,9 +111,10 @@ export class DialAttempt {
     this.#target.isSilent = true;
   }
 
+  /** If the other node has refused this node's certificate, records the reason from the header of its response. */
   #noteCertificateFault({ statusCode, headers }: IncomingMessage): void {
     const fault = String(headers[CERTIFICATE_HEADER]);
-    // The other side has proved nothing, so it must not write arbitrary text into the status.
+    // Accept only a plain error code: the other side is unauthenticated, and the text appears in this node's status.
     if (statusCode !== CERTIFICATE_STATUS || !/^[A-Z_]{1,64}$/.test(fault)) return;
     this.#noteRefusal(
       'BAD_CERTIFICATE',
@@ -117,13 +122,15 @@ export class DialAttempt {
     );
   }
 
+  /** Records why the socket has failed, and decides whether the next attempt uses TLS. */
   #noteError(error: Error, credentials: DialCredentials | undefined): void {
     // After a refusal, the error only reports that this node has terminated the socket.
     if (this.#refusalCode === undefined) {
       const { code, reason } = handshakeFailure(error, '--tls-ca, once every node has a --tls-cert');
       this.#reason = this.#wasOpen ? error.message : reason;
       if (reason === NO_TLS && this.#target.isEncrypted) {
-        // An attacker can fake this failure, so it counts only if links with that address are in plain text already.
+        // The other node required TLS earlier, and now rejects it. This may be a downgrade attack, so fall back to
+        // plain text only if this node has already accepted an authenticated plain-text link from that IP address.
         if (credentials?.isPlainPeer(this.#target.ipAddress ?? '') === true) this.#target.isEncrypted = false;
         this.#reason = NO_TLS_ANY_MORE;
       }
@@ -136,7 +143,9 @@ export class DialAttempt {
       this.#noteRefusal('WRONG_SECRET', 'the other node does not accept the secret of this one');
   }
 
-  /** Checks the certificate and the proof of the other node, and prepares the own proof. A failure ends the attempt. */
+  /**
+   * Checks the certificate and the proof of the other node, and prepares this node's proof. A failure ends the attempt.
+   */
   #checkCredentials(response: IncomingMessage, credentials: DialCredentials | undefined): void {
     try {
       this.#certifiedNodes = credentials?.admitCertificate(response.socket);

@@ -1,35 +1,42 @@
-/** An address that this node dials, with the result of the last attempt. `SeedStatus` explains the shared fields. */
+/** An address that this node dials, with the result of the last attempt. `Dialler` and `DialAttempt` update it. */
 import type { SeedStatus } from '../status.js';
 import { OwnAddresses } from './own-addresses.js';
 
-/** A node that was starting counts as starting until this many further attempts have failed without a known cause. */
-const ATTEMPTS_AFTER_START = 3;
+/** After the other node has answered NOT_READY, it counts as starting until this many attempts fail without a code. */
+const GRACE_ATTEMPTS = 3;
 
 export class DialTarget implements SeedStatus {
   readonly url: string;
-  /** Whether the node requires TLS, although the URL does not begin with wss://. */
+  /** Whether the other node requires TLS, although the URL does not begin with wss://. */
   isEncrypted = false;
   /** Whether a member of the cluster has had this address. */
   isMember = false;
   state: SeedStatus['state'] = 'dialling';
+  /** Whether all data that the other node had at the first contact has arrived. */
   synced = false;
+  /** The number of attempts and connections that have ended since `noteSynced`. Determines the back-off. */
   failures = 0;
+  /** The error code with which either side refused or closed the last connection. */
   code: string | undefined;
+  /** Why the last connection failed or ended, as text for the operator. */
   trouble: string | undefined;
+  /** Whether the other node accepts TCP connections without answering: its process may be busy or suspended. */
   isSilent = false;
   /** The time of the first failed attempt since the last success, on a steady clock; undefined if none has failed. */
   failingSince: number | undefined;
   /** Whether the present series of failures was logged as a warning. */
   isLogged = false;
-  /** The number of links that had ended before the last attempt (`Dialler.noteLinkEnd`). */
+  /** The dialler's count of ended links when the last attempt began. Reveals whether a link has ended since. */
   endedLinksBefore = 0;
+  /** Resolves the host name of `url`, and avoids IP addresses that have led this node to itself. */
   readonly ownAddresses: OwnAddresses = new OwnAddresses();
   /** The IP address that the last attempt reached. */
   ipAddress: string | undefined;
   /** Cancels the current attempt, or the pause before the next one. */
   cancel: (() => void) | undefined;
 
-  #attemptsAfterStart = 0;
+  /** Counts down from GRACE_ATTEMPTS after each NOT_READY. */
+  #graceAttemptsLeft = 0;
 
   constructor(url: string) {
     this.url = url;
@@ -45,21 +52,26 @@ export class DialTarget implements SeedStatus {
     return { url, state, synced, failures, code, trouble, isSilent };
   }
 
-  /** Records that an attempt has ended before its connection was open. @param code that of a refusal */
+  /** Records that an attempt has ended before its connection was open. @param code the error code, if it was refused */
   noteFailedAttempt(code: string | undefined): void {
-    if (code === 'NOT_READY') this.#attemptsAfterStart = ATTEMPTS_AFTER_START;
-    const mayHaveJustStarted = this.code === 'NOT_READY' && code === undefined && --this.#attemptsAfterStart > 0;
-    if (!mayHaveJustStarted) this.code = code;
+    if (code === 'NOT_READY') this.#graceAttemptsLeft = GRACE_ATTEMPTS;
+    if (this.code === 'NOT_READY' && code === undefined) {
+      // An attempt can fail just as the other node completes its start. Keep NOT_READY, so that this node keeps
+      // waiting.
+      this.#graceAttemptsLeft--;
+      if (this.#graceAttemptsLeft > 0) return;
+    }
+    this.code = code;
   }
 
-  /** Records that a connection is open. The attempts during the start of the node do not count as failures. */
+  /** Records that a connection is open. Attempts made while the other node was starting do not count as failures. */
   noteConnected(): void {
     if (this.code === 'NOT_READY') this.failures = 0;
     this.state = 'connected';
     this.code = undefined;
   }
 
-  /** Records that all data of the node has arrived. */
+  /** Records that all data of the other node has arrived. */
   noteSynced(): void {
     this.synced = true;
     this.isMember = true;

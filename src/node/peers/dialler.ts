@@ -36,7 +36,10 @@ const QUICK_ATTEMPTS = 240;
  * and this pause must be shorter. Otherwise a server without seeds would become ready while it is still empty.
  */
 const MAX_PAUSE_MS = 500;
-/** The pause after DUPLICATE_LINK if this node has no link. It then cannot notice when the other connection ends. */
+/**
+ * The pause after DUPLICATE_LINK if this node has no link. Only the other node knows the remaining connection, so
+ * `noteLinkEnd` will not report its end, and this node must poll.
+ */
 const UNKNOWN_LINK_PAUSE_MS = 5_000;
 /**
  * The pause after DUPLICATE_LINK if this node has a link; `noteLinkEnd` cuts it short. Also the longest pause for an
@@ -187,7 +190,7 @@ export class Dialler {
     if (code === undefined || TRANSIENT_CODES.has(code))
       return backOff(failures, failures < QUICK_ATTEMPTS ? QUICK_PAUSE_MS : MAX_PAUSE_MS);
     if (code === 'DUPLICATE_LINK') {
-      // A link that has ended since the attempt may have been the other connection to that node.
+      // Retry soon if a link has ended since the attempt began: it may be the link that made this one a duplicate.
       const hasLinkEnded = endedLinksBefore !== this.#endedLinks;
       if (hasLinkEnded) return FIRST_PAUSE_MS;
       return this.#options.hasLinks() ? LONG_PAUSE_MS : UNKNOWN_LINK_PAUSE_MS;

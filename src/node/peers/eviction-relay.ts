@@ -1,6 +1,9 @@
 /**
- * Exchanges the eviction orders of operators with the administration interface of other nodes. Nodes do not accept such
- * an order over a link, because an order needs the permissions of an administrator (sync/membership/evictions.ts).
+ * Spreads eviction orders: an operator's commands to remove a node from the cluster (sync/membership/evictions.ts).
+ * `deliverEviction` pushes an order to another node, and `OrderRequests` pulls past orders from the seeds.
+ *
+ * Both use the HTTP administration API instead of a replication link, because an order needs the permissions of an
+ * administrator.
  */
 import { MAX_MEMBERS } from '../../base/limits.js';
 import type { EvictionOrders } from '../../sync/membership/evictions.js';
@@ -16,7 +19,10 @@ export interface EvictOrder extends ProcessId {
   readonly by: IncarnationId;
 }
 
-/** The header of an answer with orders that proves the secret. Nodes with a secret accept any certificate. */
+/**
+ * The response header with which a seed proves that it has the secret of the cluster. TLS alone does not authenticate
+ * the seed, because nodes with a secret accept any certificate.
+ */
 const PROOF_HEADER = 'merganser-proof';
 const TIMEOUT_MS = 5_000;
 /** More than the longest list of orders that a node can have. */
@@ -34,7 +40,7 @@ export async function deliverEviction(
   for (const address of new Set(addresses)) {
     try {
       const content = { method: 'POST', body: JSON.stringify(order), signal: AbortSignal.timeout(TIMEOUT_MS) };
-      const { response } = await administer(httpUrlAt(address, '/v1/admin/evict'), content, access);
+      const { response } = await requestAsAdministrator(httpUrlAt(address, '/v1/admin/evict'), content, access);
       // The body is not needed, and may have any length.
       await response.body?.cancel();
       if (response.ok) return true;
@@ -47,26 +53,30 @@ export async function deliverEviction(
 
 /** Requests the orders that seeds have carried out, with one request to each seed at a time. */
 export class OrderRequests {
-  readonly #running = new Map<string, AbortController>();
+  readonly #inFlight = new Map<string, AbortController>();
 
   /**
-   * Returns undefined if a request to this seed is running already. Errors: those of the connection; any answer but a
-   * list of orders, which must have a proof if the cluster has a secret.
+   * Returns the orders of a seed, or undefined if a request to it is already in flight. Throws if the connection fails,
+   * if the answer is not a list of orders, or if the cluster has a secret and the answer does not prove it.
    */
   async fetch(seed: string, access: AccessControl): Promise<EvictionOrders | undefined> {
-    if (this.#running.has(seed)) return undefined;
+    if (this.#inFlight.has(seed)) return undefined;
     const request = new AbortController();
     const timer = setTimeout(() => request.abort(), TIMEOUT_MS);
-    this.#running.set(seed, request);
+    this.#inFlight.set(seed, request);
     try {
       const content = { method: 'GET', signal: request.signal };
-      const { response, authorization } = await administer(httpUrlAt(seed, '/v1/admin/evictions'), content, access);
+      const { response, authorization } = await requestAsAdministrator(
+        httpUrlAt(seed, '/v1/admin/evictions'),
+        content,
+        access,
+      );
       const text = await readText(response);
       if (access.secret !== undefined && !hasProof(response, [authorization, text], access.secret))
         throw new Error('the answer has no proof of the secret');
       return parseOrders(text);
     } finally {
-      this.#running.delete(seed);
+      this.#inFlight.delete(seed);
       clearTimeout(timer);
       // Closes the connection if the answer was not read to its end.
       request.abort();
@@ -74,13 +84,13 @@ export class OrderRequests {
   }
 
   cancelAll(): void {
-    for (const request of this.#running.values()) request.abort();
+    for (const request of this.#inFlight.values()) request.abort();
   }
 }
 
 /**
- * The answer to a request for the orders. It has a proof with each secret, which covers the request's `Authorization`
- * header, so that it is worthless as the answer to any other request.
+ * Builds the answer to `OrderRequests.fetch`, with one proof for each secret that this node accepts. The proofs cover
+ * the request's `Authorization` header, so the answer cannot be replayed for another request.
  */
 export function ordersAnswer(
   orders: EvictionOrders,
@@ -92,6 +102,7 @@ export function ordersAnswer(
   return new Response(text, { headers: { 'content-type': 'application/json', [PROOF_HEADER]: proofs.join(' ') } });
 }
 
+/** Whether the response has a valid proof over `parts`, made with any secret that this node accepts. */
 function hasProof({ headers }: Response, parts: readonly string[], secret: ClusterSecret): boolean {
   const proofs = (headers.get(PROOF_HEADER) ?? '').split(' ');
   return secret.fingerprints.some((one) => {
@@ -130,7 +141,7 @@ function isProcess(value: unknown): value is ProcessId {
 }
 
 /** Sends a request with the permissions of an administrator. Also returns the `Authorization` header that was sent. */
-async function administer(
+async function requestAsAdministrator(
   url: URL,
   content: { readonly method: string; readonly body?: string; readonly signal: AbortSignal },
   access: AccessControl,
@@ -139,10 +150,12 @@ async function administer(
   const request = {
     ...content,
     headers: { 'content-type': 'application/json' },
-    // Without the port, because a proxy may change it, and every node may receive the request.
-    authorise: (channel: string) =>
-      (authorization =
-        access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel })),
+    // The proof is not bound to a port, because a proxy may change the port, and any node may receive this request.
+    authorise: (channel: string) => {
+      authorization =
+        access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel });
+      return authorization;
+    },
   };
   const response = await requestNode(url, request, () => access.peerTls);
   return { response, authorization: authorization ?? '' };

@@ -11,8 +11,8 @@ const KEY = /^[\w-]{43}$/;
 
 export function newIdentity(): Identity {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
-  // Not as a JWK: Node.js locks the key during that export, and a garbage collection that frees the job which has
-  // generated the key then waits for the lock forever.
+  // Export as DER, which ends with the raw key. An export as JWK can deadlock: Node.js holds the key's lock during it,
+  // and a garbage collection at that moment needs the same lock to free the key generation job.
   const encoded = publicKey.export({ type: 'spki', format: 'der' });
   return {
     key: encoded.subarray(-KEY_BYTES).toString('base64url'),
@@ -20,7 +20,8 @@ export function newIdentity(): Identity {
     verify: (key, text, signature) => {
       const signer = publicKeyOf(key);
       const bytes = Buffer.from(signature, 'base64url');
-      // The decoder accepts many spellings. With another one, a peer could make the member tables differ.
+      // Several base64url strings decode to the same bytes. Accept only the canonical one, or a peer could re-encode a
+      // valid signature and so make the member tables of nodes differ.
       const isCanonical = bytes.toString('base64url') === signature;
       return signer !== undefined && isCanonical && verify(null, Buffer.from(text), signer, bytes);
     },

@@ -31,7 +31,7 @@ export class MemberDialler {
     this.#dial = dial;
   }
 
-  /** Checks at most once per interval, so it can be called often. */
+  /** Passes the current selection to `dial`. Runs at most once per CHECK_MS, so it can be called often. */
   check(now: number): void {
     if (now - this.#checkedAt < CHECK_MS) return;
     this.#checkedAt = now;

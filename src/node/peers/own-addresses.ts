@@ -8,7 +8,7 @@ import { answerLookup } from '../../base/name-lookup.js';
 
 export class OwnAddresses {
   readonly #own = new Set<string>();
-  /** The addresses with which lookups have begun, the latest one last. */
+  /** The addresses that earlier lookups have put first, from the least to the most recently tried. */
   #tried: string[] = [];
 
   /** Records an IP address that led this node to itself. */
@@ -17,9 +17,11 @@ export class OwnAddresses {
   }
 
   /**
-   * Looks up a name for a socket. Own addresses are left out as long as there are others. Each lookup begins with the
-   * address that has waited longest, because a frozen node still accepts connections, and would get all attempts.
-   * Counting the lookups would not suffice: a name server can rotate its answers in step.
+   * Resolves a name for a socket. This node's own addresses are omitted unless there are no others.
+   *
+   * The least recently tried address comes first. With a fixed order, a frozen node would get all attempts, because it
+   * still accepts connections. Rotating by a counter would not suffice: a name server that also rotates its answers can
+   * cancel the rotation out.
    */
   readonly lookup: LookupFunction = (name, options, done) => {
     lookup(name, { ...options, all: true }, (error, found: LookupAddress[]) => {
@@ -29,8 +31,10 @@ export class OwnAddresses {
       }
       const others = found.filter(({ address }) => !this.#own.has(address));
       const addresses = others.length > 0 ? others : found;
+      // Untried addresses have the index -1, so they come first.
       addresses.sort((a, b) => this.#tried.indexOf(a.address) - this.#tried.indexOf(b.address));
       const [first] = addresses;
+      // Forget addresses that are no longer in the result, and move `first` to the end.
       this.#tried = addresses.slice(1).flatMap(({ address }) => (this.#tried.includes(address) ? [address] : []));
       if (first !== undefined) this.#tried.push(first.address);
       answerLookup(addresses, name, options, done);

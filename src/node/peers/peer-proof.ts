@@ -7,7 +7,7 @@
  * 3. The dialling node checks it, and sends its own proof as the first message.
  *
  * A proof is an HMAC with the secret. It covers both nonces, so that it cannot be replayed, and the role of its sender,
- * so that it cannot be sent back. With TLS it is also bound to the TLS session (channel binding): a man in the middle
+ * so that it cannot be reflected. With TLS it is also bound to the TLS session (channel binding): a man in the middle
  * has two different sessions, so he cannot pass a proof on. The certificate then needs no authority.
  *
  * The connection ends when the secret of its proofs is removed. Otherwise a node that has only a stolen, replaced
@@ -28,9 +28,9 @@ const PROOF_MS = 5_000;
 /** The WebSocket close code after a wrong proof. */
 const POLICY_VIOLATION = 1008;
 
-/** The part of the dialling node. */
+/** The dialling node's side of the handshake. */
 export interface Challenge {
-  /** The headers of its request. */
+  /** The headers to send with the WebSocket upgrade request. */
   readonly headers: Readonly<Record<string, string>>;
   /** Step 3: checks the proof of the other side, and returns the proof to send. Errors: WRONG_SECRET. */
   respond(response: IncomingMessage, socket: WebSocket): string;
@@ -50,15 +50,15 @@ export function challenge(secret: ClusterSecret): Challenge {
           'WRONG_SECRET',
           'the other node does not have the secret of this cluster, or another program relays the connection',
         );
-      endWithSecret(socket, secret, fingerprint);
+      terminateOnSecretRemoval(socket, secret, fingerprint);
       return secret.prove('dialling node', covered, fingerprint);
     },
   };
 }
 
-/** The part of the answering node. */
+/** The answering node's side of the handshake. */
 export interface Answer {
-  /** The header of its answer. */
+  /** The value of `PROOF_HEADER` in the response. */
   readonly header: string;
   /** Calls `accepted` once the first message has proved the secret, and closes the connection if it does not. */
   await(socket: WebSocket, accepted: () => void, refused: (error: MerganserError) => void): void;
@@ -77,6 +77,7 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
     header: [ownNonce, fingerprint, secret.prove('answering node', covered, fingerprint)].join(' '),
     await(socket, accepted, refused) {
       let isAccepted = false;
+      // Until the other side has proved the secret, limit both the bytes that it may send and the time it may take.
       limitStranger(socket, request.socket, () => isAccepted);
       const timer = setTimeout(() => socket.terminate(), PROOF_MS);
       socket.on('error', () => socket.terminate());
@@ -85,7 +86,7 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
         clearTimeout(timer);
         isAccepted = secret.isProof((data as Buffer).toString(), 'dialling node', covered, fingerprint);
         if (isAccepted) {
-          endWithSecret(socket, secret, fingerprint);
+          terminateOnSecretRemoval(socket, secret, fingerprint);
           accepted();
         } else {
           const error = new MerganserError('WRONG_SECRET', 'the other node did not prove that it has the secret');
@@ -101,7 +102,7 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
  * Terminates the connection when its secret is removed. A proper close would let the other side send further messages
  * meanwhile.
  */
-function endWithSecret(socket: WebSocket, secret: ClusterSecret, fingerprint: string): void {
+function terminateOnSecretRemoval(socket: WebSocket, secret: ClusterSecret, fingerprint: string): void {
   const stop = secret.follow(fingerprint, 'link', () => socket.terminate());
   socket.once('close', stop);
 }

@@ -10,15 +10,19 @@ export const PEER_SOCKET = {
 } as const;
 
 /**
- * The HTTP header with which a node says that it dials a member of its cluster, which may have restarted empty. With
- * TLS, the node also offers this name as an application protocol (ALPN). That offer is in its first message and not
- * encrypted, so it reaches a member that has returned without TLS, or with a certificate that the node refuses.
+ * The HTTP header with which a dialling node states that it knows the dialled node as a member of its cluster. A member
+ * that has restarted empty learns from the header that its cluster still exists.
  */
 export const MEMBER_HEADER = 'merganser-member';
+/**
+ * With TLS, the dialling node also offers the name of the header as an application protocol (ALPN). The offer is in the
+ * first, unencrypted message of the handshake. It therefore arrives even if the handshake fails, because the member has
+ * restarted without TLS or with an unacceptable certificate.
+ */
 export const MEMBER_PROTOCOLS: readonly string[] = ['http/1.1', MEMBER_HEADER];
 
 /** The HTTP status Too Early, with which a starting node refuses links. A stopping node and a proxy answer 503. */
 export const STARTING_STATUS = 425;
 
-/** The header with which a node tells a dialling one why it refuses its certificate, as a code of OpenSSL. */
+/** The response header that explains why the certificate of the dialling node was refused: an OpenSSL error code. */
 export const CERTIFICATE_HEADER = 'merganser-certificate';

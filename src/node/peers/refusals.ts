@@ -5,11 +5,11 @@
 import type { ErrorCode } from '../../base/error.js';
 import type { Refusal } from '../readiness.js';
 
-/** These codes end a connection that is not needed: the nodes are linked already, or one is no member for the other. */
+/** These codes close an unneeded connection: a duplicate link, a link to this node itself, or one to a non-member. */
 export const SURPLUS_CODES: ReadonlySet<string> = new Set(['DUPLICATE_LINK', 'SELF_LINK', 'NOT_A_MEMBER']);
 /**
- * After these codes, the node dials again soon. A node that was refused as an earlier incarnation may have a later one
- * by then.
+ * After these codes, the node retries soon. STALE_INCARNATION is transient too: the refused node may have a newer
+ * incarnation (the number of its run) by the next attempt.
  */
 export const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'NOT_READY',
@@ -27,7 +27,7 @@ const EXCLUDING_CODES: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
 ]);
 
-/** How long an exclusion counts: longer than the pause between two attempts. */
+/** How long `exclusion` and `diallingMember` report an event. Longer than the interval between two dial attempts. */
 const EXCLUSION_MS = 5_000;
 /** How many refusals `status` shows, and for how long. */
 const MAX_REFUSALS = 8;
@@ -45,7 +45,7 @@ export class Refusals {
   readonly #incoming = new Map<string, { readonly description: string; readonly at: number }>();
   #exclusion: (Refusal & { readonly at: number }) | undefined;
   #diallingMember: { readonly from: string; readonly at: number } | undefined;
-  /** For each reason and address, when it was logged, in order of time. */
+  /** When the last warning was logged for each code and address, oldest first. */
   readonly #loggedAt = new Map<string, number>();
 
   /** Records why this node or a peer closed a connection, if the reason is an exclusion. */
@@ -75,12 +75,12 @@ export class Refusals {
     setNewest(this.#incoming, `${code} ${from}`, refusal, MAX_REFUSALS);
   }
 
-  /** Records that a node has dialled this one as a known member, before either can refuse the other. */
+  /** Records that a dialling node knows this node as a member. Called before either side can refuse the link. */
   noteDiallingMember(from: string): void {
     this.#diallingMember = { from, at: performance.now() };
   }
 
-  /** The address of that node, if it has dialled recently. */
+  /** The address from the last `noteDiallingMember`, if it is recent. The readiness check then knows of a cluster. */
   get diallingMember(): string | undefined {
     const last = this.#diallingMember;
     return last !== undefined && performance.now() - last.at < EXCLUSION_MS ? last.from : undefined;

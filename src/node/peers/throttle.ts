@@ -10,7 +10,7 @@
  */
 import type { Timers } from '../timers.js';
 
-/** A full bucket has the tokens of this time. */
+/** The capacity of the bucket, in milliseconds of sending at the full rate. */
 const BURST_MS = 100;
 
 export class Throttle {
@@ -39,12 +39,12 @@ export class Throttle {
     this.#refilledAt = clock();
   }
 
-  /** Takes tokens for sent bytes. */
+  /** Takes tokens for sent bytes. Calls `onChange(false)` if that empties the bucket. */
   spend(bytes: number): void {
     this.#refill();
     this.#tokens -= bytes;
     if (this.#tokens > 0 || this.#cancelWait !== undefined) return;
-    this.#wait();
+    this.#waitUntilHalfFull();
     this.#onChange(false);
   }
 
@@ -53,12 +53,12 @@ export class Throttle {
     this.#cancelWait?.();
   }
 
-  #wait(): void {
+  #waitUntilHalfFull(): void {
     const ms = Math.ceil((this.#capacity / 2 - this.#tokens) / this.#tokensPerMs);
     this.#cancelWait = this.#timers.after(ms, () => {
       this.#refill();
       // Waits again if other messages have taken tokens meanwhile, or if the timer fired early.
-      if (this.#tokens < this.#capacity / 2) return this.#wait();
+      if (this.#tokens < this.#capacity / 2) return this.#waitUntilHalfFull();
       this.#cancelWait = undefined;
       this.#onChange(true);
     });

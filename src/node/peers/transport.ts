@@ -23,8 +23,8 @@ export interface TransportEvents {
   /** A complete message. The receiver owns the bytes. */
   received(link: number, bytes: Uint8Array): void;
   /**
-   * `false` means that enough data waits to be sent, so no more frames should be built for this link. Messages are
-   * still sent.
+   * Backpressure. After `false`, the driver should build no more frames (batches of changes) for this link until `true`
+   * follows. `send` still accepts messages meanwhile.
    */
   writable(link: number, isWritable: boolean): void;
   /** Called last, once per link, regardless of which side closed it. */
@@ -33,7 +33,7 @@ export interface TransportEvents {
 
 /** Calls for closed or unknown links have no effect. */
 export interface Transport {
-  /** The transport owns the bytes. */
+  /** Sends one message. The transport takes ownership of the bytes, so the caller must not change them afterwards. */
   send(link: number, bytes: Uint8Array): void;
   /** Closes a link after all messages have been sent. `code` and `message` are the reason, for operators. */
   close(link: number, code: string, message: string): void;

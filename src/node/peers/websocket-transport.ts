@@ -48,8 +48,8 @@ interface Connection {
   /** Whether it was closed as unwanted: a second link to the same node, or one to this node or another cluster. */
   isSurplus: boolean;
   /** Whether the reason for its end was logged. Both sides may close it, and only the first reason needs a warning. */
-  isExplained: boolean;
-  /** Whether the peer's data has arrived over this connection. */
+  isReasonLogged: boolean;
+  /** Whether all of the peer's data has arrived over this connection. Set by `noteSynced`. */
   hasDeliveredData: boolean;
 }
 
@@ -61,6 +61,7 @@ export class WebSocketTransport implements Transport {
   readonly #log: NodeLog;
   #maxBandwidth: number | undefined;
   readonly #connections = new Map<number, Connection>();
+  /** Limits how many received messages are processed in one turn of the event loop. */
   readonly #pace = new MessagePace();
   #lastLink = 0;
   #isRetired = false;
@@ -75,7 +76,7 @@ export class WebSocketTransport implements Transport {
       log,
       credentials: options.credentials,
       opened: (socket, target, certifiedNodes) => this.#open(socket, target, target.url, certifiedNodes),
-      hasLinks: () => [...this.#connections.values()].some(mayReplaceOthers),
+      hasLinks: () => [...this.#connections.values()].some(mayHaveReplacedDuplicate),
     });
   }
 
@@ -92,10 +93,10 @@ export class WebSocketTransport implements Transport {
     const connection = this.#connections.get(link);
     this.refusals.note(code, message);
     connection?.target?.noteRefusal(code, message);
-    const { from = '', isExplained = false } = connection ?? {};
-    const needsWarning = !isExplained && this.refusals.needsWarning(code, from);
+    const { from = '', isReasonLogged = false } = connection ?? {};
+    const needsWarning = !isReasonLogged && this.refusals.needsWarning(code, from);
     this.#log[needsWarning ? 'warn' : 'debug']({ link, code, from }, message);
-    if (connection !== undefined) connection.isExplained = true;
+    if (connection !== undefined) connection.isReasonLogged = true;
   }
 
   /** Returns the address that this side dialled for a link, with wss:// if it uses TLS; undefined if it did not dial. */
@@ -159,15 +160,16 @@ export class WebSocketTransport implements Transport {
   /** Sends pending messages, closes every connection, and stops dialling. */
   async stop(timeoutMs: number): Promise<void> {
     this.dialler.stop();
-    await Promise.all(Array.from(this.#connections.values(), ({ socket }) => closeProperly(socket, timeoutMs)));
+    await Promise.all(Array.from(this.#connections.values(), ({ socket }) => closeGracefully(socket, timeoutMs)));
   }
 
-  /** Records why this node closes a connection, also for the status. */
+  /** Records why this node closes a connection. For an incoming connection, `status` shows the reason too. */
   #noteClose(link: number, { target, from }: Connection, code: string, message: string): void {
     this.noteRefusal(link, code, message);
     if (target === undefined) this.refusals.noteIncoming(code, message, from);
   }
 
+  /** Registers an open socket as a new link, and reports it. `target` is undefined for an incoming connection. */
   #open(
     socket: WebSocket,
     target: DialTarget | undefined,
@@ -184,7 +186,7 @@ export class WebSocketTransport implements Transport {
       isThrottled: false,
       throttle: undefined,
       isSurplus: false,
-      isExplained: false,
+      isReasonLogged: false,
       hasDeliveredData: false,
     };
     if (this.#maxBandwidth !== undefined)
@@ -209,8 +211,8 @@ export class WebSocketTransport implements Transport {
       this.#connections.delete(link);
       connection.throttle?.stop();
       this.#events.closed(link);
-      // The end of a surplus connection causes no new attempts. Otherwise two nodes would dial each other for ever.
-      if (mayReplaceOthers(connection) && !connection.isSurplus) this.dialler.noteLinkEnd();
+      // Let the dialler redial, unless the connection was surplus: two nodes would then dial each other for ever.
+      if (mayHaveReplacedDuplicate(connection) && !connection.isSurplus) this.dialler.noteLinkEnd();
     });
   }
 
@@ -231,16 +233,16 @@ export class WebSocketTransport implements Transport {
 }
 
 /**
- * Whether the replicator may have closed a second connection to the same node in favour of this one, so that the
- * dialler must try again when this one ends. False for a dialled connection that never delivered data: such connections
- * fail again and again, and each failure would cause attempts at other addresses.
+ * Whether the replicator may have closed a duplicate link to the same node in favour of this connection. If so, the
+ * dialler must redial when this connection ends. False for a dialled connection that never delivered data: such
+ * connections fail again and again, and each failure would cause attempts at other addresses.
  */
-function mayReplaceOthers({ target, hasDeliveredData }: Connection): boolean {
+function mayHaveReplacedDuplicate({ target, hasDeliveredData }: Connection): boolean {
   return target === undefined || hasDeliveredData;
 }
 
-/** Closes a connection properly, or terminates it after the timeout. */
-function closeProperly(socket: WebSocket, timeoutMs: number): Promise<void> {
+/** Closes a connection with the WebSocket close handshake, or terminates it after the timeout. */
+function closeGracefully(socket: WebSocket, timeoutMs: number): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => socket.terminate(), timeoutMs);
     socket.once('close', () => {

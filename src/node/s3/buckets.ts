@@ -1,4 +1,10 @@
-/** The operations on buckets, and their configuration, of which clients read parts before they begin. */
+/**
+ * The S3 operations on buckets. Buckets cannot be configured, but clients read settings before they begin their work,
+ * so those requests get fixed answers.
+ *
+ * An `Exchange` is one HTTP request with its response. Permissions apply to key prefixes, and
+ * `permissionKey(bucket, '')` is the prefix that covers all objects of a bucket.
+ */
 import { permissionKey } from '../http/objects/permission-key.js';
 import { type Exchange, numberIn, type Operation, readXml, sendXml } from './exchange.js';
 import { OWNER } from './listings.js';
@@ -55,7 +61,7 @@ export async function headBucket(exchange: Exchange): Promise<void> {
   exchange.response.writeHead(200, { 'x-amz-bucket-region': 'us-east-1' }).end();
 }
 
-/** Returns an operation that answers with a fixed part of the configuration, the same for all buckets. */
+/** Builds an operation that returns the same setting for every bucket: `content` in the XML element `root`. */
 export function configuration(root: string, content: Xml): Operation {
   return async (exchange) => {
     await checkBucket(exchange);
@@ -64,8 +70,8 @@ export function configuration(root: string, content: Xml): Operation {
 }
 
 /**
- * Answers a request to set an access control list. Such lists do not exist here, so it accepts only those that grant
- * nothing to others, and changes nothing. Errors: NotImplemented.
+ * Handles a request to set an ACL. ACLs are not supported, so this accepts only the two canned ACLs that grant nothing
+ * to other users, and changes nothing. Errors: NotImplemented.
  */
 export async function acceptPrivateAcl(exchange: Exchange): Promise<void> {
   const { request, response } = exchange;
@@ -76,7 +82,7 @@ export async function acceptPrivateAcl(exchange: Exchange): Promise<void> {
   response.writeHead(200, { 'content-length': 0 }).end();
 }
 
-/** Returns an operation that answers that a part of the configuration does not exist. */
+/** Builds an operation for a setting that buckets never have. It fails with the S3 error `code`. */
 export function noConfiguration(code: S3Code): Operation {
   return async (exchange) => {
     await checkBucket(exchange);
@@ -84,7 +90,7 @@ export function noConfiguration(code: S3Code): Operation {
   };
 }
 
-/** Errors: NoSuchBucket; NOT_ALLOWED for a client without permissions for any key. */
+/** Checks that the client has a permission for some key (NOT_ALLOWED), and that the bucket exists (NoSuchBucket). */
 async function checkBucket({ store, bucket, permissions }: Exchange): Promise<void> {
   permissions.checkAny(DATA_PERMISSIONS);
   if ((await store.buckets.find(bucket)) === undefined)

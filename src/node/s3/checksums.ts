@@ -23,11 +23,14 @@ interface Announced {
   /** The expected value, in `encoding`; undefined if it follows after the body. */
   readonly value: string | undefined;
   readonly encoding: 'hex' | 'base64';
-  /** The error if it is wrong. */
+  /** The error to report if the body does not match the expected value. */
   readonly code: S3Code;
 }
 
-/** @param algorithm in lower case. Errors: InvalidRequest. */
+/**
+ * Starts a checksum computation. Errors: InvalidRequest for an unknown algorithm.
+ * @param algorithm in lower case, such as `crc32`
+ */
 export function newChecksum(algorithm: string): Checksum {
   const create = Object.hasOwn(ALGORITHMS, algorithm) ? ALGORITHMS[algorithm] : undefined;
   if (create !== undefined) return create();
@@ -43,20 +46,27 @@ export function checksumsIn(headers: IncomingHttpHeaders): Record<string, string
   return found;
 }
 
-/** The type of the checksum of an object (joined-checksum.ts); undefined if it has none. */
+/**
+ * Tells from an object's headers whether its checksum covers its bytes (FULL_OBJECT) or the checksums of its parts
+ * (COMPOSITE, with a suffix such as `-12` for the part count). Undefined if the object has no checksum.
+ */
 export function checksumType(headers: IncomingHttpHeaders): 'COMPOSITE' | 'FULL_OBJECT' | undefined {
   const [value] = Object.values(checksumsIn(headers));
   if (value === undefined) return undefined;
   return value.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT';
 }
 
-/** The checksums as elements of a document, such as `ChecksumSHA256`. */
+/** Converts checksum headers to XML elements: `x-amz-checksum-sha256` becomes `ChecksumSHA256`. */
 export function checksumElements(headers: IncomingHttpHeaders): Xml {
   const nameOf = (header: string): string => `Checksum${header.slice(CHECKSUM_PREFIX.length).toUpperCase()}`;
   return Object.fromEntries(Object.entries(checksumsIn(headers)).map(([header, value]) => [nameOf(header), value]));
 }
 
-/** Passes a body on, and adds its checksum to `stored` at its end. @param algorithm in lower case */
+/**
+ * Yields `body` unchanged while computing its checksum.
+ * @param algorithm in lower case
+ * @param stored the headers to store with the bytes. The checksum header is added once the body has ended
+ */
 export async function* addingChecksum(
   body: AsyncIterable<Uint8Array>,
   algorithm: string,
@@ -71,11 +81,10 @@ export async function* addingChecksum(
 }
 
 /**
- * Passes a body on, and throws at its end if a checksum is wrong. `md5Check` covers `Content-MD5`. Errors: BadDigest,
- * InvalidRequest, XAmzContentSHA256Mismatch.
- *
- * @param trailers the trailing headers, complete at the end of `body`
- * @param stored the headers that are stored with the object. A verified `x-amz-checksum-NAME` is added to them
+ * Wraps `body` in a stream that throws after the last byte if an announced checksum does not match. `Content-MD5` is
+ * verified separately, by `md5Check`. Errors: BadDigest, InvalidRequest, XAmzContentSHA256Mismatch.
+ * @param trailers the trailing headers. The map is complete only once `body` has ended
+ * @param stored the headers to store with the object. A verified `x-amz-checksum-NAME` is added to them
  */
 export function withChecksums(
   body: AsyncIterable<Buffer>,
@@ -105,8 +114,9 @@ async function* verify(
 }
 
 /**
- * Returns a function that throws BadDigest unless it receives the MD5 of the header `Content-MD5`, in hexadecimal;
- * undefined without that header. The store computes the MD5 of each object anyway. Errors: InvalidDigest.
+ * Returns a callback that compares a body's MD5, in hexadecimal, with the header `Content-MD5`, and throws BadDigest if
+ * they differ. The object store computes the MD5 of each object anyway, so the callback avoids hashing twice. Returns
+ * undefined without that header. Errors: InvalidDigest.
  */
 export function md5Check({ 'content-md5': announced }: IncomingHttpHeaders): ((md5: string) => void) | undefined {
   if (announced === undefined) return undefined;

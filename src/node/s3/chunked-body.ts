@@ -29,12 +29,16 @@ const TRAILER_ALGORITHM = 'AWS4-HMAC-SHA256-TRAILER';
 const TRAILER_SIGNATURE = 'x-amz-trailer-signature';
 const EMPTY_HASH = createHash('sha256').digest('hex');
 
-/** Verifies the signatures of the chunks of a body, which form a chain that begins with that of the request. */
+/**
+ * Verifies the chunk signatures of a body. They form a chain: each covers the previous signature, starting with the
+ * signature of the request. Call `add` and `checkChunk` for each chunk, and `checkTrailers` at the end.
+ */
 export class ChunkSignatures {
   readonly #key: Buffer;
   readonly #signature: Signature;
   /** The last signature in the chain. */
   #previous: string;
+  /** Hashes the bytes that the next signature covers. */
   #hash: Hash = createHash('sha256');
 
   constructor(secretKey: string, signature: Signature) {
@@ -47,7 +51,7 @@ export class ChunkSignatures {
     this.#hash.update(bytes);
   }
 
-  /** Verifies the bytes since the last call. Errors: SignatureDoesNotMatch. */
+  /** Verifies the signature of the bytes added since the previous chunk. Errors: SignatureDoesNotMatch. */
   checkChunk(given: string): void {
     this.#check(given, CHUNK_ALGORITHM, [EMPTY_HASH, this.#hash.digest('hex')]);
   }
@@ -82,7 +86,8 @@ export async function* readChunks(
 ): AsyncGenerator<Buffer, void, undefined> {
   const input = new Input(source[Symbol.asyncIterator]());
   for (;;) {
-    const [, hexLength = '', signature = ''] = CHUNK_HEAD.exec((await input.line()) ?? incomplete()) ?? [];
+    const head = (await input.line()) ?? throwIncomplete();
+    const [, hexLength = '', signature = ''] = CHUNK_HEAD.exec(head) ?? [];
     if (hexLength === '') throw new S3Error('IncompleteBody', 'the body is not encoded as aws-chunked');
     const length = Number.parseInt(hexLength, 16);
     for (let left = length; left > 0;) {
@@ -94,7 +99,7 @@ export async function* readChunks(
     signatures?.checkChunk(signature);
     if (length === 0) break;
     // Skips the line break after the bytes.
-    if ((await input.line()) === undefined) incomplete();
+    if ((await input.line()) === undefined) throwIncomplete();
   }
   await readTrailers(input, trailers);
   const signature = trailers.get(TRAILER_SIGNATURE);
@@ -102,7 +107,7 @@ export async function* readChunks(
   if (signatures !== undefined && trailers.size > 0) signatures.checkTrailers(signature ?? '', trailers);
 }
 
-/** Reads the rest of the body. Some clients send an empty line before the signature. */
+/** Reads the trailing headers. Skips empty lines, because some clients send one before the trailer signature. */
 async function readTrailers(input: Input, trailers: Map<string, string>): Promise<void> {
   for (let count = 0; count <= MAX_TRAILER_LINES; count++) {
     const line = await input.line();
@@ -114,9 +119,10 @@ async function readTrailers(input: Input, trailers: Map<string, string>): Promis
   throw new S3Error('InvalidRequest', 'the trailing headers are invalid');
 }
 
-/** Divides the reads of a connection into lines and bytes. */
+/** A buffered reader that returns a stream as lines or as raw bytes. */
 class Input {
   readonly #source: AsyncIterator<Buffer>;
+  /** Bytes received from `#source` but not yet consumed. */
   #rest: Buffer = Buffer.alloc(0);
 
   constructor(source: AsyncIterator<Buffer>) {
@@ -131,7 +137,7 @@ class Input {
         throw new S3Error('IncompleteBody', 'the body is not encoded as aws-chunked');
       const more = await this.#next();
       if (more === undefined && this.#rest.length === 0) return undefined;
-      this.#rest = Buffer.concat([this.#rest, more ?? incomplete()]);
+      this.#rest = Buffer.concat([this.#rest, more ?? throwIncomplete()]);
       end = this.#rest.indexOf('\n');
     }
     const line = this.#rest.toString('latin1', 0, end);
@@ -141,7 +147,7 @@ class Input {
 
   /** Returns at least one byte, and at most `limit`. */
   async read(limit: number): Promise<Buffer> {
-    const bytes = this.#rest.length > 0 ? this.#rest : ((await this.#next()) ?? incomplete());
+    const bytes = this.#rest.length > 0 ? this.#rest : ((await this.#next()) ?? throwIncomplete());
     this.#rest = bytes.subarray(limit);
     return bytes.subarray(0, limit);
   }
@@ -154,6 +160,6 @@ class Input {
   }
 }
 
-function incomplete(): never {
+function throwIncomplete(): never {
   throw new S3Error('IncompleteBody', 'the body ends within a chunk');
 }

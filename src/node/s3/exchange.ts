@@ -16,14 +16,14 @@ import { toXmlParts, type Xml, XmlReader } from './xml.js';
 
 /** Enough for a thousand keys of the greatest length, and for ten thousand parts with their checksums. */
 const MAX_DOCUMENT_BYTES = 2 << 20;
-/** The most memory that the reader needs for a byte of a document: it joins some texts character by character. */
+/** Worst-case memory per byte of XML. It is high because the parser builds some strings character by character. */
 const XML_MEMORY_PER_BYTE = 32;
 /** Bytes of a document that are parsed before other clients are served. */
 const XML_BYTES_PER_TURN = 16 << 10;
 
 export interface Exchange {
   readonly store: ObjectStore;
-  /** The copies of objects and parts that run at this node, weighted by their size in bytes. */
+  /** Limits the server-side copies of objects and parts in flight at this node. Each is weighted by its size. */
   readonly copying: WorkQueue;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -40,9 +40,12 @@ export interface Exchange {
    * added to `stored`, the headers that are stored with the object.
    */
   readonly body: (stored: Record<string, string>) => AsyncIterable<Uint8Array>;
-  /** Returns the check of `Content-MD5`, which `body` leaves to its reader; undefined without that header. */
+  /**
+   * Returns a callback that verifies an MD5 against `Content-MD5`; undefined without that header. `body` does not
+   * verify this header, so the code that consumes the body must run the callback.
+   */
   readonly md5Check: () => ((md5: string) => void) | undefined;
-  /** The length of the decoded body; undefined if the client does not say it. */
+  /** The length of the decoded body; undefined if the request does not declare it. */
   readonly size: number | undefined;
 }
 
@@ -66,6 +69,7 @@ export async function readXml({ body, md5Check, signal }: Exchange, root: string
   const reader = new XmlReader();
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let bytes = 0;
+  // Charge the parser's memory to this request, which `signal` identifies.
   const stopCounting = countMemory(signal, () => XML_MEMORY_PER_BYTE * bytes);
   try {
     for await (const part of body({})) {
@@ -74,7 +78,7 @@ export async function readXml({ body, md5Check, signal }: Exchange, root: string
       hash.update(part);
       for (let at = 0; at < part.length; at += XML_BYTES_PER_TURN) {
         reader.write(decodePart(decoder, part.subarray(at, at + XML_BYTES_PER_TURN)));
-        // The parts of a body that has arrived follow each other without a turn of the event loop.
+        // Yield to the event loop explicitly, because `for await` does not if the body is already buffered.
         await setImmediate();
       }
     }
@@ -87,7 +91,10 @@ export async function readXml({ body, md5Check, signal }: Exchange, root: string
   return content;
 }
 
-/** Errors: MalformedXML, because a key with a replaced byte would be that of another object. */
+/**
+ * Decodes UTF-8 strictly, because a replacement character in a key would address a different object. Errors:
+ * MalformedXML.
+ */
 function decodePart(decoder: TextDecoder, bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes, { stream: true });
@@ -138,7 +145,10 @@ export function returnedHeaders(stored: StoredHeaders): Record<string, string> {
   );
 }
 
-/** The number in a parameter, reduced to `max`. `absent` is the default. Errors: InvalidArgument. */
+/**
+ * Parses a non-negative integer query parameter, capped at `max`. Returns `absent` if the parameter is missing or
+ * empty. Errors: InvalidArgument.
+ */
 export function numberIn(query: Query, name: string, { max, absent = max }: { max: number; absent?: number }): number {
   const { [name]: text = '' } = query;
   if (text === '') return absent;

@@ -1,7 +1,10 @@
-/** Recognises S3 clients at the port that also serves others. The listener uses it, so it loads no other modules. */
+/**
+ * Tells S3 requests from other HTTP requests on the same port. This is a file of its own so that the listener can
+ * import it without loading the rest of the S3 interface.
+ */
 import type { IncomingMessage } from 'node:http';
 
-/** Whether a request has a signature, also one of an unsupported version. */
+/** Whether a request has an AWS signature of any version, supported or not. Does not verify it. */
 export function isSigned({ headers, url = '' }: IncomingMessage): boolean {
   return headers.authorization?.startsWith('AWS') === true || /[?&](?:X-Amz-Signature|AWSAccessKeyId)=/.test(url);
 }

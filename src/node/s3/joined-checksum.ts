@@ -14,7 +14,7 @@ import { Turn } from '../../objects/turn.js';
 import { ALGORITHM_HEADER, CHECKSUM_PREFIX, checksumsIn, newChecksum, TYPE_HEADER } from './checksums.js';
 import { S3Error } from './s3-error.js';
 
-/** The polynomials in the order of their bits in the CRC: the highest bit stands for x^0. */
+/** The generator polynomials, in reflected bit order like all polynomials here: the highest bit stands for x^0. */
 const CRCS: Readonly<Record<string, Crc>> = {
   crc32: { bits: 32n, polynomial: 0xedb88320n },
   crc32c: { bits: 32n, polynomial: 0x82f63b78n },
@@ -26,11 +26,14 @@ interface Crc {
   readonly polynomial: bigint;
 }
 
-/** The algorithm and the type that the creation of an upload asks for, as headers. Errors: InvalidRequest. */
+/**
+ * Reads the checksum algorithm and type from the request that creates an upload. Returns them as headers to store with
+ * the upload. Errors: InvalidRequest.
+ */
 export function checksumSettings(headers: IncomingHttpHeaders): StoredHeaders {
   if (headers[ALGORITHM_HEADER] === undefined) return {};
   const algorithm = String(headers[ALGORITHM_HEADER]).toLowerCase();
-  newChecksum(algorithm);
+  newChecksum(algorithm); // Throws if the algorithm is unknown.
   const { [TYPE_HEADER]: type = algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE' } = headers;
   if (type !== 'COMPOSITE' && !(type === 'FULL_OBJECT' && algorithm in CRCS))
     throw new S3Error('InvalidRequest', `${TYPE_HEADER} is COMPOSITE, or FULL_OBJECT for a CRC`);
@@ -38,8 +41,9 @@ export function checksumSettings(headers: IncomingHttpHeaders): StoredHeaders {
 }
 
 /**
- * The headers of the complete object: those of the upload, with the checksum in place of its settings. Errors: BadDigest
- * if the completion names another checksum; InvalidRequest if that cannot be verified.
+ * Turns the stored headers of an upload into the headers of its completed object, by replacing the checksum settings
+ * with the joined checksum. Errors: BadDigest if `completion` has a different checksum; InvalidRequest if its checksum
+ * cannot be computed from the parts.
  * @param completion the headers of the request that completes the upload
  */
 export async function withJoinedChecksum(
@@ -49,7 +53,7 @@ export async function withJoinedChecksum(
 ): Promise<StoredHeaders> {
   const headers: Record<string, string> = others;
   for (const [header, expected] of Object.entries(checksumsIn(completion))) {
-    // Without settings, the form of the checksum shows its type.
+    // If the upload was created without a type, infer it: only a composite checksum contains `-`.
     const joined = await join(header, type ?? (expected.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT'), parts);
     if (joined === undefined)
       throw new S3Error(
@@ -61,12 +65,16 @@ export async function withJoinedChecksum(
       throw new S3Error('BadDigest', `the parts have not the checksum of ${header}: it is ${joined}`);
     headers[header] = joined;
   }
+  // Add the checksum that was chosen when the upload was created, if any, unless the loop has computed it already.
   const header = CHECKSUM_PREFIX + chosen?.toLowerCase();
   const joined = type === undefined ? undefined : (headers[header] ?? (await join(header, type, parts)));
   return joined === undefined ? headers : { ...headers, [header]: joined };
 }
 
-/** In Base64. Undefined if a part lacks the checksum, or the algorithm has no checksum of this type. */
+/**
+ * Combines the parts' checksums into the object's checksum, in Base64. Returns undefined if a part lacks the checksum
+ * `header`, or if `type` is FULL_OBJECT and the algorithm is not a CRC.
+ */
 async function join(header: string, type: string, parts: readonly Part[]): Promise<string | undefined> {
   if (parts.some(({ headers }) => headers[header] === undefined)) return undefined;
   const algorithm = header.slice(CHECKSUM_PREFIX.length);
@@ -79,7 +87,7 @@ async function join(header: string, type: string, parts: readonly Part[]): Promi
   const crc = CRCS[algorithm];
   if (crc === undefined) return undefined;
   const turn = new Turn();
-  /** By the size of a part. Most parts have the same one. */
+  /** Caches x^(8 * size) by part size, because most parts have the same size. */
   const factors = new Map<number, bigint>();
   let joined = 0n;
   for (const part of parts) {
@@ -91,9 +99,10 @@ async function join(header: string, type: string, parts: readonly Part[]): Promi
   return Buffer.from(joined.toString(16).padStart(Number(crc.bits) / 4, '0'), 'hex').toString('base64');
 }
 
+/** Computes x^exponent modulo the generator polynomial, by repeated squaring. */
 function powerOfX(exponent: number, crc: Crc): bigint {
-  let power = 1n << (crc.bits - 1n);
-  let square = power >> 1n;
+  let power = 1n << (crc.bits - 1n); // x^0
+  let square = power >> 1n; // x^1
   for (let rest = exponent; rest > 0; rest = Math.floor(rest / 2)) {
     if (rest % 2 === 1) power = multiply(power, square, crc);
     square = multiply(square, square, crc);
@@ -101,12 +110,13 @@ function powerOfX(exponent: number, crc: Crc): bigint {
   return power;
 }
 
-/** The product of two polynomials, modulo that of the CRC. */
+/** The product of two polynomials, modulo the generator polynomial. */
 function multiply(a: bigint, b: bigint, { bits, polynomial }: Crc): bigint {
   let product = 0n;
   let shifted = b;
   for (let bit = 1n << (bits - 1n); bit > 0n; bit >>= 1n) {
     if ((a & bit) !== 0n) product ^= shifted;
+    // Multiply by x, which is a right shift in this bit order, and reduce if the highest term overflows.
     shifted = (shifted & 1n) === 0n ? shifted >> 1n : (shifted >> 1n) ^ polynomial;
   }
   return product;

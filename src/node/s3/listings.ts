@@ -13,9 +13,9 @@ export const OWNER = { ID: 'merganser', DisplayName: 'merganser' };
 
 interface Listing extends ObjectPage {
   readonly max: number;
-  /** The elements that all forms have. */
+  /** The XML elements that all three forms of the response share. */
   readonly common: Xml;
-  /** Encodes a name as the client wants it. XML cannot contain all characters that a key can. */
+  /** URL-encodes a name if the request has `encoding-type=url`, which lets XML carry any character of a key. */
   readonly encode: (name: string) => string;
 }
 
@@ -25,7 +25,7 @@ export async function listObjects(exchange: Exchange): Promise<void> {
   const { objects, next, common, encode } = await list(exchange, marker);
   await sendXml(exchange.response, 'ListBucketResult', {
     ...common,
-    // In this form, clients decode all names except the prefix.
+    // Override the encoded prefix of `common`, because clients of `ListObjects` do not URL-decode this element.
     Prefix: exchange.query['prefix'] ?? '',
     Marker: encode(marker),
     ...(next !== undefined && { NextMarker: encode(next) }),
@@ -77,7 +77,7 @@ async function list({ store, query, bucket, permissions, signal }: Exchange, aft
   const { prefix = '', delimiter = '', 'encoding-type': encoding } = query;
   permissions.checkAll('read', permissionKey(bucket, prefix));
   const max = numberIn(query, 'max-keys', { max: MAX_LISTED });
-  // The store needs a limit of at least 1. It is also asked for an empty page, because the bucket may not exist.
+  // Query the store even for `max-keys=0`, so that a missing bucket is reported. Its limit must be at least 1.
   const page = await store.list(bucket, { prefix, delimiter, after, limit: Math.max(1, max) }, signal);
   const { objects, prefixes, next } = max === 0 ? { objects: [], prefixes: [], next: undefined } : page;
   const encode = encoding === 'url' ? encodeKey : (name: string): string => name;

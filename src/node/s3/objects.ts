@@ -23,9 +23,11 @@ import { asMerganserError } from '../../base/error.js';
 import { textOf, type Xml } from './xml.js';
 
 const MAX_DELETED = 1000;
-/** Other clients are served after this many deletions have begun. */
+/** A batch deletion yields to the event loop each time it has started this many deletions. */
 const DELETED_PER_TURN = 100;
-/** Parameters that replace a header of the answer. With them, a presigned URL says how a browser shows the object. */
+/**
+ * Query parameters that override a response header, so that a presigned URL controls how a browser shows the object.
+ */
 const HEADER_OVERRIDE = /^response-(?:cache-control|content-(?:disposition|encoding|language|type)|expires)$/;
 
 /** The conditions of a deletion, as the client has sent them. */
@@ -36,8 +38,8 @@ export async function getObject(exchange: Exchange): Promise<void> {
   try {
     await answerWithObject(exchange);
   } catch (error) {
-    // Another program may have replaced the object in the backing store. The node has then forgotten the previous
-    // version, so a second attempt finds the new one.
+    // Retry once after OBJECT_UNAVAILABLE: another program may have replaced the object in the backing store. The
+    // failed read has dropped the stale version from the cache, so the retry finds the new one.
     if (exchange.response.headersSent || asMerganserError(error).code !== 'OBJECT_UNAVAILABLE') throw error;
     await answerWithObject(exchange);
   }
@@ -62,7 +64,7 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   await sendObject(response, reader, safeHeaders(headers), part);
 }
 
-/** Returns the properties that the client names, without the object. */
+/** `GetObjectAttributes`: answers with the metadata listed in the header `x-amz-object-attributes`. */
 export async function getAttributes({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
   permissions.check('read', permissionKey(bucket, key));
   const reader = await store.open(bucket, key, 'describe');
@@ -103,10 +105,11 @@ export async function putObject(exchange: Exchange): Promise<void> {
   response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsIn(info.headers), 'content-length': 0 }).end();
 }
 
-/** The conditions of a write. Errors: NOT_ALLOWED; NoSuchKey if an object is to be replaced that does not exist. */
+/** Parses `If-Match` and `If-None-Match` of a write. Errors: NOT_ALLOWED; NoSuchKey for `If-Match` on a missing key. */
 export async function writeConditions({ store, request, bucket, key, permissions }: Exchange): Promise<Condition> {
   const { ifMatch, ifNoneMatch } = conditionsIn(request.headers);
-  // An ETag is a checksum, so the outcome of a condition confirms a guess of the content.
+  // Require `read`, because an ETag is a checksum: a client could use the condition to test a guess of the content.
+  // `If-None-Match: *` is exempt, since it compares no ETag.
   if (ifMatch !== undefined || (ifNoneMatch ?? '*') !== '*') permissions.check('read', permissionKey(bucket, key));
   if (ifMatch !== undefined && (await store.open(bucket, key, 'describe')) === undefined) throw noSuchKey(key);
   return {
@@ -128,7 +131,8 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   const { size, headers } = reader.info;
   if (size > MAX_BODY_BYTES)
     throw new S3Error('InvalidRequest', `an object of more than ${MAX_BODY_BYTES} bytes is copied in parts`);
-  // The copy has no parts, so a checksum of parts does not describe it.
+  // Drop a composite checksum: it is derived from the source's parts, and the copy has no parts. `returnedHeaders`
+  // filters it out.
   const copied = checksumType(headers) === 'COMPOSITE' ? returnedHeaders(headers) : headers;
   const options = { headers: replacesMetadata ? storedHeaders(request) : copied, size, signal };
   const conditions = await writeConditions(exchange);
@@ -138,10 +142,13 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   await sendXml(response, 'CopyObjectResult', copyResult(info));
 }
 
-/** Such a copy takes no more memory than its connection, and does not wait. */
+/** Copies up to this size bypass the queue, because they need no more memory than their connection does. */
 const SMALL_COPY_BYTES = 64 << 10;
 
-/** Copies `size` bytes once the other copies leave memory for it. Unlike an upload, a copy takes that memory at once. */
+/**
+ * Queues `copy` until the copies in flight leave enough memory for it. Unlike an upload, a copy takes its memory
+ * immediately. It is streamed in slices, so it is charged for at most two slices, whatever its `size`.
+ */
 export function copyInTurn<T>({ copying, signal }: Exchange, size: number, copy: () => Promise<T>): Promise<T> {
   return size <= SMALL_COPY_BYTES ? copy() : copying.run(Math.min(size, 2 * SLICE_BYTES), signal, copy);
 }
@@ -165,6 +172,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   const reader = await store.open(sourceBucket, sourceKey, 'send');
   if (reader === undefined) throw noSuchKey(sourceKey);
   const condition = (name: string) => headers[`x-amz-copy-source-if-${name}`] as string | undefined;
+  // A failed `match` or `unmodified-since` condition throws. The other two conditions fail by returning false.
   const isChanged = checkConditions(reader.info, {
     ifMatch: condition('match'),
     ifNoneMatch: condition('none-match'),
@@ -175,7 +183,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   return { reader, isSelfCopy: sourceBucket === bucket && sourceKey === key };
 }
 
-/** The part of the source that a request copies. Errors: InvalidArgument, BAD_RANGE. */
+/** The byte range of the source to copy; `end` is exclusive. Errors: InvalidArgument, InvalidRange, BAD_RANGE. */
 export function sourceRange({ request }: Exchange, { info }: ObjectReader): { start: number; end: number } {
   const text = request.headers['x-amz-copy-source-range'];
   if (text === undefined) return { start: 0, end: info.size };
@@ -227,7 +235,7 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
       errors.push({ Key: key, Code: code, Message: message });
     }
   };
-  // The deletions overlap, because each may wait for other nodes.
+  // Run the deletions concurrently, because each may wait for other nodes.
   const deletions: Promise<void>[] = [];
   for (const object of objects) {
     deletions.push(deleteOne(object));
@@ -249,9 +257,9 @@ async function deleteExpected(
   permissions.check('delete', permissionKey(bucket, key));
   const { etag, modified, size } = expected;
   if ((etag ?? modified ?? size) === undefined) return store.delete(bucket, key);
-  // The outcome confirms a guess of what only readers may know.
+  // Require `read`, because a client could use the condition to test a guess of the ETag, time or size.
   permissions.check('read', permissionKey(bucket, key));
-  // Clients know the time in whole seconds.
+  // Compare the times as HTTP dates, because clients know them only in whole seconds.
   const holds = (present: ObjectInfo): boolean =>
     (etag === undefined || etagsIn(textOf(etag)).some((one) => one === '*' || one === present.etag)) &&
     (modified === undefined || httpDate(parseHttpDate(textOf(modified))) === httpDate(present.modified)) &&
@@ -260,7 +268,7 @@ async function deleteExpected(
     throw new S3Error('NotImplemented', 'objects in a backing store cannot be deleted on condition');
 }
 
-/** Ignoring a condition could delete an object that must stay. */
+/** The error for an unsupported condition. Ignoring the condition instead could delete an object that must stay. */
 function unknownCondition(name: string): S3Error {
   return new S3Error('NotImplemented', `objects cannot be deleted on the condition ${name}`);
 }

@@ -1,4 +1,7 @@
-/** The numbers of parts in requests, lists of parts, and the parts of an object after its upload is complete. */
+/**
+ * Helpers for the parts of multipart uploads: parses part numbers, paginates lists of parts, and locates a part within
+ * a completed object.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { JoinedPart, ObjectReader } from '../../objects/object-store.js';
 import { checksumElements, checksumsIn } from './checksums.js';
@@ -12,12 +15,12 @@ const MAX_PARTS = 10_000;
 export const MAX_LISTED = 1000;
 
 interface RequestedPart {
-  /** The position of its bytes in the object. The end is excluded. */
+  /** The byte range of the part within the object. `end` is exclusive. */
   readonly start: number;
   readonly end: number;
-  /** The number of all parts. */
+  /** The number of parts that the object has. */
   readonly count: number;
-  /** Its checksum as a header, if it has one. */
+  /** The checksum header of the part; empty if the part has no checksum. */
   readonly checksums: Record<string, string>;
 }
 
@@ -28,7 +31,10 @@ export function partNumberIn(query: Query): number {
   throw new S3Error('InvalidArgument', `partNumber is a number from 1 to ${MAX_PARTS}`);
 }
 
-/** The parts that a request lists, and the elements that describe their page. Errors: InvalidArgument. */
+/**
+ * Selects the page of `parts` that `query` requests. `position` has the XML elements for pagination. Errors:
+ * InvalidArgument.
+ */
 export function pageOfParts<Part extends { readonly number: number }>(
   parts: readonly Part[],
   query: Query,
@@ -47,8 +53,9 @@ export function pageOfParts<Part extends { readonly number: number }>(
 }
 
 /**
- * The part that a read names; undefined for the first part of an object without known parts, which is the whole object.
- * Errors: InvalidArgument, InvalidPart, InvalidRequest.
+ * Locates the part that a GET or HEAD selects with `?partNumber=`. An object without known parts counts as a single
+ * part: for part 1 the result is undefined, meaning the whole object. Errors: InvalidArgument, InvalidPart,
+ * InvalidRequest.
  */
 export function requestedPart({ query, request }: Exchange, reader: ObjectReader): RequestedPart | undefined {
   const number = partNumberIn(query);
@@ -81,7 +88,7 @@ export function describeParts(reader: ObjectReader, headers: IncomingHttpHeaders
   return { PartsCount, ...position, Part };
 }
 
-/** The checksum of a part, under the name of the header with the checksum of its object. */
+/** The checksum header of a part. A part stores only the value, so the name comes from the object's checksum header. */
 function checksumsOf({ checksum }: JoinedPart, { info }: ObjectReader): Record<string, string> {
   const [header] = Object.keys(checksumsIn(info.headers));
   return header === undefined || checksum === undefined ? {} : { [header]: checksum };

@@ -1,24 +1,26 @@
-/** Decodes the address of an S3 request. A presigned URL also has the headers of its request in the query. */
+/** Decodes the URL of an S3 request, including the headers that a presigned URL carries as query parameters. */
 import { S3Error } from './s3-error.js';
 import type { Query } from './signature.js';
 
-/** The headers that have an effect here, and that clients move to the query. */
+/** Headers that clients move into the query when they presign a URL. Only headers that this server uses are listed. */
 const MOVED_HEADER =
   /^x-amz-(?:meta-|copy-source|checksum-|(?:acl|metadata-directive|mp-object-size|object-attributes|storage-class|(?:source-)?expected-bucket-owner)$)/;
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
 /** Errors: InvalidURI. */
 export function queryIn(text: string): Query {
-  // `URLSearchParams` would replace bytes that are not UTF-8, so that different names would become one.
+  // Reject escapes that are not valid UTF-8 (`decodeUri` throws). `URLSearchParams` would substitute a replacement
+  // character, so that different names would collide.
   for (const escapes of text.match(/(?:%[\da-f]{2})+/gi) ?? []) decodeUri(escapes);
   const query = Object.create(null) as Record<string, string>;
   for (const [name, value] of new URLSearchParams(text)) query[name] = value;
   return query;
 }
 
-/** The headers in a query. Errors: InvalidArgument. */
+/** Extracts the headers that a presigned URL carries as query parameters. Errors: InvalidArgument. */
 export function headersIn(query: Query): Record<string, string> {
-  // An SDK that computes a checksum by itself does so when it signs the URL, for an empty body.
+  // Ignore a checksum that an SDK has added automatically. The SDK computed it over an empty body when it signed the
+  // URL, so it would not match the real body.
   const ignoresChecksum = query['x-amz-sdk-checksum-algorithm'] !== undefined;
   const headers: Record<string, string> = {};
   for (const [parameter, text] of Object.entries(query)) {
@@ -30,7 +32,10 @@ export function headersIn(query: Query): Record<string, string> {
   return headers;
 }
 
-/** The text of a parameter as the value of a header, in UTF-8. Errors: InvalidArgument. */
+/**
+ * Converts a query parameter to a header value as Node.js represents it: one Latin-1 character for each byte of the
+ * UTF-8 text. Errors: InvalidArgument.
+ */
 export function headerValue(name: string, text: string): string {
   if (/\p{Cc}/u.test(text)) throw new S3Error('InvalidArgument', `${name} contains a control character`);
   return Buffer.from(text).toString('latin1');

@@ -66,7 +66,7 @@ export class S3Error extends Error {
   }
 }
 
-/** The codes of S3 for errors of the node; others become InvalidArgument, ServiceUnavailable or InternalError. */
+/** Maps Merganser's error codes to S3 codes. `generalCodeFor` handles the codes that are not listed. */
 const CODES: Readonly<Partial<Record<MerganserError['code'], S3Code>>> = {
   BAD_RANGE: 'InvalidRange',
   BUCKET_NOT_EMPTY: 'BucketNotEmpty',

@@ -48,8 +48,9 @@ const PRIVATE_ACL = {
 };
 
 /**
- * By a name that `operationFor` builds: the HTTP method, the subject, the parameter that selects the operation, and
- * `copy` if the request has a source to copy. For example, `GET /photos?uploads` is 'GET bucket uploads'.
+ * The supported operations. `operationFor` builds the lookup key from the HTTP method, the subject, the query parameter
+ * that selects the operation, and `copy` if the request has a copy source. For example, `GET /photos?uploads` is 'GET
+ * bucket uploads'.
  */
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   'GET all': listBuckets,
@@ -87,7 +88,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   'DELETE object uploadId': abortUpload,
 };
 
-/** Parameters that select an operation, also one that is not supported and must be refused. */
+/** Query parameters that select an S3 operation. Unsupported operations are listed too, so that they are refused. */
 const SELECTORS: ReadonlySet<string> = new Set(
   `abac accelerate acl analytics annotation attributes cors defaultStorageClass delete encryption intelligent-tiering
   inventory legal-hold lifecycle list-type location logging metadataConfiguration metadataTable metrics notification
@@ -95,16 +96,19 @@ const SELECTORS: ReadonlySet<string> = new Set(
   select session tagging torrent
   uploadId uploads versioning versions website`.split(/\s+/),
 );
-/** Headers that ask for something that objects do not have. */
+/** Headers that request an unsupported S3 feature. */
 const UNSUPPORTED =
   /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/i;
-/** Of those, the ones that a deletion obeys. */
+/** Exceptions to `UNSUPPORTED`: the conditions that `deleteObject` implements. */
 const DELETE_CONDITION = /^x-amz-if-match-(?:size|last-modified-time)$/;
-/** Headers that restrict a write, or make it another operation. Without them, it would replace or delete the object. */
+/**
+ * Unsupported headers that restrict a write or change its meaning. If they were ignored, the request would replace or
+ * delete the object against the client's intent.
+ */
 const UNSUPPORTED_IN_WRITES = ['content-range', 'if-unmodified-since', 'x-amz-rename-source'];
 const MAX_KEY_BYTES = 1024;
 
-/** What the listener has found out about a request. */
+/** Facts that the HTTP listener derives from the host name and the origin of a request. */
 export interface S3Sender {
   /** The bucket in the host name, if there is one. */
   readonly bucket: string | undefined;
@@ -115,21 +119,27 @@ export interface S3Sender {
 /** The signature of a request is missing, incomplete, too old or wrong. */
 class RefusedCredentials extends S3Error {}
 
-/** After this time, the budget for transfers has noticed the memory of a copy, so further ones may begin. */
+/**
+ * How long a server-side copy holds its place in `#copying`. By then the periodic check of the transfer budget has
+ * counted the copy's memory, so the queue can admit further copies.
+ */
 const COPY_LEASE_MS = 2000;
 
 export class S3Requests {
   readonly #store: ObjectStore;
+  /** Provides access control, error reporting, and the reason why the node cannot serve clients, if there is one. */
   readonly #gateway: Gateway;
+  /** Limits the memory of the server-side copies in flight. */
   readonly #copying: WorkQueue;
 
-  /** @param transferBytes the memory for all uploads and downloads. A copy is both */
+  /** @param transferBytes the memory budget for uploads and downloads. A copy is both, so the copy queue gets half */
   constructor(store: ObjectStore, gateway: Gateway, transferBytes: number) {
     this.#copying = new WorkQueue(transferBytes / 2, COPY_LEASE_MS);
     this.#store = store;
     this.#gateway = gateway;
   }
 
+  /** The entry point for each S3 request. Handles CORS, then executes the request and sends its result or error. */
   answer(request: IncomingMessage, response: ServerResponse, { bucket, refusal }: S3Sender): void {
     const { origin, 'access-control-request-headers': requested } = request.headers;
     if (refusal !== undefined) return sendS3Error(response, new S3Error('AccessDenied', refusal.message));
@@ -149,8 +159,9 @@ export class S3Requests {
     const [bucket, key] = hostBucket === undefined ? splitAt(path.slice(1), '/') : [hostBucket, path.slice(1)];
     const target = { bucket: decodeUri(bucket), key: decodeUri(key) };
     const { access, refusal } = this.#gateway;
-    // Before the signature is checked, because a node that is joining may lack the tokens.
+    // Check that the node can serve clients before verifying the signature, because a joining node may lack the tokens.
     if (refusal !== undefined) {
+      // If the node requires credentials, do not let this unauthenticated client keep its connection.
       if (!access.isOpen) closeWhenIdle(response);
       throw refusal;
     }
@@ -161,7 +172,7 @@ export class S3Requests {
     // Closes the connection if the token is revoked or expires before the answer.
     const unfollow = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
     response.once('close', unfollow);
-    // The checksum headers of a completion describe the whole object, whose parts were verified, and not the body.
+    // Do not verify the XML body of `completeUpload` against the checksum headers: they describe the whole object.
     const checksumHeaders = operation === completeUpload ? {} : request.headers;
     let signal: AbortSignal | undefined;
     await operation({
@@ -191,7 +202,7 @@ export class S3Requests {
     let signature: Signature | undefined;
     try {
       signature = signatureOf(request, query, Date.now());
-      // Before the token is looked up, so that the error does not tell strangers which names exist.
+      // Check the headers before looking up the token, so that the error does not reveal which token names exist.
       if (signature !== undefined && !access.isOpen) checkSignedHeaders(request, signature);
       const isKey = (secretKey: string): boolean => isSignedWith(secretKey, request, query, signature as Signature);
       const signer = access.identifySigner(request, signature?.accessKey, isKey, isPresigned(query));
@@ -212,7 +223,8 @@ export class S3Requests {
       error instanceof S3Error ? error : fromNodeError(this.#gateway.internalErrors.report(error), missing);
     const { access } = this.#gateway;
     const { socket } = response.req;
-    // A client that waits for `100 Continue` will not send its body, so its next request would be taken for that body.
+    // Close the connection if the client still waits for `100 Continue`. It will never send its body, so its next
+    // request would be mistaken for that body.
     if (response.req.headers.expect !== undefined && !response.req.readableDidRead) response.shouldKeepAlive = false;
     // The answer to wrong credentials is delayed, because the client may be guessing them.
     let delayMs = 0;
@@ -232,14 +244,16 @@ function checkOwner({ headers }: IncomingMessage): void {
 }
 
 /**
- * The parameter that selects the operation. S3 gains operations, which it selects by parameters without a value. In a
- * write, each of these counts: otherwise `DELETE /photos/a?annotation` would delete the object.
+ * Returns the query parameter that selects the operation, if any. AWS keeps adding operations, which it selects by
+ * parameters without a value. In a write, any such parameter therefore counts as a selector, and an unknown one makes
+ * the request fail. Otherwise `DELETE /photos/a?newFeature` would delete the object.
  */
 function selectorIn(query: Query, method: string | undefined): string | undefined {
   const names = Object.keys(query).filter((name) => !/^x-/i.test(name));
   if (isRead(method)) return names.find((name) => SELECTORS.has(name));
-  // `?uploadid=7` must not delete the object, nor a part without its upload replace it. Other parameters of a PUT can
-  // be headers that a presigned URL repeats.
+  // Return stray parameters too, so that the request is refused. A DELETE with the misspelt `?uploadid=7` must not
+  // delete the object, and a PUT with `partNumber` but no `uploadId` must not replace it. Other parameters of a PUT are
+  // allowed, because they can be headers that a presigned URL repeats.
   const isStray = (name: string): boolean =>
     method === 'DELETE' ? name !== 'versionId' : /^(?:partNumber|uploadId)$/i.test(name);
   return names.find((name) => SELECTORS.has(name) || query[name] === '') ?? names.find(isStray);
@@ -249,7 +263,7 @@ function isRead(method: string | undefined): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
-/** Errors: KeyTooLongError, NotImplemented. */
+/** Looks up the handler of a request, and refuses unsupported features. Errors: KeyTooLongError, NotImplemented. */
 function operationFor(
   { method, headers }: IncomingMessage,
   query: Query,
@@ -285,7 +299,7 @@ function readBody(
   secretKey: string | undefined,
   stored: Record<string, string>,
 ): AsyncIterable<Uint8Array> {
-  // The signature has this value also if it comes from the query of a presigned URL.
+  // Prefer the hash in the signature, because a presigned URL can carry it in the query instead of the header.
   const bodyHash = signature?.bodyHash ?? String(request.headers['x-amz-content-sha256']);
   const headers = { ...checksumHeaders, 'x-amz-content-sha256': bodyHash };
   const trailers = new Map<string, string>();

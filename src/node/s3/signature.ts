@@ -95,8 +95,8 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
  * @param credential the access key and the scope, such as `uploader/20261224/us-east-1/s3/aws4_request`
  */
 function parse(credential = '', time = '', signedHeaders = '', value = '', bodyHash = ''): Signature | undefined {
-  // The length of the region is limited, because `signingKey` in objects/backing/signing.ts remembers scopes before
-  // their signature is verified.
+  // The region is limited to 64 characters to bound memory: `signingKey` caches keys by scope, even for requests with a
+  // signature that turns out to be wrong.
   const [, accessKey, scope, day] = /^(.+)\/((\d{8})\/[^/]{1,64}\/s3\/aws4_request)$/.exec(credential) ?? [];
   if (accessKey === undefined || scope === undefined || day === undefined) return undefined;
   const isTimeValid = Number.isFinite(timeOf(time)) && time.startsWith(day);
@@ -117,8 +117,8 @@ export function isSignedWith(secretKey: string, request: IncomingMessage, query:
   const { signedHeaders, bodyHash, time, scope, value } = signature;
   const signed = new Set(signedHeaders);
   const given = Object.entries(request.headers).filter(([name]) => signed.has(name));
-  // The types of both `getCanonical…` functions demand a whole request of the SDK, but they read only its headers or its
-  // query. `as never` lets them accept just that field.
+  // The types of both `getCanonical…` functions demand a whole request of the SDK, but they read only its headers or
+  // its query. `as never` lets them accept just that field.
   const headers = getCanonicalHeaders(
     { headers: Object.fromEntries(given.map(([name, value]) => [name, String(value)])) } as never,
     undefined,
@@ -133,7 +133,7 @@ export function isSignedWith(secretKey: string, request: IncomingMessage, query:
   return isEqual(value, sign(secretKey, { ...target, headers, bodyHash, time, scope }));
 }
 
-/** Encodes the path anew, because clients encode different characters. */
+/** Decodes and re-encodes the path, because clients differ in which characters they percent-encode. */
 function canonicalPath(path: string): string {
   return path
     .split('/')
@@ -148,7 +148,7 @@ function timeOf(time: string): number {
   return parts.length === 0 ? Number.NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
 }
 
-/** The time of the header `Date` in the form that is signed. */
+/** Converts the header `Date` to the signed form, such as `20261224T173000Z`; empty if it is missing or invalid. */
 function basicTime(date = ''): string {
   const time = parseHttpDate(date);
   return Number.isNaN(time) ? '' : signedTime(time);

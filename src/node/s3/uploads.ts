@@ -24,7 +24,7 @@ import { copyInTurn, copyResult, openSource, sourceRange, writeConditions } from
 import { S3Error } from './s3-error.js';
 import { textOf, type Xml } from './xml.js';
 
-/** The smallest part besides the last one. */
+/** The minimum size of every part except the last. */
 const MIN_PART_BYTES = 5 << 20;
 /** In a listing, marks an entry that stands for a common prefix of keys, and not for an upload. */
 const COMMON_PREFIX_ID = '';
@@ -42,6 +42,8 @@ export async function uploadPart(exchange: Exchange): Promise<void> {
   const { id, number, algorithm } = await checkPartRequest(exchange);
   const headers: Record<string, string> = {};
   const options = { headers, signal, checkMd5: exchange.md5Check(), ...(size !== undefined && { size }) };
+  // If the upload has a checksum algorithm, every part needs that checksum. `exchange.body` verifies and records a
+  // checksum that the client announces; otherwise `addingChecksum` computes it.
   const header = CHECKSUM_PREFIX + algorithm;
   const isAnnounced = header in checksumsIn(request.headers) || request.headers['x-amz-trailer'] === header;
   const received = exchange.body(headers);
@@ -63,7 +65,7 @@ export async function copyPart(exchange: Exchange): Promise<void> {
 }
 
 /**
- * Checks that the upload writes the key in the address, because the permissions were checked only for that key.
+ * Checks that `uploadId` belongs to the key in the URL, because the permissions were checked only for that key.
  * Returns the headers of the upload. Errors: NoSuchUpload.
  */
 async function checkUpload({ store, query, bucket, key }: Exchange): Promise<StoredHeaders> {
@@ -86,6 +88,7 @@ async function checkPartRequest(
   return { id: query['uploadId'] ?? '', number: partNumberIn(query), algorithm };
 }
 
+/** Assembles the object from the parts listed in the XML body. Idempotent for clients that may read the object. */
 export async function completeUpload(exchange: Exchange): Promise<void> {
   const { store, request, response, query, bucket, key, permissions } = exchange;
   permissions.check('write', permissionKey(bucket, key));
@@ -98,6 +101,7 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
       number: Number(textOf(PartNumber)),
       etag: etagsIn(textOf(ETag))[0] as string,
     }));
+    // If an expected part is missing here, `uploads.parts` first waits for the parts that other nodes have received.
     const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId, expected));
     checkSize(exchange, parts);
     const headers = await withJoinedChecksum(created, parts, request.headers);
@@ -107,11 +111,12 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
     info = await store.uploads.complete(bucket, uploadId, parts, options);
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
-    // The upload is gone. If the object consists of these parts, the client is repeating a request whose answer was
-    // lost or an error, and it can succeed. That needs `read`, because the outcome confirms a guess of the content.
+    // The upload is gone, so this may be a retry of a completion that has taken effect. Report success if the object
+    // consists of the listed parts. That requires `read`, because a client could use it to test a guess of the content.
     if (!permissions.allows('read', permissionKey(bucket, key))) throw error;
     info = (await store.open(bucket, key, 'describe'))?.info;
     if (info?.etag !== joinedEtag(named as readonly Xml[])) throw error;
+    // The first attempt may have failed before the object was durable, so wait for that now.
     await store.uploads.confirm(bucket, key);
   }
   const location = `http://${request.headers.host}${(request.url as string).split('?')[0]}`;
@@ -125,7 +130,7 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   });
 }
 
-/** Errors: InvalidRequest if the client expects another size than that of the parts with these numbers. */
+/** Errors: InvalidRequest if the header `x-amz-mp-object-size` differs from the total size of `parts`. */
 function checkSize({ request }: Exchange, parts: readonly Part[]): void {
   const expected = request.headers['x-amz-mp-object-size'];
   const size = parts.reduce((sum, part) => sum + part.size, 0);
@@ -141,8 +146,8 @@ function joinedEtag(parts: readonly Xml[]): string {
 }
 
 /**
- * Compares the parts that the client names with those that have arrived, and returns these. Errors:
- * EntityTooSmall, InvalidPart, InvalidPartOrder, MalformedXML.
+ * Validates the client's list of parts (`named`) against the uploaded parts (`arrived`). Returns the uploaded parts
+ * that are on the list, in order. Errors: EntityTooSmall, InvalidPart, InvalidPartOrder, MalformedXML.
  */
 function checkParts(named: readonly Xml[], arrived: readonly Part[]): Part[] {
   if (named.length === 0) throw new S3Error('MalformedXML', 'the document names no parts');
@@ -156,6 +161,7 @@ function checkParts(named: readonly Xml[], arrived: readonly Part[]): Part[] {
     const part = byNumber.get(number);
     if (part === undefined || etagsIn(textOf(elements['ETag']))[0] !== part.etag)
       throw new S3Error('InvalidPart', `part ${number} has not arrived, or has another ETag`);
+    // The list may omit the checksum of a part, but a listed checksum must match.
     for (const [name, value] of Object.entries(checksumElements(part.headers)))
       if (textOf(elements[name] ?? value) !== value)
         throw new S3Error('InvalidPart', `part ${number} has another ${name}`);

@@ -8,11 +8,11 @@ export type Xml = { readonly [name: string]: Xml | readonly Xml[] | string | num
 const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/';
 /** Marks the fields that are written as attributes. */
 const ATTRIBUTE_PREFIX = '@';
-/** Elements that are lists even if there is only one. */
+/** Elements that `XmlReader` always returns as an array, even if they occur only once. */
 const LISTS: ReadonlySet<string> = new Set(['Object', 'Part']);
 /** Elements of a list that are written before other clients may be served. */
 const ELEMENTS_PER_PART = 100;
-/** The document, its root, the elements of a list, their fields, and one more. */
+/** The nesting limit. Its levels are the document, the root, a list item, a field of the item, and one spare level. */
 const MAX_DEPTH = 5;
 
 /** The content of an element: its children, or its text. */
@@ -24,16 +24,20 @@ export function toXml(root: string, content: Xml): string {
   return [...toXmlParts(root, content)].join('');
 }
 
-/** Writes a document part by part. Each part but the last ends with `ELEMENTS_PER_PART` elements of a list. */
+/**
+ * Serialises a document incrementally. Yields after every `ELEMENTS_PER_PART` items of a list, so that the caller can
+ * serve other clients in between.
+ */
 export function* toXmlParts(root: string, content: Xml): Generator<string> {
   let text = `<?xml version="1.0" encoding="UTF-8"?>\n<${root}${root === 'Error' ? '' : ` xmlns="${NAMESPACE}"`}>`;
   for (const [name, value] of Object.entries(content)) {
     const elements: readonly unknown[] = Array.isArray(value) ? value : [value];
     for (let from = 0; from < elements.length; from += ELEMENTS_PER_PART) {
       const some = Array.isArray(value) ? elements.slice(from, from + ELEMENTS_PER_PART) : value;
-      // A parser would read an unescaped carriage return in a key as a line feed.
+      // Escape carriage returns, because the client's parser would turn one in a key into a line feed.
       text += builder.build({ [name]: some }).replaceAll('\r', '&#13;');
-      if (from + ELEMENTS_PER_PART > elements.length) continue;
+      const isPartFull = from + ELEMENTS_PER_PART <= elements.length;
+      if (!isPartFull) continue;
       yield text;
       text = '';
     }
@@ -51,7 +55,7 @@ export function textOf(element: Xml[string]): string {
  * with the same name, the last one counts, except in lists.
  */
 export class XmlReader {
-  readonly #parser = sax.parser(true, { position: false });
+  readonly #parser = sax.parser(/* strict */ true, { position: false });
   /**
    * A stack: the document, and the elements in it that have not ended. Each begins as an empty text, and becomes an
    * object when its first child ends.
@@ -62,7 +66,7 @@ export class XmlReader {
   constructor() {
     const open = this.#open;
     this.#parser.onerror = (error) => {
-      // Otherwise, the parser would go on to the next error.
+      // Throw to stop at the first error; by default the parser continues. `#parse` catches the error.
       throw error;
     };
     this.#parser.onopentag = () => {
@@ -95,6 +99,7 @@ export class XmlReader {
     return this.#isMalformed || typeof content !== 'object' ? undefined : (content as Xml);
   }
 
+  /** Runs a call of the parser. After an error, all further input is ignored, and `end` returns undefined. */
   #parse(work: () => void): void {
     if (this.#isMalformed) return;
     try {

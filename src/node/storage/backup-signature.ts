@@ -13,6 +13,7 @@ import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import type { ClusterSecret } from '../access/secret.js';
 
+/** Signs or verifies the records of one backup. Pass every record, in the order of the file. */
 export class SignedRecords {
   readonly #secret: ClusterSecret;
   readonly #hash = createHash('sha256');

@@ -3,18 +3,24 @@
  * compile without the types of Node.js. So they are apart from backup.ts, which needs those types.
  */
 
+/** The first record of a backup. */
 export interface BackupHeader {
+  /** The version of the file format. */
   readonly merganserBackup: number;
   readonly cluster: string;
   readonly node: string;
-  /** Set if buckets without a backing store had objects when the backup began. No backup has their bytes. */
+  /**
+   * Set if the backup omits the contents of some objects. Backups never contain the bytes of objects, so this is the
+   * case if a bucket without a backing store (such as S3) had objects when the backup began.
+   */
   readonly lacksObjectBytes?: true;
 }
 
-/** The last record. */
+/** The last record of a backup. */
 export interface BackupEnd {
-  /** The moment, ISO 8601. */
+  /** The point in time that the backup shows, in ISO 8601. */
   readonly time: string;
+  /** The number of keys at that time. */
   readonly keys: number;
 }
 

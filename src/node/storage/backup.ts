@@ -39,9 +39,9 @@ import { Turn } from './turn.js';
 const FORMAT = 1;
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
-/** A longer frame is written in chunks. A restore holds a whole message, within the memory budget for connections. */
+/** A longer frame is split into several messages, because a restore must buffer each message within its budget. */
 const FRAME_BYTES = 1 << 20;
-/** The progress is written after this many bytes. */
+/** The number of bytes between two progress records. */
 const PROGRESS_BYTES = 1 << 20;
 
 /**
@@ -69,7 +69,8 @@ export async function* writeBackup(
     let end: Partial<BackupEnd> = {};
     let runsAhead = false;
     while (!writer.isComplete) {
-      // Noted when a message is encoded, because the reader can take hours for it, and the store changes meanwhile.
+      // Capture the time and key count whenever the writer encodes new data, rather than after the loop. A slow reader
+      // can take hours for the messages that are already queued, and the store changes meanwhile.
       if (!writer.hasQueuedMessages)
         end = { time: new Date(replica.clock.wall).toISOString(), keys: replica.keyCounts.total };
       // Undefined while the replica merges a large frame of a peer; empty if this part of the store had no changes.
@@ -82,6 +83,7 @@ export async function* writeBackup(
         bytesSinceProgress = 0;
         unread.add(records.json({ progress: Math.round(writer.progress * 1000) / 1000 }));
       }
+      // Once clients write faster than the reader reads, ignore its backpressure and buffer the rest in `unread`.
       runsAhead ||= writer.isOutrun;
       if (!runsAhead) yield* unread.takeAll();
       await (message === undefined ? turn.pause() : turn.pauseIfDue(runsAhead));
@@ -113,7 +115,8 @@ class UnreadParts {
   }
 
   *takeAll(): Generator<Uint8Array> {
-    for (this.#parts.reverse(); this.#parts.length > 0;) {
+    this.#parts.reverse();
+    while (this.#parts.length > 0) {
       const part = this.#parts.pop() as Uint8Array;
       this.#bytes -= part.length;
       this.#checkMemory();
@@ -121,6 +124,7 @@ class UnreadParts {
     }
   }
 
+  /** Throws if the node's memory is full. A small backlog, up to `harmlessBytes`, is always tolerated. */
   #checkMemory(): void {
     if (this.#bytes <= this.#replica.snapshotCopies.harmlessBytes || !this.#replica.isMemoryFull()) return;
     const cause = `memory is full, and ${Math.round(this.#bytes / 1e6)} MB of the backup wait for its reader`;
@@ -154,7 +158,10 @@ export interface BackupVisitor {
   message?(bytes: Uint8Array): void;
 }
 
-/** Checks a backup without its signatures, and closes the stream. Errors: BAD_BACKUP, and those of the visitor. */
+/**
+ * Reads and validates a backup, but does not verify its signatures. Closes the stream. Errors: BAD_BACKUP, and those of
+ * the visitor.
+ */
 export function readBackup(backup: AsyncIterable<Uint8Array>, visitor: BackupVisitor = {}): Promise<BackupSummary> {
   return readAndClose(new StreamedFile(backup), visitor);
 }
@@ -179,7 +186,7 @@ async function readRecords(records: BackupRecords, visitor: BackupVisitor): Prom
   let heldBack: Uint8Array | undefined;
   const turn = new Turn();
   for (;;) {
-    // A stream whose data is in memory never lets the event loop continue.
+    // Yield to the event loop explicitly, because reading a stream that is already in memory never does.
     await turn.pauseIfDue();
     const record = await records.next();
     const isMessage = record[0] !== BRACE;
@@ -193,6 +200,7 @@ async function readRecords(records: BackupRecords, visitor: BackupVisitor): Prom
       visitor.progress?.(progress);
       continue;
     }
+    // A JSON record without `progress` is the end record.
     const end: BackupEnd = { time: checkText('time', time), keys: Number(keys) };
     if (heldBack !== undefined) visitor.message?.(heldBack);
     return { ...header, ...end };
@@ -200,8 +208,8 @@ async function readRecords(records: BackupRecords, visitor: BackupVisitor): Prom
 }
 
 /**
- * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY; the error with which the
- * store refuses writes, because peers may no longer receive its data.
+ * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY. Also fails if the store
+ * refuses writes, as on a stopping node, because the restored data might never reach the peers.
  * @param secret must have signed the backup; undefined accepts every backup
  */
 export async function restoreBackup(
@@ -237,7 +245,7 @@ function explainError(error: unknown): unknown {
   return new MerganserError('BAD_BACKUP', `${cause}; restore it into a new cluster`);
 }
 
-/** Errors: BAD_BACKUP for another file or a newer format. */
+/** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function headerIn(record: Uint8Array | undefined): BackupHeader {
   const { merganserBackup, cluster, node, lacksObjectBytes } = parseJson(record);
   if (typeof merganserBackup !== 'number')
@@ -246,7 +254,7 @@ function headerIn(record: Uint8Array | undefined): BackupHeader {
     const message = `the backup has format ${merganserBackup}, and this release reads formats up to ${FORMAT}`;
     throw new MerganserError('BAD_BACKUP', `${message}: use a newer release`);
   }
-  // No other fields, because the header is logged: a field `audit` would imitate a line of the audit log.
+  // Copy only the known fields, because the header is logged: an extra field `audit` could forge an audit log entry.
   return {
     merganserBackup,
     cluster: checkText('cluster', cluster),
@@ -255,7 +263,7 @@ function headerIn(record: Uint8Array | undefined): BackupHeader {
   };
 }
 
-/** Returns the value of a field that is logged and printed. Errors: BAD_BACKUP. */
+/** Returns `value` if it is a short, printable string, and so is safe to log. Errors: BAD_BACKUP. */
 function checkText(field: string, value: unknown): string {
   if (typeof value === 'string' && value.length <= MAX_NAME_BYTES && printable(value) === value) return value;
   throw new MerganserError('BAD_BACKUP', `the backup has no valid "${field}"; use one that a node has written`);
@@ -284,7 +292,7 @@ class BackupRecords {
     this.#signed = secret && new SignedRecords(secret);
   }
 
-  /** Errors: BAD_BACKUP, also for another file. */
+  /** Reads the header. Call it once, before `next`. Errors: BAD_BACKUP. */
   async header(): Promise<BackupHeader> {
     const record = (await this.#records.next())?.slice();
     const header = headerIn(record);

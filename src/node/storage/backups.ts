@@ -10,7 +10,7 @@ import { restoreBackup, writeBackup } from './backup.js';
 import type { BackupSummary, RestoreOptions } from './backup-summary.js';
 import { StreamedFile } from './streamed-file.js';
 
-/** Each backup holds some megabytes while it waits for its reader. */
+/** The limit on concurrent backups, because each buffers some megabytes while it waits for its reader. */
 const MAX_WRITING = 8;
 
 export interface BackupsOptions {
@@ -19,12 +19,14 @@ export interface BackupsOptions {
   /** Signs backups; undefined if the cluster has none. */
   readonly secret: ClusterSecret | undefined;
   readonly log: NodeLog;
+  /** The memory budget for connections. The buffer of a restore counts against it. */
   readonly connectionMemory: ConnectionMemory;
   /** Whether a bucket without a backing store has objects. */
   readonly hasUnbackedObjects: () => Promise<boolean>;
   /**
    * Called in the turn of the event loop in which a backup has been merged.
-   * @param writes of the other actors of which the store had nothing before @param timestamp follows the backup's moment
+   * @param writes covers the restored writes, but only of actors that were new to this store, and not of its own actor
+   * @param timestamp a hybrid timestamp just after the time of the backup
    */
   readonly onRestored: (writes: VersionVector, timestamp: number) => void;
 }
@@ -38,7 +40,10 @@ export class Backups {
     this.#options = options;
   }
 
-  /** Errors: OVER_BUDGET, at once or when the first part is read; OUT_OF_MEMORY, when a later one is. */
+  /**
+   * Streams a backup. Errors: OVER_BUDGET if too many are in progress, from this call or from the first read;
+   * OUT_OF_MEMORY from a later read.
+   */
   write(): AsyncGenerator<Uint8Array, void, undefined> {
     this.#checkRoom();
     return this.#write();
@@ -51,12 +56,13 @@ export class Backups {
 
   async *#write(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret, log, hasUnbackedObjects } = this.#options;
+    // Check again: a generator starts only at its first read, and other backups may have begun since `write`.
     this.#checkRoom();
     this.#writing++;
     try {
       yield* writeBackup(store.replica, cluster, secret, await hasUnbackedObjects());
     } catch (error) {
-      // A download that has begun cannot tell its reader the reason.
+      // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);
       throw error;
     } finally {
@@ -67,6 +73,7 @@ export class Backups {
   /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, and those of `restoreBackup`. */
   async restore(backup: AsyncIterable<Uint8Array>, { unsigned = false }: RestoreOptions = {}): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
+    // `connectionMemory` aborts this controller if the node needs the memory of the restore.
     const released = new AbortController();
     const file = new StreamedFile(backup, released.signal);
     const merge = async (): Promise<BackupSummary> => {
@@ -77,7 +84,7 @@ export class Backups {
       const writes = new VersionVector();
       for (const [actor, dot] of replica.vv.dots.entries())
         if (dot > 0 && actor !== replica.self && before.get(actor) === 0) writes.set(actor, dot);
-      // The time of the file may be invalid, or come from a clock that was ahead.
+      // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
       const time = Date.parse(summary.time);
       onRestored(writes, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
       return summary;

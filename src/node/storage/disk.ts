@@ -55,6 +55,7 @@ export class Folder implements Disk {
   readonly path: string;
   replacements = 0;
   #lock: FolderLock;
+  /** The `#takeLock` in flight, which concurrent callers of `#lockAgain` share. */
   #locking: Promise<void> | undefined;
   /** The device and inode of the folder, which tell it from a later folder at the same path. */
   #folderId: string | undefined;
@@ -83,7 +84,8 @@ export class Folder implements Disk {
   /** Lets another process use the folder. */
   async close(): Promise<void> {
     const [folderId, lockId] = await this.#idsNow();
-    // Not if another process has replaced the lock: releasing removes the file at its path.
+    // Release only this process's own lock. Releasing deletes the file at the lock's path, which may by now belong to
+    // another process.
     if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock.release();
   }
 
@@ -92,7 +94,7 @@ export class Folder implements Disk {
     return names;
   }
 
-  /** Notes which folder and which lock belong to this process. */
+  /** Records the ids of the folder and the lock file after locking, so that `#checkLock` can detect a replacement. */
   async #identify(): Promise<void> {
     [this.#folderId, this.#lockId] = await this.#idsNow();
   }
@@ -112,8 +114,8 @@ export class Folder implements Disk {
   }
 
   /**
-   * Locks the folder again, and creates it if it has disappeared. Several files can request this at the same time.
-   * Errors: BAD_DATA_FOLDER if another process was faster.
+   * Locks the folder again, and recreates it if it has disappeared. Concurrent calls share one attempt. Errors:
+   * BAD_DATA_FOLDER if another process has taken the lock first.
    */
   #lockAgain(): Promise<void> {
     this.#locking ??= this.#takeLock().finally(() => {
@@ -188,8 +190,8 @@ async function idOf(path: string): Promise<string | undefined> {
 }
 
 /**
- * Creates a folder and the missing ones above it, for this user only. It avoids the option `recursive` of `mkdir`, with
- * which Node.js never returns where the system refuses new folders with ENOENT, as in /proc.
+ * Creates a folder and its missing parents, for this user only. Avoids the option `recursive` of `mkdir`, because
+ * Node.js then hangs on file systems that refuse new folders with ENOENT, such as /proc.
  */
 async function makeFolder(path: string): Promise<void> {
   if (existsSync(path)) return;

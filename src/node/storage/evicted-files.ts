@@ -1,6 +1,6 @@
 /**
- * Sets the files of an evicted node aside. Other nodes may have taken over its rights to bounded counters, so its
- * writes must not return.
+ * Renames the files of a node that was evicted from its cluster, so that the next start does not load them. Other nodes
+ * may have taken over its rights to change bounded counters, so replaying its writes could spend a right twice.
  *
  * An empty file marks the folder until all is done. After an error or a crash, the next start finds the mark, and
  * completes the work before it reads anything.
@@ -13,9 +13,9 @@ import { ignoreErrors } from './open-journal.js';
 
 const MARK = 'evicting';
 
-/** Renames the journal, which must be closed, and removes the members. Errors: those of the file system. */
+/** Renames the journal files, which must be closed, and deletes the member file. Errors: those of the file system. */
 export async function setAside(disk: Disk): Promise<void> {
-  // The mark may exist already, and a disk without room for it may still rename files.
+  // Continue if the mark cannot be created: it may exist already, and a full disk may still be able to rename files.
   await ignoreErrors(mark(disk));
   for (const name of await disk.names())
     if (numberOf(name) !== undefined) await disk.rename(name, name.replace('.journal', '.evicted'));
@@ -27,7 +27,7 @@ export async function setAside(disk: Disk): Promise<void> {
 
 /**
  * Completes a `setAside` that has failed or was interrupted, if there is one. Errors: BAD_DATA_FOLDER.
- * @param hasFailed whether this process knows of a failure, which may have left no mark
+ * @param hasFailed whether `setAside` has failed in this process, possibly before it could create the mark
  */
 export async function finishSettingAside(disk: Disk, hasFailed: boolean): Promise<void> {
   if (!hasFailed && !(await disk.names()).includes(MARK)) return;

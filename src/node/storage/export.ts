@@ -16,7 +16,7 @@ import { linesIn } from './lines.js';
 import { Turn } from './turn.js';
 
 const KEYS_AT_ONCE = 1000;
-/** Lines are sent together until they have this many characters. */
+/** An export buffers lines until they have this many characters, and then yields them as one chunk. */
 const CHUNK_CHARACTERS = 1 << 16;
 
 export interface ImportOptions {
@@ -33,7 +33,10 @@ const PARSED_FACTOR = 4;
 export class ImportMemory {
   /** The line that is still arriving. */
   readonly unfinished = { bytes: 0 };
-  /** The lines that are held back: a key of several lines replaces an existing key only after its last line. */
+  /**
+   * The estimated memory of buffered lines. If a key spans several lines and replaces an existing key, the importer
+   * buffers these lines until the last one arrives.
+   */
   heldBackBytes = 0;
   /** Aborted if the node needs this memory. The import then ends before its next line. */
   readonly released: AbortController = new AbortController();
@@ -44,12 +47,12 @@ export class ImportMemory {
 }
 
 /**
- * Returns the keys that begin with `prefix`, without the new keys that this node is still importing. Errors:
- * SNAPSHOT_CLOSED or OUT_OF_MEMORY if the node needs the memory for the earlier states, or for the copy of a key.
+ * Streams the keys that begin with `prefix` from a snapshot. Omits new keys that this node is still importing. Errors:
+ * SNAPSHOT_CLOSED or OUT_OF_MEMORY if the node needs the memory held by the snapshot or by the copy of a key.
  */
 export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
-  // During its replacement, a key has neither the old content nor the new one.
+  // Wait until no import is replacing a key, because such a key has neither its old content nor its new content.
   while (store.replica.replacements.size > 0) await turn.pause();
   const incomplete = new Set(store.replica.keysInImport);
   const view = store.snapshotView();
@@ -63,6 +66,7 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
       for (const key of keys) {
         if (incomplete.has(key)) continue;
         for (const parts of view.listInSteps(key, readPlainKey)) {
+          // A step yields LATER if it must wait for other work. Otherwise each part of the key becomes one line.
           if (parts === LATER) await turn.pause();
           else for (const part of parts ?? []) text += `${stringify(part)}\n`;
           if (text.length >= CHUNK_CHARACTERS) {

@@ -33,7 +33,7 @@ export class FolderLock {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const server = await listenOn(path);
       if (server !== undefined) {
-        // Such files do no harm, so a failure to remove them must not prevent the start.
+        // Leftover renamed locks do no harm, so a failure to remove them must not prevent the start.
         await removeRenamed(folder, path).catch(() => undefined);
         return new FolderLock(server);
       }
@@ -75,6 +75,7 @@ function listenOn(path: string): Promise<Server | undefined> {
   });
 }
 
+/** Whether a live process listens on the socket at `path`. */
 function isAnswering(path: string): Promise<boolean> {
   return new Promise((done) => {
     const socket = connect(path);
@@ -95,7 +96,7 @@ async function removeStale(path: string): Promise<void> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return; // Another process was faster.
     throw error;
   }
-  // If another process has taken the lock since it was found stale, the file gets its name back.
+  // Another process may have taken the lock since the caller found it stale. In that case, undo the rename.
   if (await isAnswering(newPath)) await rename(newPath, path);
   else await rm(newPath, { force: true });
 }

@@ -36,7 +36,7 @@ export function checkpointName(number: number): string {
   return `${String(number).padStart(6, '0')}.checkpoint`;
 }
 
-/** The number of a complete file; undefined for other names. */
+/** The sequence number in the name of a `.journal` file; undefined for other names. */
 export function numberOf(name: string): number | undefined {
   const match = NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
@@ -46,7 +46,10 @@ export function encodeHeader(header: JournalHeader): Uint8Array {
   return new TextEncoder().encode(`${JSON.stringify(header)}\n`);
 }
 
-/** Errors: BAD_DATA_FOLDER for a file of a newer release. Returns undefined if the record is no header. */
+/**
+ * Parses the first record of the file `name`. Returns undefined if the record is not a header. Errors: BAD_DATA_FOLDER
+ * if the file has a newer format.
+ */
 export function decodeHeader(name: string, record: Uint8Array): JournalHeader | undefined {
   let header: Partial<JournalHeader> | null;
   try {

@@ -11,8 +11,8 @@
  *
  * A complete checkpoint becomes the current file and replaces all files before it.
  *
- * A starting node creates a cell for each key in the files, also for removed ones, and can drop these ghosts only when
- * it has read everything. So a checkpoint is also due when the ghosts in the files would take too much memory.
+ * A *ghost* is the tombstone of a removed key or element. A starting node loads all ghosts in the files, and can drop
+ * them only when it has read everything. So a checkpoint is also due when these ghosts would take too much memory.
  *
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
@@ -49,9 +49,12 @@ export class JournalFiles {
   #lastNumber = 0;
   /** Size of the last complete checkpoint. */
   #checkpointBytes = 0;
-  /** The memory of the ghosts that the replica has dropped since the last checkpoint began. */
+  /**
+   * The estimated memory of the ghosts that the replica has dropped since the last checkpoint began. The files still
+   * contain them, so the next start would need this memory.
+   */
   #droppedBytes = 0;
-  /** The removal of the files that checkpoints have replaced. */
+  /** Resolves once the files that checkpoints have replaced are removed. `close` waits for it. */
   #removal: Promise<void> | undefined;
 
   constructor(replica: Replica, options: JournalFilesOptions) {
@@ -105,12 +108,12 @@ export class JournalFiles {
 
   /** Opens the file for new changes. Call it after `syncRecovered`. Errors: those of the disk. */
   async continueAfter({ isAppendable }: Recovered): Promise<void> {
-    // Nothing can be appended after damage, or in an empty folder.
+    // An empty or damaged folder has no intact files to build on, so it needs a checkpoint.
     if (isAppendable) this.#current = await this.#create(this.#replica.vv);
     else await this.beginCheckpoint();
   }
 
-  /** Errors: those of the disk. */
+  /** Creates the checkpoint file. The caller fills it, and then calls `adopt`. Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
     this.#checkpoint = await this.#create();
     this.#droppedBytes = 0;
@@ -151,7 +154,9 @@ export class JournalFiles {
     }
   }
 
-  /** Throws if a file is missing that the next start needs. Needed because writes to a deleted file succeed. */
+  /**
+   * Throws if a file needed for the next start was deleted. Writes would not reveal that, because they still succeed.
+   */
   async checkNames(): Promise<void> {
     const names = new Set(await this.#options.disk.names());
     const needed = this.#current === undefined ? this.#older : [...this.#older, this.#current];

@@ -12,17 +12,17 @@ export const RUN_MS = 4;
 const SHARE_OF_AGE = 1 / 20;
 /** Pause between the runs of a large group, in milliseconds. */
 export const PAUSE_MS: number = 2 * RUN_MS;
-/**
- * Pause after a group, as a multiple of the time that the process spent on it, and its limit in milliseconds: the
- * journal takes a twentieth of the time, and a killed process loses only its last milliseconds.
- */
+/** The pause after a group is this multiple of its encoding time, so the journal takes about 5% of the CPU time. */
 const GROUP_PAUSE_FACTOR = 20;
+/** Caps the pause after a group, so that a killed process loses only its last milliseconds of writes. */
 const MAX_GROUP_PAUSE_MS = 25;
 
 /**
- * How long a checkpoint may be encoded in a run, after the changes for the current file. It must contain these changes
- * too, and it keeps all tombstones in memory until it is complete. So it gets twice their time in addition.
- * @param changesMs the time that the changes took @param budgetMs the time that they were meant to take
+ * The time for encoding a checkpoint in one run, after the run has appended new changes to the current file. It is
+ * RUN_MS plus twice the time of these changes. The checkpoint must outpace the changes, because it has to contain them
+ * too, and no tombstone can be dropped until it is complete.
+ * @param changesMs the time spent on encoding the changes
+ * @param budgetMs the time that was allowed for the changes
  */
 export function budgetOfCheckpoint(changesMs: number, budgetMs: number): number {
   return RUN_MS + 2 * Math.min(changesMs, budgetMs);
@@ -40,7 +40,7 @@ export class JournalPace {
     this.#now = now;
   }
 
-  /** How long the next group must wait, in milliseconds, unless a client waits for it. */
+  /** The remaining pause before the next group, in milliseconds. The journal skips it if a client waits for a sync. */
   get groupWaitMs(): number {
     return Math.max(0, this.#nextGroupAt - this.#now());
   }

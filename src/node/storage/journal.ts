@@ -52,13 +52,13 @@ import { type Recovered, Recovery } from './recovery.js';
 const SYNC_MS = 1000;
 /** The pause after a failure of the disk. */
 const RETRY_MS = 5000;
-/** After this time without an answer, the status reports the disk. */
+/** If a run waits this long for the disk, `status` reports a problem. */
 const SILENCE_MS = 5000;
 /** Time between two checks whether the files still exist, if nothing is written. */
 const CHECK_MS = 5000;
 /** Changes must exceed this size, and that of the last checkpoint, to cause a new checkpoint (`needsCheckpoint`). */
 const MIN_CHECKPOINT_BYTES = 64 << 20;
-/** A checkpoint is synced in parts of this size, because no change is appended during a sync. */
+/** A checkpoint is synced each time it has grown by this size. One long sync at its end would stall all appends. */
 const CHECKPOINT_SYNC_BYTES = 8 << 20;
 
 export interface JournalOptions extends JournalFilesOptions {
@@ -83,7 +83,7 @@ export interface JournalStatus {
   readonly problem: string | undefined;
   /** Damage that was found when the node started; the changes behind it were lost here. */
   readonly damage: string | undefined;
-  /** The fraction of the files that a starting node has read, from 0 to 1. */
+  /** The progress of recovery: the fraction of the files that a starting node has read, from 0 to 1. */
   readonly read: number;
 }
 
@@ -101,11 +101,13 @@ export class Journal implements DiskPort {
   #steppedAt = 0;
   /** Whether the next run begins without a pause, because a caller waits for a sync. */
   #skipsNextPause = false;
-  /** The last request to sync is complete when the disk has everything up to this version vector. */
+  /** The replica's version vector at the last sync request. The request is fulfilled once `synced` covers it. */
   #requestedUpTo: VersionVector = new VersionVector();
   /** Whether `requestSync` has scheduled a microtask. */
   #isSyncScheduled = false;
+  /** Set while the timer of the fsync policy `1s` is pending. */
   #cancelSyncTimer: (() => void) | undefined;
+  /** Set while the timer of `#stepAfter` is pending. */
   #cancelStepTimer: (() => void) | undefined;
   /** The time of the last check whether the files still exist. */
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -140,8 +142,8 @@ export class Journal implements DiskPort {
   }
 
   /**
-   * The problem of a disk that does not answer, such as a network volume without a connection. Only the time until the
-   * last call of `step` counts: since then, the event loop may have been blocked while the answer was ready.
+   * An error message if the disk hangs, as a disconnected network volume does. The wait is measured up to the last
+   * `step`, not up to now, so that a blocked event loop is not mistaken for a hanging disk.
    */
   get #silenceProblem(): string | undefined {
     const ms = this.#running === undefined ? 0 : this.#steppedAt - this.#runBegan;
@@ -210,12 +212,13 @@ export class Journal implements DiskPort {
     return this.#replica.unmergedCells > 0;
   }
 
+  /** Calls `step` after `ms`, unless a call is already scheduled. */
   #stepAfter(ms: number): void {
     const step = (): void => {
       this.#cancelStepTimer = undefined;
       this.step();
     };
-    // A program that ends without closing its node must not lose the changes that wait for this run.
+    // The timer keeps the process alive, so that a program that never closes its node still writes the last changes.
     const keepsAlive = true;
     this.#cancelStepTimer ??= this.#options.timers.after(ms, step, keepsAlive);
   }
@@ -235,7 +238,9 @@ export class Journal implements DiskPort {
     return this.#files.open.some(({ writer }) => writer.isUrgent);
   }
 
-  /** Whether the write of this node with the number `dot` is not on disk yet, but will be soon. */
+  /**
+   * Whether this node's write with the sequence number `dot` still awaits its sync. False while the disk has failed.
+   */
   isPending(dot: number): boolean {
     return this.#problem === undefined && this.synced.get(this.#replica.self) < dot;
   }
@@ -244,7 +249,7 @@ export class Journal implements DiskPort {
   requestSync(): void {
     if (this.#isSyncScheduled) return;
     this.#isSyncScheduled = true;
-    // Not at once: the caller may be within a transaction, and no change may be encoded before that ends.
+    // Defer to a microtask: the caller may be within a transaction, and no change may be encoded before that ends.
     queueMicrotask(() => {
       this.#isSyncScheduled = false;
       this.#beginSync();
@@ -268,7 +273,8 @@ export class Journal implements DiskPort {
     // Tries once more, even if the disk has just failed.
     this.#retryAt = Number.NEGATIVE_INFINITY;
     while (!this.synced.covers(vv) && !this.#waitsAfterFailure && !this.#isClosed) {
-      // Both would block the journal, and both can begin again during each run.
+      // Finish merging large frames and replacing imported keys, because both block encoding (`#cannotEncode`). Do so
+      // in every iteration, because either can begin again during a run.
       this.#replica.finishMerging();
       this.#replica.finishReplacements();
       this.#beginSync();
@@ -315,7 +321,7 @@ export class Journal implements DiskPort {
       await this.#writeFiles();
       const { current } = this.#files;
       if (current !== undefined) await this.#syncIfDue(current);
-      // Without a current file, nothing can be synced before the checkpoint is complete.
+      // Without a current file, a sync request must wait for the whole checkpoint, so continue without a pause.
       else this.#skipsNextPause = this.#isSyncRequested;
     } catch (error) {
       await this.#handleFailure(error as Error);
@@ -330,9 +336,12 @@ export class Journal implements DiskPort {
     // After a failure of the disk, no file is open.
     if (files.open.length === 0) await files.beginCheckpoint();
     const { current, checkpoint } = files;
-    // `budgetMs` is for the file that receives new writes.
-    const checkpointBudgetMs =
-      current === undefined ? budgetMs : budgetOfCheckpoint(await this.#append(current, budgetMs), budgetMs);
+    // New changes go to the current file first. Without a current file, the checkpoint gets the whole budget.
+    let checkpointBudgetMs = budgetMs;
+    if (current !== undefined) {
+      const changesMs = await this.#append(current, budgetMs);
+      checkpointBudgetMs = budgetOfCheckpoint(changesMs, budgetMs);
+    }
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
     else if (files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();
   }
@@ -348,7 +357,7 @@ export class Journal implements DiskPort {
     return tookMs;
   }
 
-  /** Writes a part of the checkpoint, and replaces the journal by it when it is complete. */
+  /** Writes the next part of the checkpoint. Once complete, the checkpoint becomes the current file. */
   async #writeCheckpoint(checkpoint: OpenJournal, budgetMs: number): Promise<void> {
     await this.#append(checkpoint, budgetMs);
     if (checkpoint.isComplete) {

@@ -1,4 +1,4 @@
-/** Splits a stream of UTF-8 text into lines. Cost: that of decoding, however many chunks a line has. */
+/** Splits a stream of UTF-8 text into lines. Cost: linear, even if a line spans many chunks. */
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
 
@@ -8,9 +8,9 @@ const MAX_LINE_BYTES = 1 << 28;
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * The lines without their ends. Errors: BAD_ARGUMENT for text in another encoding, and for a line that is too long.
- * @param unfinished receives the length of the line that is still arriving
- * @param signal ends the reading when the next chunk arrives
+ * Yields each line without its `\n`. Errors: BAD_ARGUMENT for invalid UTF-8, and for a line that is too long.
+ * @param unfinished kept up to date with the buffered bytes of the incomplete line, for the caller's memory accounting
+ * @param signal aborts the reading; checked whenever a chunk arrives
  */
 export async function* linesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -36,7 +36,7 @@ export async function* linesIn(
   if (unfinished.bytes > 0) yield takeText(pieces);
 }
 
-/** Decodes the pieces, and removes them, so that they take no memory while the line is used. */
+/** Decodes `pieces` and `last` as one line. Empties `pieces`, to free their memory while the caller uses the line. */
 function takeText(pieces: Uint8Array[], last: Uint8Array = new Uint8Array()): string {
   return textOf(joinBytes([...pieces.splice(0), last]));
 }

@@ -7,8 +7,9 @@
  * rights to a new member, crash, and start again without knowing that this member exists. If the disk fails, or takes
  * longer than MAX_WAIT_MS, the node sends its messages anyway.
  *
- * A start by mistake must not destroy the file. It stays as it is while a node with another name is refused, and it
- * keeps its members after a run under another name or without a network.
+ * Starting a node with wrong settings must not destroy the file. A node with another name does not write it before it
+ * has met a member or begun to serve, and then preserves the old contents in `former`. A node without a network
+ * preserves the members that it has read.
  * Cost: one small file, written when a node joins, restarts or leaves.
  */
 import type { Membership } from '../../sync/membership/membership.js';
@@ -51,13 +52,15 @@ export class MemberFile {
   readonly #isAlone: () => boolean;
   /** The contents of the file at the start. */
   #loaded: SavedMembers | undefined;
-  /** The hash of the table at the last check. */
+  /** The hash of the member table when `ensureSaved` last compared it with the file. Undefined forces a comparison. */
   #hash: number | undefined;
-  /** The value of `awaited` at the last check. */
+  /** The value of `awaited` at that comparison. */
   #checkedAwaited = this.awaited;
-  /** The fields of the file that must not be lost, as text. The file is written only when this text changes. */
+  /**
+   * The result of `essentialsOf` for the last successful write. The file is rewritten only when that result changes.
+   */
   #writtenEssentials = '';
-  /** The value of `Disk.replacements` at the last check. */
+  /** The last seen value of `Disk.replacements`, which rises when the data folder is recreated after a deletion. */
   #replacements = 0;
   #writing: Promise<void> | undefined;
   #isClosed = false;
@@ -88,15 +91,16 @@ export class MemberFile {
     return disk.remove(NAME);
   }
 
-  /** Reads the file, and remembers what later versions of it must keep. */
+  /** Reads the file at startup. Remembers its contents, because later writes must preserve parts of them. */
   async load(): Promise<SavedMembers | undefined> {
     this.#loaded = await MemberFile.read(this.#disk);
     return this.#loaded;
   }
 
   /**
-   * Writes the present members if the file lacks them, and then calls `onSaved`. Returns whether the node may send
-   * messages now: the file has these members, or cannot have them soon.
+   * The driver calls this before it sends messages. Starts a write if the file is out of date. Returns whether the node
+   * may send now: true if no write is needed, and also if the disk has failed or is too slow.
+   * @param onSaved called when a write started by this call ends, even if it has failed
    */
   ensureSaved(membership: Membership, now: number, onSaved: () => void): boolean {
     if (this.#writing !== undefined) return now - this.#beganAt >= MAX_WAIT_MS;
@@ -116,7 +120,10 @@ export class MemberFile {
     return false;
   }
 
-  /** Whether the file has another name, and this node has neither met a member nor begun to serve. */
+  /**
+   * Whether this node may have been started on the folder by mistake: a node with another name wrote the file, and this
+   * node has neither met a member nor begun to serve.
+   */
   #isStranger({ own, table }: Membership): boolean {
     const hasOtherName = this.#loaded !== undefined && this.#loaded.node !== own.node && this.#hash === undefined;
     return hasOtherName && own.state !== 'alive' && table.size === 1;
@@ -126,21 +133,22 @@ export class MemberFile {
     const table = savedMembers.tableToSave;
     const former = this.#loaded && formerOf(this.#loaded, node);
     if (!this.#isAlone()) return { ...table, node, incarnation, former };
-    // `complete`: this node knows every node that has ever written. A node that is alone only assumes that, and must
-    // not rely on it after a restart with other settings. It knows no more and no less than it has read.
+    // `complete` means that the table lists every node that has ever written. A node without a network merely assumes
+    // that, and must not rely on it after a restart with a network. So unless the loaded table was already complete,
+    // save the loaded table again, marked as incomplete.
     const loaded = this.#loaded && membersOf(this.#loaded, node);
     const known = loaded?.complete === true ? table : { ...table, ...loaded, complete: false };
     return { ...known, node, incarnation, former };
   }
 
-  /** Notes that the folder was created again, without the file. */
+  /** Forces the next write, because the folder was recreated and no longer has the file. */
   #noteReplacement(): void {
     this.#replacements = this.#disk.replacements;
     this.#hash = undefined;
     this.#writtenEssentials = '';
   }
 
-  /** Finishes writing. */
+  /** Waits for the write in flight, and prevents further writes. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
@@ -159,6 +167,7 @@ export class MemberFile {
     }
   }
 
+  /** Replaces the file atomically, by writing a temporary file and renaming it. */
   async #write(saved: SavedMembers): Promise<void> {
     await this.#disk.remove(NEXT_NAME);
     const file = await this.#disk.create(NEXT_NAME);
@@ -176,11 +185,11 @@ export class MemberFile {
 /** The contents that the node with this name has saved; undefined if it has not used the folder. */
 export function membersOf(saved: SavedMembers, name: string): SavedMembers | undefined {
   if (saved.node === name) return saved;
-  // The other node has written meanwhile, and may have met further nodes.
+  // Another node has used the folder since, and may have met further nodes, so the old table is no longer complete.
   return saved.former?.node === name ? { ...saved.former, complete: false } : undefined;
 }
 
-/** The last contents of the file that had members. The node with this name keeps them for another name. */
+/** The `former` field for the node `name` to save: the newest non-empty table that was saved under another name. */
 function formerOf({ former, ...last }: SavedMembers, name: string): SavedMembers | undefined {
   return [last, former].find((saved) => saved !== undefined && saved.node !== name && saved.rows.length > 0);
 }
@@ -191,7 +200,7 @@ export function incarnationIn(saved: SavedMembers, name: string): number {
   return Math.max(membersOf(saved, name)?.incarnation ?? 0, asMember?.incarnation ?? 0);
 }
 
-/** The fields that must not be lost, as text. Of each row: its process, the public key, and whether it has ended. */
+/** Serialises the fields that must survive a crash, for comparison. A change to any other field causes no write. */
 function essentialsOf({ complete, incarnation, forgotten, rows, awaited }: SavedMembers): string {
   const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
   return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited]);

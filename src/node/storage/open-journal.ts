@@ -24,8 +24,8 @@ const MARK_RECORD_BYTES = RECORD_OVERHEAD_BYTES + MARK_BYTES;
 const BYTES_PER_RUN = 4 << 20;
 const MAX_BYTES = 4 * BYTES_PER_RUN;
 /**
- * A large group of changes is encoded in slices, and ends with one step that encodes all remaining cells. That step
- * may have the size of one slice for each RUN_MS of the budget, up to this number.
+ * A large group is encoded slice by slice, but its last step encodes all remaining cells at once. That step may cover
+ * one slice for each RUN_MS of the budget, up to this number of slices.
  */
 const MAX_SLICES = 16;
 /**
@@ -55,6 +55,7 @@ export class OpenJournal {
   #syncedBytes = 0;
   /** The synced length according to the last mark in the file. */
   #markedBytes = 0;
+  /** When `encode` last added a sync mark. */
   #markedAt = Number.NEGATIVE_INFINITY;
 
   private constructor(
@@ -108,7 +109,7 @@ export class OpenJournal {
     return new OpenJournal(number, file, records, header, replica, base);
   }
 
-  /** Whether the next start can read the file: the checkpoint with which it begins, if there is one, is written. */
+  /** False while the file's initial checkpoint is still being encoded; always true for a file without a checkpoint. */
   get isComplete(): boolean {
     return this.writer.isComplete;
   }
@@ -122,7 +123,10 @@ export class OpenJournal {
     return { number: this.number, bytes: this.bytes, isDamaged: false };
   }
 
-  /** Encodes the next changes, for about `budgetMs`. */
+  /**
+   * Encodes the next changes, for about `budgetMs`. Pass each result to `append`, in order, because the checksums of
+   * the records form a chain.
+   */
   encode(budgetMs: number, now: () => number): EncodedChanges {
     const { writer } = this;
     const began = now();
@@ -141,6 +145,7 @@ export class OpenJournal {
       // No message: nothing is left to write. An empty message: this slice of a large group had no changes.
       if (message === undefined) break;
       if (message.length === 0) continue;
+      // A due sync mark precedes the first message, so an idle journal writes no marks.
       if (mustMark && parts.length === 0) {
         this.#markedAt = began;
         parts.push(...this.#encodeMark());
@@ -148,7 +153,8 @@ export class OpenJournal {
       }
       parts.push(...this.#records.encode(message));
       bytes += RECORD_OVERHEAD_BYTES + message.length;
-      // Queued messages are in memory already, and clients may wait for the last of them.
+      // Drain the writer's queue regardless of the budget: these messages are already encoded, and clients may be
+      // waiting for the last one.
     } while (writer.hasQueuedMessages || (bytes < maxBytes && mayContinue()));
     return { parts, bytes, top: writer.top };
   }
@@ -166,7 +172,7 @@ export class OpenJournal {
     this.#syncedBytes = bytes;
   }
 
-  /** Marks the whole file as synced, so that the next start detects damage anywhere in it. */
+  /** Appends a last sync mark at shutdown, so that the next start detects damage anywhere in the synced data. */
   async markEnd(): Promise<void> {
     if (this.#syncedBytes <= this.#markedBytes) return;
     this.bytes += MARK_RECORD_BYTES;

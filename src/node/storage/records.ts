@@ -21,6 +21,7 @@ const READ_BYTES = 1 << 20;
 
 /** Encodes the records of one file. */
 export class RecordEncoder {
+  /** The checksum of the previous record, which seeds the next checksum. */
   #checksum = 0;
 
   /** Returns the parts of the record, in order. */
@@ -40,6 +41,7 @@ export type Readable = Pick<ReadableFile, 'read'>;
 /** Reads the records of a file up to its end or the first damage. */
 export class RecordReader {
   readonly #file: Readable;
+  /** The checksum of the previous record, which seeds the next checksum. */
   #checksum = 0;
   #buffer: Uint8Array = new Uint8Array(0);
   /** The position in the file at which the buffer begins. */

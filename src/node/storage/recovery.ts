@@ -23,13 +23,13 @@ import { decodeHeader, journalName, numberOf } from './journal-file.js';
 import { RecordReader } from './records.js';
 import { findSyncedLength, isMark } from './sync-mark.js';
 
-/** Time between two turns of the event loop, in milliseconds. */
+/** Recovery yields to the event loop after working for this long. */
 const TURN_MS = 10;
 /** Number of cells that are merged before the time and the memory are checked again. */
 const MERGED_TOGETHER = 100;
 /**
- * After this many new cells, the number of all cells in a file is estimated, to reserve memory for them. The estimate
- * is repeated each time that there are SAMPLE_GROWTH times as many, and no more than that many are reserved.
+ * `#replay` preallocates cells by extrapolating from the part of the file that it has read. It does so first after
+ * SAMPLE_CELLS new cells, and again each time their number has grown by the factor SAMPLE_GROWTH.
  */
 const SAMPLE_CELLS = 1000;
 const SAMPLE_GROWTH = 4;
@@ -59,9 +59,9 @@ export interface Recovered {
   readonly files: readonly StoredFile[];
   /** The size of the checkpoint, without the changes that follow it in its file; 0 if there is none. */
   readonly checkpointBytes: number;
-  /** The highest number in use. */
+  /** The highest number of a journal file; 0 if there is none. */
   readonly lastNumber: number;
-  /** Whether further changes can follow these files, in a new file. A torn end is never truncated. */
+  /** Whether a new file of changes can build on these files. If not, the journal must begin with a checkpoint. */
   readonly isAppendable: boolean;
   /** Descriptions of incomplete last records, which are normal after a loss of power. */
   readonly torn: readonly string[];
@@ -146,7 +146,7 @@ export class Recovery {
     const { disk } = this.#options;
     try {
       for (const name of names) if (name.endsWith('.checkpoint')) await disk.remove(name);
-      // The name of the checkpoint that replaces them may not be durable yet.
+      // Sync the folder first: the rename of the checkpoint that replaces these files may not be durable yet.
       if (outdated.length > 0) await disk.sync();
       for (const { number } of outdated) await disk.remove(journalName(number));
     } catch {
@@ -171,7 +171,10 @@ export class Recovery {
     }
   }
 
-  /** Reads the first file, which must be a checkpoint. Its header was synced, so it cannot be torn. */
+  /**
+   * Reads the first file, and reports damage if it is not a checkpoint. A power failure cannot explain an unreadable
+   * header here, because a checkpoint is synced before it is renamed to `.journal`.
+   */
   async #loadFirst(file: FoundFile): Promise<Loaded> {
     const { number, size, isCheckpoint, headerChecksum } = file;
     if (isCheckpoint) return this.#load(file);
@@ -202,7 +205,10 @@ export class Recovery {
     }
   }
 
-  /** Applies the records of a file. Returns the damage that ended it. Errors: OUT_OF_MEMORY, BAD_DATA_FOLDER. */
+  /**
+   * Applies the readable records of a file. Returns a description of the damage if a message is malformed or the
+   * checkpoint is incomplete, and otherwise undefined. Errors: OUT_OF_MEMORY, BAD_DATA_FOLDER.
+   */
   async #replay(
     name: string,
     { size }: ReadableFile,
@@ -219,14 +225,15 @@ export class Recovery {
       for (let message = await records.next(); message !== undefined; message = await records.next()) {
         if (isMark(message)) continue;
         await this.#finishMerging();
+        // The checkpoint is the first frame of its file, and `reader.frames` counts completed frames.
         const isInCheckpoint = isCheckpoint && reader.frames === 0;
         reader.read(message);
         if (isInCheckpoint) this.#checkpointBytes = records.bytes;
         this.#readBytes = bytesOfEarlierFiles + records.bytes;
         const created = cells.end - firstNewCell;
         if (created < sampleAt) continue;
-        // Reserves room for the cells in the unread rest of the file, assuming that it is like the part before. Growing
-        // the index step by step would take a third of the time. The limit matters if the rest consists of long values.
+        // Preallocate cells for the rest of the file, because growing the index step by step would take a third of the
+        // recovery time. Cap the estimate at `sampleAt`, since it is far too high if the rest consists of long values.
         const cellsInFile = created * (size / records.bytes);
         sampleAt = created * SAMPLE_GROWTH;
         cells.reserve(Math.min(cellsInFile, sampleAt) - created);

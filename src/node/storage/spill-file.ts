@@ -1,8 +1,8 @@
 /**
  * A temporary file in the data folder. While memory is short, the node moves values there (crdt/spilled-bytes.ts).
  *
- * The node deletes the name of the file as soon as it is open. The system then frees the space when the process ends,
- * also after a crash. Windows cannot do that, so there the file stays until the next start replaces it.
+ * The file is unlinked as soon as it is open, so the system frees its space when the process ends, even after a crash.
+ * Windows cannot do that, so there the file stays until the next start replaces it.
  */
 import { closeSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,6 +23,7 @@ export class DiskSpillFile implements SpillFile {
     this.#path = join(folder, NAME);
   }
 
+  /** Returns whether the write succeeded. If not, `problem` has the reason. */
   write(bytes: Uint8Array, position: number): boolean {
     try {
       this.#descriptor ??= this.#open();
@@ -35,6 +36,7 @@ export class DiskSpillFile implements SpillFile {
     return this.problem === undefined;
   }
 
+  /** Fills `target` with bytes that `write` has stored at `position`. Errors: DISK_FAILED. */
   read(target: Uint8Array, position: number): void {
     try {
       for (let at = 0; at < target.length;) {

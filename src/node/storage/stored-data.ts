@@ -29,7 +29,7 @@ export interface StoredDataOptions {
   readonly isAlone: () => boolean;
   /** Whether the node has addresses of other nodes, which may have the data that the disk has lost. */
   readonly hasSeeds: boolean;
-  /** Whether to start although no other node has the data behind a damage. */
+  /** Whether to start from a damaged journal even if no other node can supply the lost data. */
   readonly acceptDamage: boolean;
 }
 
@@ -41,7 +41,7 @@ export class StoredData {
   constructor(options: StoredDataOptions) {
     const { folder, store, cluster, fsync, log, onSynced, checkMemory, ghostBytes, isAlone } = options;
     this.#options = options;
-    // Tells the replication that the writes of this process outlive it, under its present identity as a writer (actor).
+    // Tell replication that the writes of this process survive a restart, under its current actor (writer id).
     store.replica.isActorOnDisk = true;
     this.journal = new Journal(store.replica, {
       disk: folder,
@@ -70,6 +70,7 @@ export class StoredData {
     const { folder, store, log, acceptDamage } = this.#options;
     const began = performance.now();
     const members = await this.members.load();
+    // Damage is tolerated if there are other nodes, because replication may bring the lost data back.
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
     const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
     const ms = Math.round(performance.now() - began);
@@ -81,8 +82,9 @@ export class StoredData {
   }
 
   /**
-   * Writes the last changes and releases the folder. The data of an evicted incarnation is set aside. Returns whether
-   * the folder is fit for the next start: it has all writes, or none after an eviction.
+   * Flushes the last changes and unlocks the folder. If the node was evicted from its cluster, also renames the journal
+   * files so that they are never loaded again. Returns whether the folder is fit for the next start: it has all writes
+   * or, after an eviction, none.
    */
   async close(isEvicted: boolean): Promise<boolean> {
     const { folder, log } = this.#options;

@@ -1,4 +1,4 @@
-/** Offers a stream as a file, for a reader that reads from the beginning to the end. */
+/** Adapts a stream to the file interface that `RecordReader` needs. The read position may only move forward. */
 import { wrongArgument } from '../../base/argument.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
@@ -32,7 +32,7 @@ export class StreamedFile implements Readable {
     this.bufferedBytes = kept.length;
     while (this.bufferedBytes < length) {
       if (this.#unread.length === 0 && !(await this.#receivePiece())) break;
-      // A copy, because the stream may read its next piece into the same buffer.
+      // Copy the bytes, because the stream may reuse its buffer for the next piece.
       const piece = this.#unread.slice(0, length - this.bufferedBytes);
       this.#unread = this.#unread.subarray(piece.length);
       pieces.push(piece);
@@ -47,15 +47,15 @@ export class StreamedFile implements Readable {
     await this.#chunks.return?.();
   }
 
-  /** Returns false at the end of the stream. Errors: BAD_ARGUMENT. */
+  /** Reads the next piece into `#unread`. Returns false at the end of the stream. Errors: BAD_ARGUMENT. */
   async #receivePiece(): Promise<boolean> {
     const { done, value } = await this.#chunks.next();
     this.signal?.throwIfAborted();
     if (done === true) return false;
-    // The error does not show the value, which is a part of the data.
+    // Leave the value out of the error message, because it contains user data.
     if (!ArrayBuffer.isView(value))
       throw new MerganserError('BAD_ARGUMENT', `${STREAM_OF_BYTES}, not of text or objects`);
-    // Not the piece itself: `slice` of a Buffer makes no copy.
+    // Wrap the piece in a plain Uint8Array: `read` relies on `slice` to copy, and `slice` of a Buffer does not.
     this.#unread = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
     return true;
   }

@@ -16,9 +16,11 @@ import type { ReadableFile } from './disk.js';
 
 const MAGIC: Uint8Array = new TextEncoder().encode('\nsynced\n');
 const HEADER_CHECKSUM_AT = MAGIC.length + 8;
+/** The number of bytes that the mark's own checksum covers, and so also the offset of that checksum. */
 const CHECKED_BYTES = HEADER_CHECKSUM_AT + 4;
 export const MARK_BYTES: number = CHECKED_BYTES + 4;
 const READ_BYTES = 1 << 20;
+const LITTLE_ENDIAN = true;
 
 /**
  * @param length synced length of the file, in bytes
@@ -28,9 +30,9 @@ export function encodeMark(length: number, headerChecksum: number): Uint8Array {
   const mark = new Uint8Array(MARK_BYTES);
   const view = new DataView(mark.buffer);
   mark.set(MAGIC);
-  view.setBigUint64(MAGIC.length, BigInt(length), true);
-  view.setUint32(HEADER_CHECKSUM_AT, headerChecksum, true);
-  view.setUint32(CHECKED_BYTES, crc32(mark.subarray(0, CHECKED_BYTES)), true);
+  view.setBigUint64(MAGIC.length, BigInt(length), LITTLE_ENDIAN);
+  view.setUint32(HEADER_CHECKSUM_AT, headerChecksum, LITTLE_ENDIAN);
+  view.setUint32(CHECKED_BYTES, crc32(mark.subarray(0, CHECKED_BYTES)), LITTLE_ENDIAN);
   return mark;
 }
 
@@ -39,15 +41,16 @@ export function isMark(payload: Uint8Array): boolean {
 }
 
 /**
- * The synced length that a mark names; undefined if the bytes are no mark.
+ * Returns the synced length stored in a mark; undefined if `bytes` do not begin with a valid mark.
  * @param headerChecksum accepts only the marks of the file with this header
  */
 function decodeMark(bytes: Uint8Array, headerChecksum?: number): number | undefined {
   if (bytes.length < MARK_BYTES || MAGIC.some((byte, i) => bytes[i] !== byte)) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, MARK_BYTES);
-  if (view.getUint32(CHECKED_BYTES, true) !== crc32(bytes.subarray(0, CHECKED_BYTES))) return undefined;
-  if (headerChecksum !== undefined && view.getUint32(HEADER_CHECKSUM_AT, true) !== headerChecksum) return undefined;
-  return Number(view.getBigUint64(MAGIC.length, true));
+  if (view.getUint32(CHECKED_BYTES, LITTLE_ENDIAN) !== crc32(bytes.subarray(0, CHECKED_BYTES))) return undefined;
+  if (headerChecksum !== undefined && view.getUint32(HEADER_CHECKSUM_AT, LITTLE_ENDIAN) !== headerChecksum)
+    return undefined;
+  return Number(view.getBigUint64(MAGIC.length, LITTLE_ENDIAN));
 }
 
 /**

@@ -7,10 +7,12 @@ import { foregroundNow, shareOfLargeFrames } from '../work-clock.js';
 const TURN_MS = 4;
 
 export class Turn {
+  /** When the work began, or last resumed after a pause. */
   #began = performance.now();
-  /** The time that other work took during the last pause. */
+  /** The time that foreground work, such as client requests, took during the last pause. */
   #otherMs = 0;
 
+  /** Yields to the event loop. */
   async pause(): Promise<void> {
     const pausedAt = foregroundNow();
     await nextTurn();
@@ -18,12 +20,18 @@ export class Turn {
     this.#began = performance.now();
   }
 
-  /** @param isUrgent whether the work must overtake writers, and so gets more time if they take more */
+  /**
+   * Pauses if the work has used up its time in this turn.
+   * @param isUrgent whether the work must outpace clients' writes. Its time per turn then grows with `#otherMs`
+   */
   async pauseIfDue(isUrgent = false): Promise<void> {
     const shareMs = isUrgent ? Math.max(TURN_MS, shareOfLargeFrames(this.#otherMs, isUrgent)) : TURN_MS;
     if (performance.now() - this.#began >= shareMs) await this.pause();
   }
 
+  /**
+   * Runs a generator to its end, with pauses when due. A step that waits for other work yields LATER to force a pause.
+   */
   async run<T>(steps: Steps<T>): Promise<T> {
     for (;;) {
       const step = steps.next();

@@ -2,17 +2,18 @@
  * Awareness: the names, cursors and other states that the editors of a doc publish, in the encoding of
  * y-protocols.
  *
- * An editor is a connection; it publishes the states of one or more Yjs clients. Each Yjs client numbers its states
- * (`clock`), and the others ignore a number that they have seen before, even if they have dropped the state. Example:
+ * An editor is a connection; it publishes the states of one or more Yjs clients. Each state has a sequence number, its
+ * *clock*. Clients ignore a clock that they have seen before, even if they have dropped the state. Example:
  *
  *   1. Ann's client publishes her cursor as state 5. Ben sees it.
- *   2. Ben's connection breaks. His client drops all states of others, but keeps their numbers.
+ *   2. Ben's connection breaks. His client drops all states of others, but keeps their clocks.
  *   3. Ben returns. If the node sent him state 5 again, he would ignore it.
  *   4. The node therefore reports to Ann's client that its state was removed. The client answers with state 6.
  *
- * A client that this node does not know may have been seen through an earlier process or another node, so the node also
- * requests its first state again. Such a client may also know states from before the room existed, so the first of them
- * causes step 4 as well. The other nodes carry out step 4 for their own editors.
+ * A client that is new to this node may have been connected before, to another node or an earlier process. Other
+ * clients may know its clock, so the node applies step 4 to it. It may also know their clocks, so the first such client
+ * of a room triggers step 4 for all clients. This *request for all states* also goes to the other nodes, which carry
+ * out step 4 for their own editors.
  *
  * A provider, the Yjs library that connects an editor, echoes everything that it receives. So an update can contain
  * clients of other editors, and the node must decide to which editor each client belongs. A client belongs to the first
@@ -32,7 +33,7 @@ import type { Member, Presence, PresenceShare } from '../../store/handles/presen
 import type { Engine } from '../../store/engine.js';
 import type { Timers } from '../timers.js';
 
-/** Prefix of the reserved names of these presences. */
+/** The presence of a doc is an internal key, named by this prefix and the doc's key. */
 const PREFIX = 'doc/';
 /** Maximum number of clients per doc that are shared with other nodes. */
 const MAX_SHARED = 1000;
@@ -50,11 +51,14 @@ const MAX_NEW_LENGTH = 1 << 18;
 /** Delay of the request for all states. Editors often return together, and one request serves them all. */
 const REQUEST_DELAY_MS = 100;
 /**
- * Added to the number of each state in that request. A node passes on a state of another node under a higher number if
- * its editors know the original one, and the next state must exceed that too.
+ * A request for all states advances each clock by this much. Advancing by 1 is not enough: another node may have raised
+ * the clock for its own editors (`#applyRemote`), and the republished state must exceed that clock too.
  */
 const CLOCK_LEAP = 8;
-/** Begins the member by which a node requests all states from the others. It comes before all clients in a listing. */
+/**
+ * A node sends a request for all states by writing the presence member `!@node`. `!` sorts before all client ids, so
+ * the limit of a listing does not cut requests off.
+ */
 const REQUEST = '!';
 /** The state of a removed client. */
 const REMOVED = 'null';
@@ -80,7 +84,7 @@ interface Published {
 interface KnownState extends ClientState {
   /** The connected editor that publishes the client; undefined if it is connected to another node. */
   readonly editor: object | undefined;
-  /** The number under which the last request for all states reported the client as removed. */
+  /** The clock with which `#requestOwnAgain` last reported the client as removed. Used to recognise the echo. */
   readonly requestedClock?: number;
 }
 
@@ -102,15 +106,21 @@ export class RoomAwareness {
   #removedClocks = new Map<number, number>();
   /** The last clocks of clients that were removed between the last two calls of `forgetRemoved`. */
   #olderRemovedClocks = new Map<number, number>();
+  /** By editor. */
   readonly #published = new WeakMap<object, Published>();
   /** Memory of the states that other nodes publish. */
   #remoteBytes = 0;
+  /** Set while the timer of `#requestAllAgain` is pending. */
   #cancelRequest: (() => void) | undefined;
-  /** The client and the state number that caused the last request for all states; undefined before the first one. */
+  /**
+   * The id of this node's last request for all states: `client/clock` of the state that caused it, if there was one.
+   */
   #lastRequest: string | undefined;
-  /** The last request of each other node. */
+  /** The id of each other node's last request, by presence member. A changed id means a new request. */
   #remoteRequests = new Map<string, unknown>();
+  /** The replicated key through which nodes exchange states; undefined if its name would be too long. */
   readonly #presence: Presence | undefined;
+  /** Writes this node's members of `#presence`. */
   readonly #share: PresenceShare | undefined;
   readonly #unwatch: () => void = () => undefined;
   /** Clients that are shared with other nodes. */
@@ -135,22 +145,25 @@ export class RoomAwareness {
   /**
    * Handles an update from an editor. For each client in it:
    *
-   * - The client belongs to this editor: a state with a higher number is stored and broadcast. Another state with a
-   *   known number is requested again, because other clients would ignore it.
+   * - The client belongs to this editor: a state with a higher clock is stored and broadcast. A different state with an
+   *   old clock is requested again, because other clients would ignore it.
    * - The client is new: it belongs to this editor from now on.
    * - The client belongs to another editor or node, or was removed: the state is ignored, or, if `isFirst`, the client
    *   moves to this editor.
    *
-   * Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder; nothing changed.
+   * Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder. After an error, nothing has
+   * changed.
    * @param isFirst whether nothing was sent to this editor yet, so that the update describes its own clients
    */
   *receiveInSteps(editor: object, update: Uint8Array, isFirst: boolean): Steps<void> {
     const changed = new Set<number>();
-    for (const [i, [client, state]] of (yield* this.#decodeInSteps(update)).entries()) {
+    const states = yield* this.#decodeInSteps(update);
+    for (const [i, [client, state]] of states.entries()) {
       if (isPauseAfter(i)) yield;
       const known = this.#states.get(client);
       if (known?.editor !== editor && !this.#tryAssign(client, editor, state, isFirst)) continue;
-      // An editor that publishes the client of another browser tab echoes the request. That is no removal.
+      // Ignore the echo of a removal that `#requestOwnAgain` has sent. An editor echoes it if the client lives in
+      // another browser tab.
       if (state.json === REMOVED && state.clock === known?.requestedClock) continue;
       if (state.clock > this.#lastClock(client)) {
         this.#set(client, { ...known, ...state, editor });
@@ -167,17 +180,17 @@ export class RoomAwareness {
     const last = this.#lastClock(client);
     const isNew = known === undefined && state.clock > last;
     if (!isNew && !isFirst) return false;
-    // A client that was seen before has reconnected. It ignores the numbers that it knows from before, so all other
-    // clients must publish their states again.
+    // A reconnecting client ignores the clocks that it knows from before, so all other clients must republish their
+    // states. It is reconnecting if this room has seen it, or possibly if its clock shows that it has published before.
     const mayBeOlderThanRoom = state.clock > 0 && this.#lastRequest === undefined;
     if (last !== UNSEEN || mayBeOlderThanRoom) this.#requestAllAgain(`${client}/${state.clock}`);
-    // The client is new here, but has published states before. Editors at other nodes may know this number.
+    // The client is new here, but editors at other nodes may know this clock already, so request a higher one.
     if (last === UNSEEN && state.clock > 0) this.#requestAgain(editor, client, state);
     if (known !== undefined) this.#set(client, { ...known, editor });
     return true;
   }
 
-  /** Removes the clients of an editor that has left. Those that another node publishes by now reappear at once. */
+  /** Removes the clients of an editor that has left. A client that has moved to another node reappears at once. */
   leave(editor: object): void {
     const clients = this.#clientsOf(editor);
     for (const client of clients) this.#set(client, undefined);
@@ -201,8 +214,8 @@ export class RoomAwareness {
   }
 
   /**
-   * Forgets old numbers of removed clients. Must be called at intervals of at least 15 seconds, after which Yjs clients
-   * have renewed their states.
+   * Expires the clocks of removed clients; each is dropped at the second call after its removal. Calls must be at least
+   * 15 seconds apart, which is the interval at which Yjs clients renew their states.
    */
   forgetRemoved(): void {
     this.#olderRemovedClocks = this.#removedClocks;
@@ -221,7 +234,7 @@ export class RoomAwareness {
     return [...(this.#published.get(editor)?.clients ?? [])];
   }
 
-  /** The number under which the editors here know a client. */
+  /** The last clock of a client that the editors at this node have seen, or UNSEEN. */
   #lastClock(client: number): number {
     return (
       this.#states.get(client)?.clock ??
@@ -233,17 +246,17 @@ export class RoomAwareness {
 
   /** Stores or removes the state of a client, and updates its editor's list and the presence for other nodes. */
   #set(client: number, state: KnownState | undefined): void {
-    this.#notePublished(client, 'remove');
+    this.#accountState(client, 'remove');
     if (state === undefined || state.json === REMOVED) {
       this.#removedClocks.set(client, state?.clock ?? this.#lastClock(client));
       this.#states.delete(client);
     } else this.#states.set(client, state);
-    this.#notePublished(client, 'add');
+    this.#accountState(client, 'add');
     this.#shareWithNodes(client, this.#states.get(client));
   }
 
-  /** Adds the state of a client to those of its editor, or removes it. */
-  #notePublished(client: number, change: 'add' | 'remove'): void {
+  /** Adds a client's stored state to the bookkeeping in `#published` or `#remoteBytes`, or takes it out. */
+  #accountState(client: number, change: 'add' | 'remove'): void {
     const { editor, json } = this.#states.get(client) ?? {};
     if (json === undefined) return;
     // A character takes up to two bytes.
@@ -273,15 +286,15 @@ export class RoomAwareness {
       if (isPauseAfter(states.length)) yield;
       const client = decoding.readVarUint(decoder);
       const clock = decoding.readVarUint(decoder);
-      // The decoder can return Infinity, on which the encoder would never end.
-      // Other large clocks must pass, because honest editors echo those that a node has raised.
+      // Reject Infinity, which the decoder can return and which would make the encoder loop forever. There is no finite
+      // cap, because a node can raise a clock past any cap, and well-behaved editors would echo that clock.
       if (!Number.isFinite(client) || !Number.isFinite(clock))
         throw new MerganserError('MALFORMED_MESSAGE', `the awareness of client ${client} has the clock ${clock}`);
       const json = decoding.readVarString(decoder);
       const isKnown = json === REMOVED || json === this.#states.get(client)?.json;
       if (!isKnown) newLength += json.length;
       if (newLength > MAX_NEW_LENGTH) throw tooLarge(`new states of more than ${MAX_NEW_LENGTH} characters`);
-      // `toValue` does the check. Another spelling of null, such as one with spaces, is a removal too.
+      // `toValue` throws if the state is nested too deeply. Null in another spelling, as with spaces, is a removal too.
       const isOtherNull = !isKnown && toValue(JSON.parse(json)) === null;
       states.push([client, { clock, json: isOtherNull ? REMOVED : json }]);
     }
@@ -297,7 +310,7 @@ export class RoomAwareness {
     this.#options.broadcast(encodeStates(states), except);
   }
 
-  /** Reports the client's state to its own editor as removed. The client then publishes it with the next number. */
+  /** Makes a client republish its state with a clock above `clock`, by reporting it to its own editor as removed. */
   #requestAgain(editor: object, client: number, { clock }: ClientState): void {
     this.#options.send(editor, encodeStates([[client, { clock, json: REMOVED }]]));
   }
@@ -326,13 +339,13 @@ export class RoomAwareness {
   #shareWithNodes(client: number, state: KnownState | undefined): void {
     const mayShare = state?.editor !== undefined && (this.#shared.has(client) || this.#shared.size < MAX_SHARED);
     if (mayShare && this.#tryToShare(client, { clock: state.clock, json: state.json })) this.#shared.add(client);
-    // Also if the new state is too large to be shared, because the previous one is outdated.
+    // Withdraw the shared state. This includes a new state that is too large to share, because the old one is stale.
     else if (this.#shared.delete(client)) this.#tryToShare(client, undefined);
   }
 
   /**
-   * Writes the member `name@node` of the presence, or removes it. Returns false if the store refuses that: `meta` is too
-   * large, or the node is leaving, and its members disappear with it.
+   * Sets the presence member `name@node` to `meta`, or removes it if `meta` is undefined. Returns false if the store
+   * refuses the write, because `meta` is too large or the node is leaving the cluster.
    */
   #tryToShare(name: number | string, meta: ClientState | string | undefined): boolean {
     const member = `${name}@${this.#options.store.replica.node}`;
@@ -355,7 +368,7 @@ export class RoomAwareness {
       this.#requestOwnAgain();
   }
 
-  /** Applies the states of other nodes. */
+  /** Reads the states of other nodes from the presence, and broadcasts the differences to the editors at this node. */
   #applyRemote(): void {
     const members = (this.#presence?.members({ limit: 2 * MAX_SHARED }) ?? []).filter(
       ({ node }) => node !== this.#options.store.replica.node,
@@ -370,7 +383,7 @@ export class RoomAwareness {
         // Ignores the state of the other node if the editor is connected here, or has published a newer state here.
         if (state.clock < known.clock || this.#options.isConnected(known.editor)) continue;
       } else if (known !== undefined && before.get(client)?.clock === state.clock) continue; // unchanged
-      // The number must be higher than the last one that the editors here have seen, or they would ignore the state.
+      // Raise the clock above the last one that the editors here have seen, or they would ignore the state.
       this.#set(client, { ...state, clock: Math.max(state.clock, this.#lastClock(client) + 1), editor: undefined });
       changed.push(client);
     }

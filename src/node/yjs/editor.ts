@@ -9,12 +9,13 @@ import { UnsentMessages } from '../memory/unsent-messages.js';
 
 /** An editor with this much unread data receives nothing more until half of it is read. */
 const FULL_BYTES = 1 << 20;
-/** A ping follows this much of a long answer, so that an editor gives signs of life while it reads. */
+/** `sendHeld` inserts a ping after this many bytes, so that a slow editor sends pongs while it reads a long answer. */
 const PING_BYTES = 1 << 16;
-/** The content of the ping that ends a measurement, and the time after which a probe ends it without a pong. */
+/** The payload of the ping that `hold` sends. The matching pong ends the measurement. */
 const MEASURING = 'measuring';
+/** The timeout of a measurement, checked by `probe`. */
 const MAX_MEASURING_MS = 5000;
-/** This many messages are read ahead to reach that pong. */
+/** The number of calls of `pause` that are ignored during a measurement, so that the pong can still be read. */
 const MAX_READ_AHEAD = 16;
 
 export class Editor {
@@ -22,15 +23,16 @@ export class Editor {
   readonly #tcp: TcpConnection;
   readonly #onWritable: () => void;
   readonly #unsent: UnsentMessages;
-  /** Whether it has received the awareness states of the other editors (awareness.ts). */
+  /** Set by the room once it has sent this editor the awareness states (names, cursors) of the other editors. */
   isGreeted = false;
-  /** Whether the doc was deleted while it was connected. Its updates that are still on their way are then dropped. */
+  /** Set by the room when the doc is deleted. The room then drops the updates of this editor that are in flight. */
   hasDeletedDoc = false;
   /** Received bytes that the room has not processed yet. */
   unprocessedBytes = 0;
   #isFull = false;
   /** The length of the answer for which `hold` was called; 0 after `sendHeld`. */
   #heldBytes = 0;
+  /** Set while `hold` waits for its pong. `readAhead` counts the calls of `pause` in that time. */
   #measurement: { readonly startedAt: number; readonly end: () => void; readAhead: number } | undefined;
   /** The received bytes at the last probe. */
   #bytesRead = -1;
@@ -45,7 +47,7 @@ export class Editor {
     this.#unsent = new UnsentMessages(socket, () => this.#noteSent());
   }
 
-  /** Memory of its messages beyond the socket's buffers, in bytes. */
+  /** Memory of this editor's messages outside the socket's buffers, in bytes. */
   get usedBytes(): number {
     return this.unprocessedBytes + this.#heldBytes + this.#unsent.overheadBytes;
   }
@@ -69,9 +71,10 @@ export class Editor {
   }
 
   /**
-   * Measures how long the editor takes to read what was sent so far. Messages are dropped until `sendHeld`.
-   * @param bytes the length of the answer that waits for the result
-   * @param onMeasured is not called if the connection closes
+   * Measures the speed of the connection before a long answer: sends a ping, and times the pong, which arrives once the
+   * editor has read all earlier data. The caller must then call `sendHeld`. Meanwhile, `send` drops all messages.
+   * @param bytes the length of the waiting answer, for memory accounting
+   * @param onMeasured receives the time until the pong; not called if the connection closes
    */
   hold(bytes: number, onMeasured: (ms: number) => void): void {
     const { socket } = this;
@@ -91,12 +94,17 @@ export class Editor {
     socket.on('pong', notePong).on('close', end).ping(MEASURING);
   }
 
-  /** Stops reading, because a message has to wait. */
+  /**
+   * Applies backpressure: stops reading while a received message waits to be processed. The room resumes the socket.
+   */
   pause(): void {
     if (this.#measurement === undefined || ++this.#measurement.readAhead > MAX_READ_AHEAD) this.socket.pause();
   }
 
-  /** Sends the answer after `hold`. `onWritable` will be called. @param messages each in parts, as for `send` */
+  /**
+   * Sends the answer that `hold` has delayed. `onWritable` is called once the socket has drained.
+   * @param messages each consists of parts, as for `send`
+   */
   sendHeld(messages: readonly (readonly Uint8Array[])[]): void {
     const { socket } = this;
     this.#heldBytes = 0;
@@ -105,14 +113,15 @@ export class Editor {
       for (const [i, part] of parts.entries())
         for (let at = 0; at < part.length; at += PING_BYTES) {
           const end = at + PING_BYTES;
-          this.#unsent.send(part.subarray(at, end), i === parts.length - 1 && end >= part.length);
+          const isLastFragment = i === parts.length - 1 && end >= part.length;
+          this.#unsent.send(part.subarray(at, end), isLastFragment);
           socket.ping();
         }
   }
 
   /**
-   * Requests a sign of life. Disconnects an editor that has sent nothing since the last call. An editor with unread
-   * data may not have reached the ping yet, so it gets one more call for each `FULL_BYTES` of that data.
+   * The periodic liveness check. Pings the editor, or disconnects it if it has sent nothing since the last probe. An
+   * editor with unread data may not have reached the ping yet, so it may miss one probe per `FULL_BYTES` of that data.
    */
   probe(): void {
     // Counts bytes, because a part of a message is a sign of life as well.
@@ -121,11 +130,12 @@ export class Editor {
     this.#bytesRead = bytesRead;
     if (this.#silentProbes * FULL_BYTES > this.socket.bufferedAmount + this.#heldBytes) this.socket.terminate();
     else this.socket.ping();
-    // The pong can be behind a long message of the editor.
+    // Time out a measurement, because its pong can be stuck behind a long message from the editor.
     const measurement = this.#measurement;
     if (measurement !== undefined && performance.now() - measurement.startedAt > MAX_MEASURING_MS) measurement.end();
   }
 
+  /** Called as the socket drains. Stops dropping messages once the backlog is small and no answer is held. */
   #noteSent(): void {
     if (!this.#isFull || this.#heldBytes > 0 || this.#unsent.usedBytes > FULL_BYTES / 2) return;
     this.#isFull = false;

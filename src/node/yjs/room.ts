@@ -60,17 +60,21 @@ const LOST_EDITOR_BYTES = 8000;
 /** Measured memory of a room with an empty doc. */
 const ROOM_BYTES = 11_000;
 
-/** Each forgotten editor costs a message to each connected one. A room that needs more in one step ends instead. */
+/**
+ * Forgetting a disconnected editor sends an awareness removal to each connected editor. If `freeMemory` would have to
+ * send more removals than this, it ends the room instead.
+ */
 const MAX_REMOVALS = 5000;
 
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
-/** The same with padding, which editors ignore. It measures the speed of a link. */
+/** `NO_STATES` with padding, which editors ignore. It is sent to measure the speed of a connection. */
 const PADDED_NO_STATES = new Uint8Array(1 << 16);
-/** The link is measured before a longer answer. */
+/** An answer to STEP_1 above this size goes through `#sendLongAnswer`. */
 const LONG_ANSWER_BYTES = 1 << 18;
-/** The time that a part of such an answer should take, and the number of parts from which they get longer instead. */
+/** The target for the transfer time of each part of a long answer. */
 const PART_MS = 8000;
+/** Parts grow beyond `PART_MS` if an answer would otherwise need more parts than this. */
 const MAX_PARTS = 64;
 /** Permanent errors. After any other one, the provider may try again. */
 const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -87,8 +91,11 @@ export interface RoomOptions {
   readonly store: Engine;
   readonly key: string;
   readonly timers: Timers;
+  /** Shares the event loop fairly between this room and the node's other busy clients. */
   readonly turns: TurnQueue;
+  /** Limits how many messages of a socket are processed in one turn of the event loop. */
   readonly pace: MessagePace;
+  /** How long an editor stays visible after its connection broke. */
   readonly graceMs: number;
   /** Runs a function of the room and handles its errors. */
   readonly guard: (work: () => void) => void;
@@ -103,17 +110,20 @@ export class Room {
   readonly #doc: Doc;
   readonly #awareness: RoomAwareness;
   readonly #editors = new Set<Editor>();
-  /** For each slow editor and each Yjs client, the first operation that was not sent. */
+  /**
+   * For each slow editor: the clock of the first operation that it has missed, by Yjs client. `#catchUp` starts there.
+   */
   readonly #missed = new Map<Editor, Map<number, number>>();
-  /** State vectors of slow editors that wait for an answer. */
+  /** The state vector of each editor's unanswered STEP_1. */
   readonly #stateRequests = new Map<Editor, Uint8Array>();
-  /** The editors whose connection broke, each with a function that cancels the end of its grace period. */
+  /** The *lost* editors: their connection broke, and they may return. Each value cancels the editor's grace timer. */
   readonly #graceTimers = new Map<Editor, () => void>();
+  /** Runs the work on the doc, one task at a time. */
   readonly #tasks: TaskQueue;
-  /** Sends long answers. Behind the other tasks, those for many editors would pile up in memory. */
+  /** A separate queue for sending long answers. If they waited behind `#tasks`, many could pile up in memory. */
   readonly #answers: TaskQueue;
   /** Whether a task of `#follow` is queued and has not begun. */
-  #isFollowing = false;
+  #isFollowQueued = false;
   /** Whether the room ends to free its memory. */
   #isReleased = false;
   readonly #stopFollowing: () => void;
@@ -125,7 +135,8 @@ export class Room {
     this.#tasks = new TaskQueue(options.turns);
     this.#answers = new TaskQueue(options.turns);
     this.#doc = store.doc(key);
-    // The first step fails if the name is in use as another type.
+    // `followInSteps` brings the Yjs doc up to date with the store. Run its first step now, so that the constructor
+    // throws if the key has another type. The remaining steps run as the first task.
     const opening = this.#doc.followInSteps();
     opening.next();
     const unwatch = store.watch('doc', key, () => this.#follow());
@@ -165,17 +176,17 @@ export class Room {
     return bytes;
   }
 
-  /** Frees most of the memory. The connected editors stay if it is enough to forget those that may return. */
+  /**
+   * Called when the node is over its memory budget. Forgets the lost editors if they hold most of the room's memory,
+   * and otherwise ends the room.
+   */
   freeMemory(reason: MerganserError): void {
     const removals = this.#graceTimers.size * this.#editors.size;
     if (removals <= MAX_REMOVALS && this.#lostBytes() > this.usedBytes() / 2) this.#endGrace();
     else this.release(reason);
   }
 
-  /**
-   * Ends the room, because the node has no memory for it. Editors may return, and send again what was not
-   * processed.
-   */
+  /** Ends the room, because the node has no memory for it. Editors may reconnect and resend unprocessed updates. */
   release(reason: MerganserError): void {
     this.#isReleased = true;
     for (const editor of this.#editors) {
@@ -189,7 +200,7 @@ export class Room {
   enter(socket: WebSocket, tcp: TcpConnection): () => number {
     if (this.#isReleased) {
       socket.close(TRY_AGAIN, 'OVER_BUDGET');
-      // The room can have been released before its first editor.
+      // If the room was released before its first editor entered, no close event will end it, so end it here.
       this.#endIfEmpty();
       return () => 0;
     }
@@ -200,7 +211,7 @@ export class Room {
     );
     this.#editors.add(editor);
     this.#options.pace.listen(socket, (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
-    // Messages received before the close are handled first.
+    // Queue the close as a task, so that the messages received before it are handled first.
     socket.on('close', (code) => {
       if (this.#isReleased) return this.#options.guard(() => this.#handleClose(editor, code));
       this.#enqueue(function* leave(this: Room) {
@@ -229,7 +240,7 @@ export class Room {
       }
     } catch (error) {
       this.#options.guard(() => {
-        // A room without memory for its doc would leave the editors without changes.
+        // Without memory for its doc, the room cannot forward changes. Disconnect the editors, so that they retry.
         if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY')
           this.release(new MerganserError('OVER_BUDGET', error.message));
         throw error;
@@ -237,12 +248,12 @@ export class Room {
     }
   }
 
-  /** Reads changes of the doc that were made elsewhere. */
+  /** Called when the key changes in the store. Queues a task that updates the Yjs doc, which triggers `#sendChange`. */
   #follow(): void {
-    if (this.#isFollowing) return;
-    this.#isFollowing = true;
+    if (this.#isFollowQueued) return;
+    this.#isFollowQueued = true;
     this.#enqueue(function* follow(this: Room) {
-      this.#isFollowing = false;
+      this.#isFollowQueued = false;
       yield* this.#doc.followInSteps();
     });
   }
@@ -252,7 +263,7 @@ export class Room {
     this.#awareness.forgetRemoved();
     for (const editor of this.#editors) {
       editor.probe();
-      // A provider reconnects if it receives no message for 30 seconds.
+      // Send a keep-alive, because a provider reconnects if it receives no message for 30 seconds.
       sendStates(editor, NO_STATES);
     }
   }
@@ -301,7 +312,7 @@ export class Room {
     this.#options.onEmpty();
   }
 
-  /** @param fragments of one message */
+  /** Queues the processing of one message, given as its WebSocket fragments. An error closes the connection. */
   #receive(editor: Editor, fragments: Uint8Array[]): void {
     let isDone = false;
     const length = fragments.reduce((sum, fragment) => sum + fragment.length, 0);
@@ -318,7 +329,8 @@ export class Room {
       editor.unprocessedBytes -= length;
       if (editor.socket.isPaused) editor.socket.resume();
     });
-    // A short task is done when `#enqueue` returns. Otherwise nothing more is read from the editor until it is.
+    // A short task is usually done when `#enqueue` returns. If not, apply backpressure until the task resumes the
+    // socket.
     if (!isDone) editor.pause();
   }
 
@@ -337,11 +349,11 @@ export class Room {
     const step = decoding.readVarUint(decoder);
     const bytes = decoding.readVarUint8Array(decoder);
     if (step === STEP_2 || step === UPDATE) {
-      // Notices a deletion, after which the update would create the doc again.
+      // Catch up with the store first. If the doc was deleted, drop the update, which would create the doc again.
       yield* this.#doc.followInSteps();
       if (editor.hasDeletedDoc) return;
       yield* this.#doc.applyInSteps(bytes);
-      // A provider sends its own awareness state before this message, so there is no reason to wait any longer.
+      // A provider sends its own awareness state, if any, before this message. So it can now receive the other states.
       this.#sendFirstStates(editor);
       return;
     }
@@ -366,8 +378,9 @@ export class Room {
   }
 
   /**
-   * Like `#sendDoc`, but in parts if the link is slow. A provider reconnects after 30 seconds without a complete message,
-   * and would request the same answer for ever. Other long messages need no parts, because that request replaces them.
+   * Like `#sendDoc`, but measures the connection first, and splits the answer if it is slow. A provider reconnects
+   * after 30 seconds without a complete message, so it would request an unsplit answer forever. Other long messages
+   * need no splitting: if they time out, the provider reconnects and receives their content through this method.
    */
   #sendLongAnswer(editor: Editor, update: Uint8Array): void {
     if (!editor.send(...statesMessage(PADDED_NO_STATES))) return;
@@ -385,7 +398,7 @@ export class Room {
 
   /**
    * Sends an editor the awareness states of the others, once. Call this only after the editor had the chance to send
-   * its own states, because afterwards these cannot be told from echoes (awareness.ts).
+   * its own states: providers echo all states that they receive, and its own could not be told from these echoes.
    */
   #sendFirstStates(editor: Editor): void {
     if (editor.isGreeted) return;
@@ -416,14 +429,17 @@ export class Room {
   }
 }
 
-/** @param ms the time in which the editor has read `PADDED_NO_STATES` */
+/**
+ * Sends a long answer in parts that each take about `PART_MS` at the measured speed.
+ * @param ms the time that the editor took to read `PADDED_NO_STATES`
+ */
 function* sendInParts(editor: Editor, update: Uint8Array, ms: number): Steps<void> {
   const partBytes = Math.max((PADDED_NO_STATES.length * PART_MS) / ms, update.length / MAX_PARTS);
   let parts = [update];
   try {
     parts = yield* divideUpdate(update, partBytes);
   } finally {
-    // The provider takes STEP_2 for the end of the loading.
+    // Only the last part is a STEP_2, because the provider treats that message as the end of the initial sync.
     editor.sendHeld(parts.map((part, i) => syncMessage(i === parts.length - 1 ? STEP_2 : UPDATE, part)));
   }
 }
@@ -440,7 +456,7 @@ function statesMessage(states: Uint8Array): Uint8Array[] {
   return messageOf([AWARENESS], states);
 }
 
-/** Returns the parts of a message. */
+/** Encodes a message as fragments for `Editor.send`: a single one, or header and content if the content is long. */
 function messageOf(kind: readonly number[], content: Uint8Array): Uint8Array[] {
   const parts = [encodeNumbers(...kind, content.length), content];
   return content.length > MAX_COPIED_BYTES ? parts : [joinBytes(parts)];

@@ -40,11 +40,11 @@ export interface RoomsOptions {
 
 /** The request of an editor, as the listener has received it. */
 export interface Visitor {
-  /** The error with which to close the connection. */
+  /** Set if the listener has already decided to refuse the editor. The connection is closed with this error. */
   readonly refusal: MerganserError | undefined;
   /** The access token. */
   readonly token: string | undefined;
-  /** The address of its machine. */
+  /** The remote address, by which failed authentications are counted. */
   readonly from?: string | undefined;
 }
 
@@ -75,14 +75,15 @@ export class Rooms {
   }
 
   /**
-   * Accepts a WebSocket at /doc/KEY. The memory budget counts the editor by itself, and the doc once for all of
-   * its editors. Returns whether the editor was accepted.
+   * Accepts a WebSocket at /doc/KEY, and returns whether the editor was admitted. Each editor has its own entry in the
+   * memory budget; the doc has one entry, however many editors share it.
    * @param tcp the TCP connection of the WebSocket
    */
   accept(socket: WebSocket, tcp: Socket, key: string, { refusal, token, from = '' }: Visitor): boolean {
     const { log, internalErrors, isReady, connectionMemory, access, timers } = this.#options;
     let isAccepted = false;
     socket.on('error', (error) => logSocketError(log, isAccepted, { key }, error, 'an editor failed'));
+    // The socket is counted from now on. The editor's own memory is added once it has entered the room.
     let ownBytes = (): number => 0;
     connectionMemory.countSocket('documents', `editor of ${key}`, socket, tcp, { usedBytes: () => ownBytes() });
     const refuse = ({ code, message }: MerganserError): void =>
@@ -128,7 +129,7 @@ export class Rooms {
     identity.permissions.check('read', key);
     identity.permissions.check('write', key);
     const unfollow = identity.follow('editor', (error) => {
-      // The editor may ignore that the connection is closing, and go on writing.
+      // Stop handling messages at once, because the editor could ignore the close frame and keep writing.
       socket.removeAllListeners('message');
       end(error);
     });
@@ -136,8 +137,8 @@ export class Rooms {
   }
 
   /**
-   * Disconnects silent editors. Must be called at intervals well below 30 seconds, after which providers give up a
-   * silent node.
+   * Disconnects silent editors, and sends a keep-alive to the others. Call it at intervals well below 30 seconds, which
+   * is the providers' timeout for a silent node.
    */
   probe(): void {
     for (const room of this.#rooms.values()) room.probe();

@@ -1,11 +1,13 @@
 /**
- * Divides a Yjs update into several for an editor on a slow link, without decoding it. The terms and the format are those
- * of crdt/doc-update.ts.
+ * Splits a Yjs update into smaller updates (*parts*) for an editor on a slow connection, without fully decoding it. An
+ * update consists of the number of sections, one section per Yjs client, and the deletions. A section has the number of
+ * its operations, the client's id, the clock (sequence number) of its first operation, and the operations.
  *
- * Invariant: the parts take effect together. The last one has the deletions and the first operation of each client, and
- * Yjs lets all later operations wait for these. So the editor never shows half a transaction.
+ * Invariant: the parts take effect together, so the editor never shows half a transaction. Yjs buffers a client's
+ * operations until their predecessors arrive. The last part therefore has each client's first operation, and the
+ * deletions.
  *
- * Cost: the editor merges all that waits with each part, so there should be few parts.
+ * Cost: the editor merges each new part with all buffered operations, so there should be few parts.
  */
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
@@ -20,18 +22,23 @@ const PIECE_BYTES = 8192;
 const NO_DELETIONS = Uint8Array.of(0);
 
 interface Operation extends Position {
-  /** Whether it is the first of its client in the update. */
+  /** Whether this is the first operation of its client in the update. */
   readonly isFirst: boolean;
+  /** Concatenated, these are the encoded operation. */
   readonly chunks: readonly Uint8Array[];
 }
 
-/** @param partBytes a part ends with the operation that reaches this length */
+/**
+ * Returns the parts, in the order in which they must be sent.
+ * @param partBytes a soft limit: a part ends with the operation that reaches this length
+ */
 export function* divideUpdate(update: Uint8Array, partBytes: number): Steps<Uint8Array[]> {
   if (update.length <= partBytes) return [update];
   const reader = new UpdateReader(update);
   const parts: Uint8Array[] = [];
   const last = new Part();
-  let [part, pausedAt] = [new Part(), 0];
+  let part = new Part();
+  let pausedAt = 0;
   for (const operation of operationsIn(reader)) {
     (operation.isFirst ? last : part).add(operation);
     if (part.bytes >= partBytes) {
@@ -46,28 +53,41 @@ export function* divideUpdate(update: Uint8Array, partBytes: number): Steps<Uint
   return [...parts, yield* last.finish(update.subarray(reader.pos))];
 }
 
-/** Lists the operations, long ones in pieces, and leaves the reader at the deletions. */
+/**
+ * Yields the operations of an update, and leaves the reader at the deletions. An operation that inserts a *sequence*
+ * (text or plain array values) is cut into pieces, each a valid operation of its own.
+ */
 function* operationsIn(reader: UpdateReader): Generator<Operation> {
   const { arr } = reader;
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
-    const [count, client, firstClock] = [decoding.readVarUint(reader), reader.client(), decoding.readVarUint(reader)];
+    const count = decoding.readVarUint(reader);
+    const client = reader.client();
+    const firstClock = decoding.readVarUint(reader);
     const position = { client, clock: firstClock };
     for (let i = 0; i < count; i++) {
-      const [start, { clock }] = [reader.pos, position];
+      const start = reader.pos;
+      const { clock } = position;
       const sequence = openSequence(reader, position);
       if (sequence === undefined) {
+        // Not a sequence, so the operation stays whole. Skipping it advances both `reader` and `position`.
         skipOperation(reader, position);
         yield { client, clock, isFirst: i === 0, chunks: [arr.subarray(start, reader.pos)] };
         continue;
       }
       while (sequence.left > 0) {
-        const [from, { left }, isFirst] = [reader.pos, sequence, position.clock === firstClock];
+        const from = reader.pos;
+        const { left } = sequence;
+        const isFirst = position.clock === firstClock;
         // The first piece is a single character or value, to keep the last part short.
         skipPiece(reader, sequence, from + (isFirst ? 1 : PIECE_BYTES));
+        // In bytes for a text, and in values for an array.
+        const pieceLength = left - sequence.left;
+        // The head states where to insert. The first piece keeps the original; the others follow their predecessor.
         const head = position.clock === clock ? sequence.head : headOfPiece(sequence, position);
-        const chunks = [head, encodeNumbers(left - sequence.left), arr.subarray(from, reader.pos)];
+        const chunks = [head, encodeNumbers(pieceLength), arr.subarray(from, reader.pos)];
         yield { client, clock: position.clock, isFirst, chunks };
-        position.clock += sequence.isText ? fromUtf8(arr, from, reader.pos).length : left - sequence.left;
+        // In a text, the clock counts UTF-16 code units, not bytes.
+        position.clock += sequence.isText ? fromUtf8(arr, from, reader.pos).length : pieceLength;
       }
     }
   }
@@ -76,8 +96,9 @@ function* operationsIn(reader: UpdateReader): Generator<Operation> {
 /** An update that is being written. */
 class Part {
   bytes = 0;
-  /** Two for each complete client: its numbers, and its operations. */
+  /** Two entries for each finished section: its header and its operations. */
   readonly #chunks: Uint8Array[] = [];
+  /** The unfinished section, which collects the operations of the current client. */
   #section: { readonly start: Position; count: number; readonly encoder: encoding.Encoder } | undefined;
 
   add(operation: Operation): void {
