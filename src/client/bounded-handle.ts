@@ -1,6 +1,6 @@
 /**
  * Bounded counters. A right permits a node to change such a counter by one, and the rights are divided among the nodes.
- * If the node has too few rights for a change, it requests more from other regions, and the client repeats the change
+ * If the node has too few rights for a change, it requests more from other regions, and the client retries the change
  * for a limited time.
  *
  * Example: ten seats are free, and the node has the rights for four of them. A client that buys five waits until the
@@ -13,13 +13,13 @@ import { checkWriteOptions, KEY_WRITE_OPTIONS, type KeyWriteOptions } from './ca
 import { Handle } from './handle.js';
 
 export interface RightsOptions extends KeyWriteOptions {
-  /** How long to repeat the change while rights are missing, in milliseconds; 2,000 by default. */
+  /** How long to retry the change while rights are missing, in milliseconds; 2,000 by default. */
   readonly timeoutMs?: number | undefined;
 }
 
 const RIGHTS_OPTIONS: Readonly<Record<keyof RightsOptions, true>> = { ...KEY_WRITE_OPTIONS, timeoutMs: true };
 export const DEFAULT_RIGHTS_MS = 2_000;
-/** The pauses between attempts double from the first to the last. */
+/** Exponential backoff: the pause between attempts starts at FIRST_PAUSE_MS, and doubles up to MAX_PAUSE_MS. */
 const FIRST_PAUSE_MS = 10;
 const MAX_PAUSE_MS = 160;
 
@@ -44,15 +44,15 @@ export class BoundedHandle extends Handle {
     return this.calls.promised(() => {
       const { timeoutMs, ...writeOptions } = checkWriteOptions(options, RIGHTS_OPTIONS) ?? {};
       const send = (): Promise<void> => this.calls.send(code, options && writeOptions, n);
-      // A transaction is repeated as a whole, so its single writes are not.
+      // Inside a transaction (`isCollected`), do not retry this write, because the whole transaction is retried.
       return this.calls.isCollected ? send() : retryWhileRightsLack(timeoutMs, send);
     });
   }
 }
 
 /**
- * Repeats a write that lacks rights, until the time is over. Errors: those of the write; BAD_ARGUMENT.
- * @param timeoutMs how long to repeat it; 2,000 by default
+ * Calls `send`, and retries while it rejects with INSUFFICIENT_RIGHTS. Errors: those of `send`; BAD_ARGUMENT.
+ * @param timeoutMs how long to keep retrying; 2,000 by default
  */
 export function retryWhileRightsLack<R>(
   timeoutMs: number | undefined = DEFAULT_RIGHTS_MS,
@@ -61,11 +61,11 @@ export function retryWhileRightsLack<R>(
   // Timers accept less than 2^31 milliseconds. The negation also refuses NaN.
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0 && timeoutMs < 2 ** 31))
     throw wrongArgument('timeoutMs must be a number of milliseconds', timeoutMs);
-  return repeatUntil(send, performance.now() + timeoutMs);
+  return retryUntil(send, performance.now() + timeoutMs);
 }
 
 /** @param deadline a time of `performance.now()` */
-async function repeatUntil<R>(send: () => Promise<R>, deadline: number): Promise<R> {
+async function retryUntil<R>(send: () => Promise<R>, deadline: number): Promise<R> {
   for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(2 * pause, MAX_PAUSE_MS)) {
     try {
       return await send();

@@ -33,6 +33,7 @@ export interface WriteAtOptions extends KeyWriteOptions {
   readonly at?: number | undefined;
 }
 
+// The option names that each kind of call accepts. `checkWriteOptions` refuses all other names.
 const CALL_OPTIONS: Readonly<Record<keyof CallOptions, true>> = { timeout: true, signal: true };
 export const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = { ...CALL_OPTIONS, durable: true };
 export const KEY_WRITE_OPTIONS: Readonly<Record<keyof KeyWriteOptions, true>> = {
@@ -60,7 +61,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   checkTimeout('timeout', copy.timeout);
   checkSignal(copy.signal);
   if (copy.durable !== undefined) checkDurability(copy.durable);
-  // Called only to check `ttl` and `expireAt`. The node computes the time.
+  // Validate `ttl` and `expireAt`, but discard the result, because the node computes the expiry time.
   checkExpiry(copy as ExpiryOptions);
   return copy;
 }
@@ -84,7 +85,7 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | unde
   try {
     if (typeof signal.addEventListener === 'function' && typeof signal.aborted === 'boolean') return signal;
   } catch {
-    // Reading a property of null or of a revoked proxy throws.
+    // `signal` is null or a revoked proxy. Fall through to the error below.
   }
   throw wrongArgument('signal must be an AbortSignal', signal);
 }
@@ -132,14 +133,14 @@ export function isFulfilledWithin(limits: CallOptions, promise: Promise<unknown>
 }
 
 /**
- * Returns a rejected promise. The stack of its error leads to the application's `await`, although the error arises in
- * an event handler. Successful calls pay nothing for this.
+ * Returns a promise that rejects with an error whose stack trace includes the application's `await`. An error created
+ * directly in a socket or timer callback would lack that line. Successful calls pay nothing for this.
  *
- * Resolve the promise of the call with the returned promise. The error is created only afterwards, and V8 then adds the
- * functions that await the call to its stack.
+ * The caller must resolve the application's promise with the returned promise. The error is created only after the two
+ * are chained, so that V8 can follow the chain and add the awaiting functions to the async stack trace.
  */
 export async function rejectLater(createError: () => MerganserError): Promise<never> {
-  // Waits for two rounds of the microtask queue, after which the promise of the call follows the returned one.
+  // Wait two microtask rounds, until the application's promise is chained to the returned promise.
   await Promise.resolve();
   await Promise.resolve();
   throw createError();

@@ -17,7 +17,7 @@ export interface TimedSession {
   unanswered(): Call[];
   /** Whether a node has accepted the session on the current connection. */
   isConnected(): boolean;
-  /** Why calls are not sent. */
+  /** Explains why queued calls have not been sent, for the error message. */
   whyUnsent(): string;
   /** Removes a call from the session, after it was rejected. */
   cancel(call: Call): void;
@@ -47,14 +47,15 @@ export class CallTimeouts {
     clearTimeout(this.#timer);
   }
 
+  /** Rejects the overdue calls, and sets the timer for the earliest deadline of the remaining calls. */
   #check(): void {
     const now = performance.now();
     const calls = this.#session.unanswered().filter(({ isCancelled }) => !isCancelled);
-    const late = calls.filter(({ calledAt, timeout }) => calledAt + timeout <= now);
+    const overdue = calls.filter(({ calledAt, timeout }) => calledAt + timeout <= now);
     const isConnected = this.#session.isConnected();
     const whyUnsent = this.#session.whyUnsent();
-    rejectAll(late, 'TIMEOUT', (call) => timeoutMessage(call, isConnected, whyUnsent));
-    for (const call of late) this.#session.cancel(call);
+    rejectAll(overdue, 'TIMEOUT', (call) => timeoutMessage(call, isConnected, whyUnsent));
+    for (const call of overdue) this.#session.cancel(call);
     this.#checkAt = Number.POSITIVE_INFINITY;
     for (const call of calls) if (!call.isCancelled) this.watch(call);
   }

@@ -55,9 +55,9 @@ export class Calls {
     }
   }
 
-  /** Checks the options, and sends a write. @param code the method's number in `Op`, here and below */
+  /** Checks the options, and sends a write. In all methods of this class, `code` is an operation code from `Op`. */
   write<T = void>(code: number, options: KeyWriteOptions | undefined, ...operands: unknown[]): Promise<T> {
-    // The writes of shares are those of gauges and presences, which cannot expire.
+    // Gauges and presences (`isShare`) cannot expire, so their writes accept neither `ttl` nor `expireAt`.
     const knownOptions: Readonly<Record<string, true>> = isShare(code) ? WRITE_OPTIONS : KEY_WRITE_OPTIONS;
     return this.promised(() => this.send(code, checkWriteOptions(options, knownOptions), ...operands));
   }
@@ -74,7 +74,7 @@ export class Calls {
     });
   }
 
-  /** A read of the store whose operand is a key. */
+  /** Sends a store-level read that takes a key as its operand, such as `ttl`. An invalid key becomes a rejection. */
   readOfKey<T>(code: number, options: CallOptions | undefined, key: string): Promise<T> {
     return this.promised(() => this.read(code, options, checkKey(key)));
   }
@@ -103,12 +103,15 @@ export function withCallerErrors<T>(call: () => T): T {
   }
 }
 
-/** Handles a rejection whose error arose elsewhere. The new stack leads to the `await` of the application. */
+/** A rejection handler that rethrows the error with a new stack trace, which includes the application's `await`. */
 export function throwWithNewStack(error: unknown): never {
   throw error instanceof MerganserError ? error.withNewStack() : error;
 }
 
-/** An error that is no `MerganserError` comes from the caller's own code: a getter or a proxy among the arguments. */
+/**
+ * Returns a `MerganserError` with the caller's stack. Errors of other classes become BAD_ARGUMENT, because they come
+ * from the application's own code: a getter or a proxy among the arguments has thrown.
+ */
 function toCallerError(error: unknown): MerganserError {
   return error instanceof MerganserError
     ? error.withNewStack()
@@ -116,8 +119,8 @@ function toCallerError(error: unknown): MerganserError {
 }
 
 /**
- * Resolves with whether the key or document of a write existed. Nodes answer NOT_FOUND instead of `false`, because they
- * keep each answer for a reconnect, and an error takes less memory there than a result.
+ * Resolves with true if the write succeeds, and with false if it fails with NOT_FOUND. A node reports a missing key as
+ * an error to save memory: it keeps each answer in case of a reconnect, and errors are smaller there than results.
  */
 export async function whetherExisted(write: Promise<unknown>): Promise<boolean> {
   try {

@@ -4,7 +4,7 @@ import { describeValue, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { withCallerErrors } from './calls.js';
 
-/** Returns each URL once. Errors: BAD_ARGUMENT. */
+/** Returns the URLs of the addresses, without duplicates. Errors: BAD_ARGUMENT. */
 export function clientUrls(addresses: readonly string[]): string[] {
   return withCallerErrors(() => {
     if (Array.isArray(addresses) && addresses.length > 0) return [...new Set(addresses.map(clientUrl))];
@@ -12,7 +12,7 @@ export function clientUrls(addresses: readonly string[]): string[] {
   });
 }
 
-/** Like `clientUrls`, for addresses that it has accepted. Those without a scheme get `wss`. */
+/** Like `clientUrls`, but the default scheme is `wss`. The addresses must already have passed `clientUrls`. */
 export function encryptedClientUrls(addresses: readonly string[]): string[] {
   return clientUrls(addresses.map((address) => withScheme(address, 'wss')));
 }

@@ -1,6 +1,10 @@
 /**
  * Collections from the client's point of view: the methods of the store's collections, with promises. A document is a
  * map, so reading one is a read of that map. Queries are answered by the node.
+ *
+ * A *policy* defines the indexes, the expiry and the backing store of a collection. If the application opens a
+ * collection with a policy, the client *declares* it to the node, in a write that precedes the collection's other
+ * calls. If the node refuses the declaration, for example because it conflicts with the stored policy, they fail too.
  */
 import { checkFunction, checkOptions, isPlainObject, withoutUndefined, wrongArgument } from '../base/argument.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
@@ -46,20 +50,23 @@ export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<R
 
 const POLICY_OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce: true } as const;
-/** Hexadecimal digits after the time: 64 random bits. */
+/** The length of the random part of a new id: 16 hexadecimal digits, or 64 bits. */
 const RANDOM_CHARACTERS = 16;
 
-/** The timestamp in the last id of `add`. */
+/** The timestamp of the last id that `add` has created. It keeps ids ascending, even within one millisecond. */
 let lastTimestamp = 0;
 
-/** The writes of a collection, which a transaction has as well. */
+/** The write methods of a collection. They form a class of their own, because a transaction offers only these. */
 export class CollectionWrites<T extends object> {
   readonly name: string;
   protected readonly calls: Calls;
-  /** The declaration of a policy on which the next writes and subscriptions depend (`Target.declaration`). */
+  /**
+   * The promise of the write that declares the policy. `Collection` sets it, and `dependentCalls` attaches it to later
+   * calls. Undefined without a policy, and after `configure`.
+   */
   protected declaration: Promise<void> | undefined;
 
-  /** Errors: BAD_KEY. @param calls their target is the store as a whole */
+  /** Errors: BAD_KEY. @param calls sends operations on the store as a whole, not on one key */
   constructor(calls: Calls, name: string) {
     this.calls = calls;
     this.name = checkCollectionName(name);
@@ -91,16 +98,20 @@ export class CollectionWrites<T extends object> {
     return this.promised(() => whetherExisted(this.document(id).send(Op.store.delete, checkWriteOptions(options))));
   }
 
+  /** Runs the body of a write method, and turns a thrown error into a rejection. */
   protected promised<R>(call: () => Promise<R>): Promise<R> {
     return this.calls.promised(call);
   }
 
-  /** Errors: BAD_KEY. */
+  /** The key under which a document is stored. Errors: BAD_KEY. */
   protected keyOf(id: string): string {
     return documentKey(documentPrefix(this.name), id);
   }
 
-  /** Throws instead of rejecting: here the caller's line is too far away for the stack of an error. */
+  /**
+   * Sends a write to a document. Invalid arguments throw, and the public method's `promised` turns that into a
+   * rejection. Doing so here would lose the application's line from the stack trace, whose depth is limited.
+   */
   protected write(code: number, id: string, options: KeyWriteOptions | undefined, operand: object): Promise<void> {
     return this.document(id).send(code, checkWriteOptions(options, KEY_WRITE_OPTIONS), operand);
   }
@@ -110,7 +121,10 @@ export class CollectionWrites<T extends object> {
     return this.dependentCalls(anyTypeTarget(this.keyOf(id)));
   }
 
-  /** The calls for a new target. Its writes and subscriptions fail if the node refuses the policy. */
+  /**
+   * Returns a `Calls` whose writes and subscriptions fail if the node refuses the policy.
+   * @param target is modified, so it must not be shared
+   */
   protected dependentCalls(target: Target): Calls {
     target.declaration = this.declaration;
     return this.calls.on(target);
@@ -155,7 +169,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return this.promised(async () => {
       const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
       const given = copyOf(changes);
-      // A validator needs the whole document.
+      // Read the document first, because a schema can validate only a whole document.
       const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
       return super.update(id, validateChanges(schema, this.keyOf(id), document, given), checked);
@@ -164,10 +178,13 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
   async add(doc: T | Input, options?: KeyWriteOptions): Promise<string> {
-    // Recovers from a clock that was ahead. A web page does so when it is loaded again.
+    // If the clock was far ahead and has been corrected, stop creating ids in the future. The browser build (`IN_PAGE`)
+    // omits this check, because a reload of the page resets `lastTimestamp`.
     if (!IN_PAGE && isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
     lastTimestamp = Math.max(lastTimestamp + 1, toTimestamp(Date.now()));
     let id = newIdOf(lastTimestamp, randomId().slice(0, RANDOM_CHARACTERS));
+    // Extend the id so that it hashes to a partition of the connected node. That node can then serve `take` for the
+    // document without contacting other nodes.
     if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
     await this.set(id, doc, options);
     return id;
@@ -179,8 +196,8 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   /**
-   * The document with these values in a unique index, or undefined: `findUnique({ email })`. Of duplicates, the one with
-   * the smallest id.
+   * The document with these values in a unique index, or undefined: `findUnique({ email })`. If there are duplicates,
+   * returns the document with the smallest id.
    */
   findUnique(values: UniqueValues<T>, options?: CallOptions): Promise<Entry<T> | undefined> {
     return this.#read(Op.store.findUnique, () => ({ query: toSentQuery({ where: values }) }), options);
@@ -199,13 +216,15 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
         timeoutMs = DEFAULT_RIGHTS_MS,
         ...writeOptions
       } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
-      // With `set: undefined`, the caller hardly means to delete the document, so `setAndRemoved` refuses it.
-      const isKept = 'set' in (options ?? {});
+      // Test for the property, not its value. `set: undefined` is probably a mistake and must not delete the document,
+      // so it is passed to `setAndRemoved`, which throws.
+      const keepsDocument = 'set' in (options ?? {});
       const send = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
-        const fields = isKept ? setAndRemoved(changes as object) : {};
-        // By this, the node recognises repeated attempts. An invalid timeout is refused below.
+        const fields = keepsDocument ? setAndRemoved(changes as object) : {};
+        // `waiter` is [id, timeout]. The node recognises retries of this call by the id. `>>> 0` makes any timeout an
+        // integer that can be encoded; `retryWhileRightsLack` refuses an invalid timeout below.
         const waiter = [Math.random(), timeoutMs >>> 0];
-        // Encoded once, because the caller may change its objects between two attempts.
+        // Encode the operand only once, because the caller may change its objects between two attempts.
         const operand = toOperand(
           withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, waiter, ...fields }),
         );
@@ -214,17 +233,19 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
           calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
         );
         if (IN_PAGE || timeoutMs === 0) return taken;
-        // The node may still be waiting for the first document, so a last attempt asks for any.
+        // To keep the order, the node may have waited all this time for another node to hand over the first match. So
+        // try once more with a waiter timeout of 0, which accepts any matching document that is available.
         return taken.catch((error: unknown) => {
           if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
-          const last = { ...((operand as EncodedValue).decode() as object), waiter: [waiter[0], 0] };
-          return calls.send(Op.store.take, writeOptions, toOperand(last));
+          const withoutWaiting = { ...((operand as EncodedValue).decode() as object), waiter: [waiter[0], 0] };
+          return calls.send(Op.store.take, writeOptions, toOperand(withoutWaiting));
         });
       };
       const schema = this.#schema;
       if (schema === undefined || set === undefined) return send(query, set);
       const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
-      // A validator needs a whole document, so the changes are checked with the first one that could be taken.
+      // A schema can validate only a whole document, so check the changes against the first match. The final `true`
+      // tolerates existing faults in its other fields, so that an invalid document does not block a queue.
       return this.find({ ...conditions, limit: 1 }, { timeout: options?.timeout, signal: options?.signal }).then(
         ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given, true)),
       );
@@ -246,7 +267,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     );
   }
 
-  /** How the node answers a query: the index that it uses, and how many documents it reads in vain. */
+  /** How the node answers a query: the index that it uses, and how many documents it reads that do not match. */
   explain(query: Query<T>, options?: CallOptions): Promise<Explanation> {
     return this.#read(Op.store.explain, () => ({ query: toSentQuery(query) }), options);
   }
@@ -277,7 +298,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return this.promised(() => {
       const checked = checkWriteOptions(options);
       const operand = this.#policyOperand(policy, replaces);
-      // Later writes follow the new policy, even if the node refuses the declared one.
+      // Later writes depend on the new policy only, so a refusal of the earlier declaration must not fail them.
       this.declaration = undefined;
       return this.calls.send(Op.store.declareCollection, checked, operand);
     });
@@ -333,8 +354,9 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   /**
-   * Errors become rejections. A write has the result that the node reports, so it never rejects after it was executed.
-   * If the node has refused the policy, it refuses the write as well.
+   * Declares the policy before each write, if necessary. Unlike `#withPolicy`, this ignores the outcome of the
+   * declaration, so that a write never rejects after it was executed. If the node has refused the policy, it refuses
+   * the write as well.
    */
   protected override promised<R>(call: () => Promise<R>): Promise<R> {
     void this.#declare();
@@ -348,9 +370,10 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   /**
-   * Declares the policy, unless that was done or is under way. The declaration has no timeout, because no node may be
-   * reachable when a program opens its collections. It waits for no other region, because reads wait for it: so it
-   * is answered before them, within their own timeouts.
+   * Sends the declaration, unless it has succeeded or is in flight. Returns its promise; undefined without a policy.
+   *
+   * The declaration has no timeout, because a program may open its collections while all nodes are unreachable. It uses
+   * `durable: 0`, because reads await it: waiting for another region could delay them beyond their own timeouts.
    */
   #declare(): Promise<void> | undefined {
     if (this.#policy !== undefined && this.#declared === undefined) {
@@ -361,8 +384,9 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return this.#declared;
   }
 
+  /** Sends a read of this collection. `operand` is a function, so that errors in building it become rejections. */
   #read<R>(code: number, operand: () => object, options: CallOptions | undefined): Promise<R> {
-    // Checked here, for the same reason as in `write`.
+    // `calls.read` checks the options too, but at that depth the stack trace would not reach the application's line.
     return this.#withPolicy(() =>
       this.calls.read(code, checkCallOptions(options), toOperand(toSentSelection({ ...operand(), name: this.name }))),
     );
@@ -371,7 +395,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
   #policyOperand(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
-    // Infinity has no encoding.
+    // Send an infinite `ttl` as null, because Infinity cannot be encoded.
     return toOperand(
       toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),
     );
@@ -384,12 +408,13 @@ refuseSecondOptions(Collection);
 /** The names and values of a document's fields, which nodes list in no particular order. */
 type Fields = [string, FieldValue][];
 
+/** Builds a document from the fields of its map. A map without fields means that the document does not exist. */
 function documentOf<T>(fields: Fields): Readonly<T> | undefined {
   if (fields.length === 0) return undefined;
   return Object.fromEntries(sortByName(fields)) as T;
 }
 
-/** The fields that have a value, as in JSON. Errors: BAD_ARGUMENT. */
+/** Omits the fields that are undefined, as JSON does. Errors: BAD_ARGUMENT. */
 function definedFields(fields: unknown): Readonly<Record<string, unknown>> {
   if (isPlainObject(fields)) return withoutUndefined(fields);
   throw wrongArgument('the fields must be a plain object', fields);
@@ -401,6 +426,7 @@ function setAndRemoved(changes: object): { readonly set: object; readonly remove
   return { set, remove: Object.keys(changes).filter((field) => !Object.hasOwn(set, checkElement(field))) };
 }
 
+/** The documents that were removed, added or changed. They are copied, so that a watcher cannot modify `now`. */
 function differences<T>(before: ReadonlyMap<string, T>, now: ReadonlyMap<string, T>): Change<T>[] {
   const changes: Change<T>[] = [];
   for (const id of before.keys()) if (!now.has(id)) changes.push({ id, doc: undefined });

@@ -65,7 +65,7 @@ export interface ConnectOptions {
   /** Cancels the attempt to connect. Has no effect on an established connection. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The client requests a sign of life if the connection is silent for this many milliseconds, or for one second while
+   * The client sends a ping if the connection is silent for this many milliseconds, or for one second while
    * calls wait. Without an answer within half that time, it reconnects. 5,000 by default, Infinity for never.
    */
   readonly heartbeat?: number;
@@ -102,7 +102,7 @@ export function resolveConnectOptions(options: ConnectOptions): Settings {
   checkSignal(signal);
   if (read !== 'local' && read !== 'session') throw wrongArgument("read must be 'local' or 'session'", read);
   checkBoolean('exactlyOnce', exactlyOnce);
-  // The errors contain neither the token nor the session, which are secrets.
+  // Avoid `wrongArgument` in the next two checks: it quotes the value, and tokens and session names are secrets.
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
     throw new MerganserError('BAD_ARGUMENT', `token is a string or a function, not ${typeof token}`);
   if (session !== undefined && (typeof session !== 'string' || !isSessionId(session)))

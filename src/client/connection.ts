@@ -1,6 +1,6 @@
 /**
  * Keeps a session connected. When an attempt fails, or the connection ends or falls silent (heartbeat.ts), the client
- * tries again after a pause. It gives up only after an error that every further attempt would meet as well.
+ * tries again after a pause. It gives up only after a permanent error, which no retry can fix.
  *
  * If a much nearer node answers (nearer-node.ts), the session moves there between two calls. It leaves its node only
  * after a *probe* has shown that the nearer one accepts the access token, and has the same data.
@@ -18,7 +18,7 @@ import type { Session } from './session.js';
 import type { Socket } from './socket.js';
 
 export interface ConnectionEvents {
-  /** @param missing number of answered writes that the node does not show */
+  /** @param missing number of acknowledged writes of this session that the node lacks */
   connected(url: string, welcome: Welcome, missing: number): void;
   disconnected(reason: string): void;
   reconnecting(url: string, attempt: number, delayMs: number): void;
@@ -27,18 +27,18 @@ export interface ConnectionEvents {
 }
 
 /**
- * What the connection does:
+ * The states of the connection:
  *
- *   new        nothing, because the client has not been used
+ *   new        the client has not been used yet
  *   dialling   looks for a node that answers (dial.ts)
  *   greeted    has an open socket on which a node has sent its greeting, and sends HELLO
- *   accepted   the node has welcomed the session. Only now, requests are sent
+ *   accepted   the node has welcomed the session. Requests are sent only in this state
  *   pausing    waits for the next attempt
- *   stopped    nothing more
+ *   stopped    closed for good
  */
 type State = 'new' | 'dialling' | 'greeted' | 'accepted' | 'pausing' | 'stopped';
 
-/** If a node closes the connection with one of these errors, the client ends: the next attempt would meet it again. */
+/** Permanent errors: if a node closes the connection with one of them, the client ends without a retry. */
 const FATAL_CODES: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
   'SESSION_TAKEN',
@@ -52,13 +52,13 @@ const FATAL_CODES: ReadonlySet<string> = new Set([
 /** If the attempts at all addresses fail with these errors, the client ends. */
 const REFUSAL_CODES: ReadonlySet<string> = new Set(['ORIGIN_REFUSED', 'HOST_REFUSED', 'BAD_ARGUMENT']);
 /**
- * Replaces REFUSAL_CODES for a client that has never been connected. For other clients, the three further errors may be
- * temporary: a proxy can answer instead of the node for a while.
+ * Replaces REFUSAL_CODES for a client that has never been connected. Once a client has been connected, the three
+ * additional errors count as transient, because a proxy can answer in place of the node for a while.
  */
 const FIRST_REFUSAL_CODES: ReadonlySet<string> = new Set([
   ...REFUSAL_CODES,
   'NOT_A_NODE',
-  // Browsers hide these causes.
+  // The browser build (`IN_PAGE`) omits these codes, because browsers do not reveal why a connection failed.
   ...(IN_PAGE ? [] : ['BAD_CERTIFICATE', 'TLS_REQUIRED']),
 ]);
 
@@ -78,19 +78,23 @@ export class Connection {
   readonly #heartbeat: Heartbeat;
   readonly #nearer: NearerNode;
   #state: State = 'new';
+  /** The search for a node, during the state `dialling`. */
   #dial: Dial | undefined;
   #socket: Socket | undefined;
   /** Parts of a large message that has not arrived completely. */
   #parts: Uint8Array[] = [];
   /** The address of the connection, or the one that the next attempt begins with. */
   #url: string;
-  /** The address that a planned move has left, until the nearer node has accepted the session. */
+  /** During a move to a nearer node: the previous URL, to fall back to. Cleared when the move succeeds or fails. */
   #formerUrl: string | undefined;
   /** The furthest state that any attempt of this client has reached. */
   #furthestState: 'new' | 'greeted' | 'accepted' = 'new';
   /** Number of attempts since a node last accepted the session. */
   #failures = 0;
-  /** Whether a connection has ended before its welcome. If it has sent HELLO, that may still displace a later one. */
+  /**
+   * Whether a connection has ended before its welcome. Its HELLO may still reach the node late and take over the
+   * session, in which case the node closes this client's newer connection with SESSION_TAKEN.
+   */
   #hasAbandonedHello = false;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #roomTimer: ReturnType<typeof setTimeout> | undefined;
@@ -144,7 +148,7 @@ export class Connection {
     this.#session.detach();
   }
 
-  /** Flushes the session again soon, when the socket may have room. */
+  /** Backpressure: the session calls this when the socket's buffer is full, to retry the flush after a short delay. */
   waitForRoom(): void {
     this.#roomTimer ??= setTimeout(() => {
       this.#roomTimer = undefined;
@@ -152,7 +156,7 @@ export class Connection {
     }, ROOM_CHECK_MS);
   }
 
-  /** Called when the node has accepted the session. @param missing number of answered writes that it does not show */
+  /** Called when the node has accepted the session. @param missing number of acknowledged writes that the node lacks */
   welcomed(welcome: Welcome, missing: number): void {
     this.#state = this.#furthestState = 'accepted';
     this.#failures = 0;
@@ -161,12 +165,13 @@ export class Connection {
     this.#events.connected(this.#url, welcome, missing);
   }
 
-  /** Records the error with which the node closes the connection. */
+  /** Called with the error that a node sends before it closes the connection. Ends the client if it is permanent. */
   refused(error: MerganserError): void {
     this.#problem = `${error.code}: ${error.message}`;
-    // No refusal of a planned move ends the client, because it can return to its former node.
+    // During a move to a nearer node, no error is fatal, because the client can return to its former node.
     if (this.#formerUrl !== undefined) return;
-    // Only once, because two clones of a process would otherwise displace each other for ever.
+    // This client's own late HELLO may have caused SESSION_TAKEN, so ignore the error and reconnect. Do so only once:
+    // two clones of a process share a session id, and would otherwise take the session from each other for ever.
     if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return void (this.#hasAbandonedHello = false);
     // If the option `token` is a function, it may return a valid token next time.
     const isTokenRefusedForGood = error.code === 'NOT_AUTHENTICATED' && typeof this.#settings.token !== 'function';
@@ -179,6 +184,7 @@ export class Connection {
     this.#events.failed(error);
   }
 
+  /** Adopts a socket on which a node has sent its greeting, and begins the handshake of the session. */
   #useSocket(url: string, socket: Socket): void {
     this.#dial = undefined;
     this.#problem = `${url} has not accepted the session yet`;
@@ -201,10 +207,11 @@ export class Connection {
     // The connection may end or be replaced meanwhile. `stop` changes only the state, not `#socket`.
     const isCurrent = (): boolean => this.#socket === oldSocket && this.#state === 'accepted';
     const token = this.#accessToken();
-    const passes = async (pauses: boolean): Promise<boolean> =>
-      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pauses));
-    // The session continues during the first probe, so a node that is cut off from the others delays no call.
-    if ((await passes(false)) && (await passes(true)) && isCurrent()) {
+    const probeSucceeds = async (pausesSession: boolean): Promise<boolean> =>
+      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pausesSession));
+    // Probe twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
+    // delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
+    if ((await probeSucceeds(false)) && (await probeSucceeds(true)) && isCurrent()) {
       oldSocket.ignore();
       oldSocket.close();
       this.#session.detach();
@@ -218,11 +225,16 @@ export class Connection {
     this.#nearer.scheduleSearch();
   }
 
-  /** Fulfils if the session could continue on this socket (`ClientHello.probe`). If not, it rejects or hangs. */
-  async #probe(socket: Socket, token: Promise<string | undefined>, pauses: boolean): Promise<void> {
-    const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pauses), token]);
+  /**
+   * Sends a probe: a HELLO that opens no session. It carries a session token, which stands for the data that the
+   * current node shows. Resolves once the probed node has accepted the access token and has that data. Otherwise the
+   * promise rejects or never settles, so the caller must apply a timeout.
+   */
+  async #probe(socket: Socket, token: Promise<string | undefined>, pausesSession: boolean): Promise<void> {
+    const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pausesSession), token]);
     return new Promise((resolve, reject) => {
       if (sessionToken === undefined) return reject();
+      // `readGreeting` returns the node's error, or undefined if the node is ready.
       socket.events = { received: (bytes) => (readGreeting(bytes) ? reject() : resolve()), closed: reject };
       socket.send(this.#session.hello(accessToken, sessionToken));
     });
@@ -247,9 +259,9 @@ export class Connection {
   #unreachable(errors: readonly MerganserError[]): void {
     this.#problem = this.lastProblem;
     this.#dial = undefined;
-    const finalCodes = this.#furthestState === 'accepted' ? REFUSAL_CODES : FIRST_REFUSAL_CODES;
+    const permanentCodes = this.#furthestState === 'accepted' ? REFUSAL_CODES : FIRST_REFUSAL_CODES;
     const [first] = errors;
-    if (first !== undefined && errors.every(({ code }) => finalCodes.has(code)))
+    if (first !== undefined && errors.every(({ code }) => permanentCodes.has(code)))
       this.#fail(new MerganserError(first.code, this.#problem));
     else this.#pause();
   }
@@ -276,6 +288,7 @@ export class Connection {
     this.#closed(reason);
   }
 
+  /** Cleans up after the connection has ended, chooses the URL to try first, and schedules the next attempt. */
   #closed(reason: string): void {
     this.#heartbeat.stop();
     this.#nearer.stop();
@@ -289,19 +302,20 @@ export class Connection {
       // This node has not accepted the session, so another address gets the head start.
       this.#url = formerUrl ?? (this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string);
     }
+    // The application still considers itself connected during a move, so a failed move counts as a disconnect too.
     const wasConnected = this.#state === 'accepted' || (this.#state === 'greeted' && formerUrl !== undefined);
     if (wasConnected) this.#events.disconnected(reason);
     this.#pause();
   }
 
-  /** Waits before the next attempt. */
+  /** Schedules the next attempt, with exponential backoff. */
   #pause(): void {
     if (this.#state === 'stopped') return;
     if (this.#state !== 'accepted') this.#failures += 1;
     this.#state = 'pausing';
     const delayMs = backoffMs(this.#failures);
     this.#retryTimer = setTimeout(() => this.#connect(), delayMs);
-    // Last, because a listener may close the client.
+    // Emit the event last, because a listener may close the client, which must cancel the timer above.
     this.#events.reconnecting(this.#url, this.#failures + 1, delayMs);
   }
 }

@@ -63,8 +63,9 @@ export interface DatabaseStatus {
   /** Number of operations without an answer. */
   readonly queued: number;
   readonly subscriptions: number;
-  /** The number of the last write, and of the last one up to which all are answered. */
+  /** The number of the last write. A session numbers its writes from 1. */
   readonly lastWrite: number;
+  /** All writes up to this number are answered. */
   readonly ackedWrite: number;
 }
 
@@ -76,18 +77,20 @@ const EVENTS: Readonly<Record<keyof DatabaseEvents & string, true>> = {
 };
 /** Default time that `close` waits for answers. */
 const CLOSE_MS = 5_000;
-/** The most handles and collections that are kept for later calls. */
+/** The size limit of each cache of handles or collections. */
 const MAX_HANDLES = 65_536;
 
 /** A connection to the store. It returns a handle for each key, and reconnects by itself until it is closed. */
 export class Database extends KeyWrites {
   readonly #emitter = new Emitter<DatabaseEvents>((name, error) => {
+    // A listener has thrown. Report that as an `error` event, unless this would call the same listener again.
     if (name === 'error') throwLater(error);
     else this.#reportError(error);
   });
   protected override readonly calls: Calls;
   readonly #session: Session;
   readonly #connection: Connection;
+  /** The timeout and the abort signal of `start`. */
   readonly #connectLimits: CallOptions;
   /** Handles by type, then by key and options. */
   readonly #handles = new Map<TypeName, Map<string, Handle>>();
@@ -103,7 +106,7 @@ export class Database extends KeyWrites {
     super();
     let addresses = clientUrls(urls);
     const settings = resolveConnectOptions(options);
-    // With `ca`, the caller expects that the client verifies the node before it sends the token.
+    // With `ca`, default to TLS, because the caller expects the node to be verified before it receives the token.
     if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);
     this.#session = new Session(settings, {
       welcomed: (welcome, missing) => this.#connection.welcomed(welcome, missing),
@@ -189,7 +192,7 @@ export class Database extends KeyWrites {
    * Calls `work`, collects the writes that it makes on the handles of `tx`, and sends them together. The node executes
    * all of them or none, and other regions show all of them at once. Rejects with the error of a write; with
    * VERSION_CHANGED if a condition does not hold; with INSUFFICIENT_RIGHTS if no rights for a bounded counter arrive in
-   * time; with TRANSACTION_ASYNC if `work` returns a promise. Nothing was done then.
+   * time; with TRANSACTION_ASYNC if `work` returns a promise. In all these cases, no write is applied.
    */
   async transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<void> {
     const { conditions, timeoutMs, write } = checkTransactionOptions(options);
@@ -198,8 +201,9 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * Documents with indexes and queries. A policy is declared for all regions; calls reject with CONFIG_CONFLICT if the
-   * documents have another expiry. Errors: BAD_KEY, BAD_ARGUMENT.
+   * Opens a collection: documents with indexes and queries. A policy in the options (indexes, expiry, backing store)
+   * applies to all regions. Calls reject with CONFIG_CONFLICT if the collection already has a different expiry.
+   * Errors: BAD_KEY, BAD_ARGUMENT.
    */
   collection<T extends object = AnyDocument, Input = never>(
     name: string,
@@ -220,7 +224,7 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * A read-only view of this moment at the node: all reads from it belong together, while writes continue. The node
+   * A read-only view of this moment at the node: all reads from it are consistent, while writes continue. The node
    * keeps a snapshot until it is closed, for ten minutes at most, and keeps up to four snapshots. Reads of a snapshot
    * that has ended reject with SNAPSHOT_CLOSED, as they do after the connection has moved to another node.
    */
@@ -299,7 +303,7 @@ export class Database extends KeyWrites {
 
   /** Ends the client after an error that no further attempt can avoid. */
   #failed(error: MerganserError): void {
-    // A waiting `start` receives the error, otherwise the listeners do. Chosen before `#end` clears `#settleStart`.
+    // Reject a pending `start`, or else emit the error. Decide first, because `#end` clears `#settleStart`.
     const report = this.#settleStart ?? ((): void => this.#reportError(error));
     this.#end(error);
     report(error);
@@ -313,8 +317,8 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * Reports an error. Without a listener it is thrown outside all calls, so that it is neither lost nor caught by
-   * accident.
+   * Emits an `error` event. If there is no listener, the error becomes an uncaught exception, so that it is neither
+   * lost nor caught by accident.
    */
   #reportError(error: Error): void {
     if (!this.#emitter.emit('error', error)) throwLater(error);

@@ -1,8 +1,8 @@
 /**
  * Finds the nearest node that serves this client: it tries all addresses at once, and uses the first one that sends a
- * greeting. An address that fails is tried again while others hang, so these delay nothing but the report that all have
- * failed. If the session was at one of the addresses before, that one gets a head start, because other nodes may not
- * have the last writes of the session yet.
+ * greeting. Each address is retried on its own, so an address that hangs does not hold up the others. The search fails
+ * once every address has failed at least once. If the session was at one of the addresses before, that address gets a
+ * head start, because other nodes may not have the last writes of the session yet.
  *
  * Example: node A greets the client after 40 ms, B after 10 ms, and C does not answer. The client stays at B and closes
  * the other connections. When the connection to B breaks, the client tries B first, and A and C a moment later.
@@ -37,7 +37,10 @@ export interface HeadStart {
 }
 
 export class Dial {
-  /** The given addresses, and those of further nodes behind their names (further-nodes.ts). */
+  /**
+   * The given URLs. If a host name resolves to several nodes, `#addFurther` adds an entry of the form `URL at IP` for
+   * each further node (further-nodes.ts).
+   */
   #urls: readonly string[];
   readonly #events: DialEvents;
   /** The attempts that are under way, by address. */
@@ -45,10 +48,12 @@ export class Dial {
   /** The last error of each address that has failed. */
   readonly #errors = new Map<string, MerganserError>();
   readonly #timers = new Set<ReturnType<typeof setTimeout>>();
+  /** The WebSocket implementation, loaded by `#start`. Unused in the browser build (`IN_PAGE`). */
   #platform: Platform | undefined;
+  /** Whether the search has succeeded, failed or been cancelled. */
   #isOver = false;
 
-  /** @param urls without duplicates */
+  /** Starts the search at once. @param urls without duplicates */
   constructor(urls: readonly string[], settings: Settings, headStart: HeadStart | undefined, events: DialEvents) {
     this.#urls = urls;
     this.#events = events;
@@ -73,7 +78,7 @@ export class Dial {
   async #start(settings: Settings, headStart: HeadStart | undefined): Promise<void> {
     const limitMs = Math.min(settings.connectTimeout, MAX_ATTEMPT_MS);
     this.#after(limitMs, () => this.#failAll(`no answer within ${limitMs} ms`));
-    // A page has nothing to load, but no event may occur before the constructor has returned.
+    // The browser build has nothing to load. It still awaits, so that no callback runs before the constructor returns.
     if (IN_PAGE) await Promise.resolve();
     else {
       try {
@@ -87,6 +92,7 @@ export class Dial {
     this.#try(headStart.url);
   }
 
+  /** Sets a timer that `stop` cancels. */
   #after(ms: number, work: () => void): void {
     if (this.#isOver) return;
     const timer = setTimeout(() => {
@@ -96,7 +102,7 @@ export class Dial {
     this.#timers.add(timer);
   }
 
-  /** Gives the reason to the addresses that have not failed yet, which ends all attempts. */
+  /** Fails the search, by recording `reason` as the error of every address that has no error yet. */
   #failAll(reason: string): void {
     for (const url of this.#urls) if (!this.#errors.has(url)) this.#noteError(url, reason, 'CONNECT_FAILED');
   }
@@ -106,7 +112,10 @@ export class Dial {
     for (const url of urls) if (!this.#opening.has(url) && !this.#errors.has(url)) this.#try(url);
   }
 
-  /** Tries further nodes one after the other, so that a healthy first node gets the only connection. */
+  /**
+   * Called when DNS returns further nodes for a host name. Their attempts are staggered, so that only one connection is
+   * opened if the first node is healthy.
+   */
   #addFurther(addresses: readonly string[]): void {
     this.#urls = [...new Set([...this.#urls, ...addresses])];
     for (const [i, address] of addresses.entries())
@@ -141,18 +150,19 @@ export class Dial {
         : openByName(this.#platform as Platform, url, events, (addresses) => this.#addFurther(addresses));
       this.#opening.set(url, socket);
     } catch (error) {
-      // For example, a page from an https address may not open a ws address.
+      // The WebSocket constructor has thrown, for example because an https page may not open a ws URL.
       failed(String(error), 'BAD_ARGUMENT');
     }
   }
 
-  /** Ends all attempts once each address has failed. */
+  /** Records the error of an address. Once every address has an error, stops the search and reports its failure. */
   #noteError(url: string, reason: string, code: MerganserError['code']): void {
     if (this.#isOver) return;
     this.#errors.set(url, new MerganserError(code, `${url}: ${reason}`));
     if (this.#errors.size < this.#urls.length) return;
     this.stop();
-    // A further address may be unreachable from here, which must not hide that the client is refused for good.
+    // Report only the errors of the given URLs. The client gives up if all reported errors are permanent, and an
+    // unreachable IP address from DNS must not hide such a refusal.
     this.#events.failed(
       IN_PAGE
         ? [...this.#errors.values()]

@@ -1,7 +1,8 @@
 /**
- * Finds further nodes behind the name in a URL, so that a frozen or starting one does not get every attempt. Each becomes
- * an address of its own for dial.ts, such as `ws://db:7400/client at 10.0.0.2`. Its socket still has the name, for the
- * certificate and the `Host` header. Only for Node.js: browsers hide the addresses of a name.
+ * A host name can resolve to several nodes. This module reports the nodes after the first one to dial.ts, so that a
+ * frozen or starting node does not receive every attempt. Each further node gets an address of the form
+ * `ws://db:7400/client at 10.0.0.2`. A socket for it connects to that IP address, but still uses the host name for the
+ * certificate check and the `Host` header. Only for Node.js, because browsers do not expose DNS results.
  */
 import { answerLookup, furtherAddresses, type IpAddress, type Lookup } from '../base/name-lookup.js';
 import type { Platform } from './platform.js';
@@ -14,7 +15,11 @@ export function withoutIpAddress(address: string): string {
   return address.split(AT)[0] as string;
 }
 
-/** Opens a socket to a URL, or to an address that `onFound` has received. Throws like `Socket`. */
+/**
+ * Opens a socket, and intercepts its DNS lookup. Throws like the constructor of `Socket`.
+ * @param address a URL, or `URL at IP`
+ * @param onFound receives the further nodes that the lookup finds, each as `URL at IP`
+ */
 export function openByName(
   platform: Platform,
   address: string,
@@ -26,7 +31,7 @@ export function openByName(
   const { dns } = ws;
   const [url = '', ip] = address.split(AT);
   const lookup: Lookup = (name, options, done) =>
-    // An IP address is its own result.
+    // Looking up an IP address returns just that address, which pins the socket to it.
     dns.lookup(ip ?? name, { ...options, all: true }, (error, found) => {
       if (error) return done(error, []);
       onFound(furtherAddresses(found as IpAddress[]).map((further) => url + AT + further.address));

@@ -19,11 +19,12 @@ export type OpenHandle = Readonly<Record<string, (...given: unknown[]) => Promis
 const Methods: new () => HandleMethods = Object as never;
 
 export abstract class HandleSource extends Methods {
-  /** Errors: BAD_KEY, KEY_TOO_LONG, BAD_ARGUMENT. */
+  /** Returns the handle of a key. All methods below delegate to it. Errors: BAD_KEY, KEY_TOO_LONG, BAD_ARGUMENT. */
   protected abstract handle(type: TypeName, key: string, options: object | undefined): Handle;
 
   static {
     refuseSecondOptions(HandleSource);
+    // Define one method per built-in type. The wrapper refuses a call with two option objects.
     for (const type of TYPE_NAMES) {
       const value = function open(this: HandleSource, key: string, options?: object): Handle {
         return this.handle(type, key, options);
@@ -39,7 +40,7 @@ export abstract class HandleSource extends Methods {
    * Errors: BAD_ARGUMENT (no such type), BAD_KEY, KEY_TOO_LONG.
    */
   open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): H {
-    // Throws for an unknown type.
+    // Validate the type: `tagOf` throws if it is unknown.
     tagOf(type);
     return this.handle(type, key, options) as H;
   }

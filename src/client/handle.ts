@@ -13,7 +13,7 @@ import { optionsAt } from './second-options.js';
 export type HandleClass = new (calls: Calls) => Handle;
 
 export class Handle {
-  // Only declared, because V8 takes a slow path to define a public field for objects of many subclasses.
+  // `declare` emits no field definition, which would be slow in V8 for a class with many subclasses.
   declare protected readonly calls: Calls;
 
   constructor(calls: Calls) {
@@ -33,7 +33,7 @@ export class Handle {
   static for(type: TypeName, Base: HandleClass): HandleClass {
     class TypeHandle extends Base {}
     const { writes = {}, reads = {}, live = {} } = methodsOf(type);
-    /** @param length the number of the method's parameters, options included */
+    /** Adds a method, unless `Base` has a handwritten version. @param length its arity, including the options */
     const defineMethod = (
       name: string,
       length: number,
@@ -42,6 +42,7 @@ export class Handle {
       if (!IN_PAGE) Object.defineProperty(value, 'length', { value: length });
       if (!(name in Base.prototype)) Object.defineProperty(TypeHandle.prototype, name, { value });
     };
+    // `takes` names the method's list of operands in `SHAPES`.
     for (const [name, { code, takes = 'none' }] of Object.entries({ ...writes, ...reads })) {
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 1, function call(...given) {
@@ -52,6 +53,7 @@ export class Handle {
           : this.calls.read(code, options, ...operands);
       });
     }
+    // `live` maps the name of each subscription method to the read that it repeats.
     for (const [name, readName] of Object.entries(live)) {
       const { code, takes = 'none' } = reads[readName] as Method;
       const { length: operandCount } = SHAPES[takes];

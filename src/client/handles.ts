@@ -53,6 +53,7 @@ export class CounterHandle extends Handle {
   #add(sign: 1 | -1, n = 1, options?: KeyWriteOptions): Promise<void> {
     return this.calls.promised(() => {
       const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
+      // A counter stores integers: with a scale of 2, the number 1.5 is sent as 150 units.
       const units = scale === 0 ? checkSafeInteger('n', n) : unitsOf(n, scale);
       return this.calls.send(Op.counter.increment, checkWriteOptions(options, KEY_WRITE_OPTIONS), sign * units);
     });
@@ -60,7 +61,8 @@ export class CounterHandle extends Handle {
 }
 
 export class MapHandle extends Handle {
-  // These methods are not `async`, which would keep their refusal within a transaction from ending it.
+  // These methods must not be `async`. Inside a transaction, a read throws synchronously to abort the transaction, and
+  // `async` would turn that exception into a rejection.
 
   /** Field names, sorted. */
   fields(options?: CallOptions): Promise<string[]> {
@@ -163,7 +165,7 @@ export class PresenceHandle extends Handle {
   }
 }
 
-/** Only the types differ from those of the store's handle. */
+/** A doc needs no handwritten class. This interface only refines the TypeScript types of its generated methods. */
 export interface DocHandle extends Handle {
   /** The doc as plain data: each root type by its name, with texts as strings. */
   json<T = Record<string, unknown>>(options?: CallOptions): Promise<T>;
@@ -171,7 +173,7 @@ export interface DocHandle extends Handle {
   subscribe<T = Record<string, unknown>>(listener: (json: T) => void, options?: CallOptions): Unsubscribe;
 }
 
-/** The number that stands for no limit, because Infinity cannot be sent. */
+/** Replaces Infinity, which cannot be sent, with the largest safe integer. */
 function finiteLimit(limit: number): number {
   return limit === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : limit;
 }
@@ -217,6 +219,7 @@ const HANDWRITTEN_CLASSES: {
   presence: PresenceHandle,
 };
 
+// Wrap the handwritten methods, so that they refuse a call with two option objects.
 for (const Class of Object.values(HANDWRITTEN_CLASSES)) refuseSecondOptions(Class);
 
 /** A cache of the results of `Handle.for`, by type. */

@@ -16,7 +16,7 @@ const MAX_PAUSE_MS = 500;
 const MAX_FACTOR = 32;
 
 export interface HeartbeatEvents {
-  /** Requests a sign of life. */
+  /** Sends a ping to the node. */
   ping(): void;
   /** The connection has been silent for so long that it must be abandoned. */
   silent(ms: number): void;
@@ -32,13 +32,14 @@ export class Heartbeat {
   readonly #pauseMs: number;
   readonly #events: HeartbeatEvents;
   #timer: ReturnType<typeof setInterval> | undefined;
+  /** When the current silence began. Like all times here, it is a value of `performance.now()`. */
   #receivedAt = 0;
-  /** When the last sign of life was requested; undefined if it has arrived. */
+  /** When the unanswered ping was sent; undefined if there is none. */
   #pingedAt: number | undefined;
   #checkedAt = 0;
   /** The unsent bytes at the last check. */
   #buffered = 0;
-  /** Factor for the time that the node may take to answer. */
+  /** Multiplies the ping timeout. It doubles with each abandoned connection, and an answer resets it to 1. */
   #timeoutFactor = 1;
 
   /** @param intervalMs Infinity disables the heartbeat */
@@ -60,13 +61,15 @@ export class Heartbeat {
     clearInterval(this.#timer);
   }
 
+  /** Call it for every message from the node. */
   noteReceived(): void {
     this.#receivedAt = performance.now();
   }
 
   #check(now: number): void {
     const buffered = this.#events.buffered();
-    // Silence does not count if this process was suspended or busy, or if the node is still reading unsent bytes.
+    // Restart the silence in two cases. If this check is very late, this process was suspended or busy, and could not
+    // receive. If the send buffer has shrunk, the node is still reading from the connection.
     const wasSuspended = now - this.#checkedAt > 2 * this.#pauseMs + BUSY_MS;
     if (wasSuspended || buffered < this.#buffered) this.#receivedAt = now;
     this.#checkedAt = now;

@@ -39,6 +39,7 @@ export abstract class KeyWrites extends HandleSource {
     return this.#write(key, options, (calls, checked) => calls.send(Op.store.expire, { ...checked, ...expiry() }));
   }
 
+  /** Checks the key and the options, and calls `send` with a `Calls` for that key. Errors become rejections. */
   #write<T>(
     key: string,
     options: WriteOptions | undefined,

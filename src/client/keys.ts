@@ -24,14 +24,14 @@ export async function listKeys(calls: Calls, prefix = '', options: KeysOptions =
   } = withCallerErrors(() => pageOptions(options, Number.POSITIVE_INFINITY));
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
   const keys: string[] = [];
-  const began = performance.now();
+  const startedAt = performance.now();
   for (let call = callOptions; ;) {
     const wanted = Math.min(PAGE_KEYS, limit - keys.length);
     const page = await calls.read<string[]>(Op.store.keys, call, prefix, keys.at(-1) ?? after, wanted);
     for (const key of page) keys.push(key);
     if (page.length < PAGE_KEYS || keys.length === limit) return keys;
-    // The timeout of a call holds for all its pages together.
+    // The timeout covers all pages together, so the next page gets only the remaining time.
     if (options.timeout !== undefined)
-      call = { ...call, timeout: Math.max(1, Math.ceil(options.timeout + began - performance.now())) };
+      call = { ...call, timeout: Math.max(1, Math.ceil(options.timeout + startedAt - performance.now())) };
   }
 }

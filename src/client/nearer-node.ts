@@ -25,6 +25,7 @@ export class NearerNode {
   readonly #onFound: (url: string, socket: Socket) => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #dial: Dial | undefined;
+  /** The URL of the node that the client uses. */
   #current = '';
   /** The address that answered first in the last search. */
   #fastest = '';
@@ -38,7 +39,7 @@ export class NearerNode {
     this.#onFound = onFound;
   }
 
-  /** @param current the address of the node that the client uses now */
+  /** Starts the periodic searches. Called whenever a node accepts the session. @param current the URL of that node */
   start(current: string): void {
     this.#current = this.#fastest = current;
     this.#factor = 1;
@@ -54,18 +55,19 @@ export class NearerNode {
   scheduleSearch(): void {
     const { recheck } = this.#settings;
     if (this.#urls.length === 1 || recheck === Number.POSITIVE_INFINITY) return;
-    // Random, so that the clients of a region do not return to it at the same moment.
+    // Add jitter, so that the clients of a recovered region do not all return at the same moment.
     const pause = recheck * this.#factor * (0.5 + Math.random());
     this.#factor = Math.min(2 * this.#factor, MAX_FACTOR);
     this.#timer = setTimeout(() => this.#search(), Math.min(pause, MAX_TIMER_MS));
   }
 
+  /** Races connections to all URLs (dial.ts), with a head start for the current node. */
   #search(): void {
     const headStart = { url: this.#current, ms: HEAD_START_MS };
     const searchLater = (): void => this.scheduleSearch();
     const found = (url: string, socket: Socket): void => {
       const isConfirmed = url !== this.#current && url === this.#fastest;
-      // A new fastest node is confirmed or ruled out after the shortest interval.
+      // The winner has changed, so reset the interval to confirm the new winner soon.
       if (url !== this.#fastest) this.#factor = 1;
       this.#fastest = url;
       if (isConfirmed) return this.#onFound(url, socket);

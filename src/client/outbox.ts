@@ -22,19 +22,22 @@ export interface Channel {
   readonly buffered: number;
 }
 
-/** A queued subscription or read stands for its start, or for its end if it `isCancelled`. */
+/** An entry of the queue. A read or subscription with `isCancelled` is sent as an unsubscribe, which ends it. */
 export type Item = Call | Subscription;
 
-/** A batch of this size takes no calls of a further turn, which keeps the node's work per batch short. */
+/**
+ * Soft limit: a batch of this size ends at the next boundary between turns, to keep the node's work per batch short.
+ */
 const BATCH_BYTES = 64 * 1024;
-/** A batch of this size ends within a turn, because a node limits the size of messages. */
+/** Hard limit: a batch of this size ends even in the middle of a turn, because a node limits the size of messages. */
 const MAX_BATCH_BYTES = 1024 * 1024;
-/** While the socket has this many unsent bytes, calls stay in the queue, whose size is limited. */
+/** Backpressure: while the socket has this many unsent bytes, calls stay in the queue, which `maxQueued` limits. */
 const MAX_BUFFERED_BYTES = 1024 * 1024;
 
 export class Outbox {
   readonly #writes: PendingWrites;
   #items: Item[] = [];
+  /** The short numbers that stand for keys on the current connection. */
   #targets = new TargetNumbers();
   /** The number of this turn of the event loop, counting only turns with calls. */
   #turn = 0;
@@ -43,7 +46,10 @@ export class Outbox {
     this.#writes = writes;
   }
 
-  /** Notes the turn of an item, and queues it if there is a connection. Otherwise `replaceItems` gets it later. */
+  /**
+   * Stamps an item with the current turn, and queues it if there is a connection. Without a connection, the session
+   * keeps the item, and passes it to `replaceItems` after the reconnect.
+   */
   push(item: Item, isConnected: boolean): void {
     item.turn = this.#turn;
     if (isConnected) this.#items.push(item);
@@ -53,13 +59,13 @@ export class Outbox {
     this.#turn += 1;
   }
 
-  /** Empties the queue for a new connection, which knows no targets. */
+  /** Called when the connection ends. Empties the queue, and forgets the key numbers of that connection. */
   restart(): void {
     this.#targets = new TargetNumbers();
     this.#items = [];
   }
 
-  /** Queues these calls again, after a welcome. */
+  /** Replaces the queue. The session calls it with the items to resend when a node has accepted a new connection. */
   replaceItems(items: Item[]): void {
     this.#items = items;
   }
@@ -73,7 +79,10 @@ export class Outbox {
     return this.#items.length === 0;
   }
 
-  /** Sends the session's shares, sums and policies again (shares.ts). These operations have no write numbers. */
+  /**
+   * Restores the session's state at a node after a reconnect: its contributions to gauges and presences, its counter
+   * sums and its collection policies (shares.ts). These operations bypass the queue, and have no write numbers.
+   */
   repeatShares(channel: Channel, shares: readonly Repetition[]): void {
     let batch = this.newBatch();
     const emptySize = batch.size;
@@ -89,7 +98,8 @@ export class Outbox {
 
   /** Begins a batch. @param first the number of its first write */
   newBatch(durable = 0, first: number = this.#writes.lastId + 1): BatchWriter {
-    // The node keeps only so many errors and results. A write that waits for another region must not make it keep more.
+    // The header acknowledges writes, so that the node can free their errors and results, for which it has limited
+    // room. Include executed writes: `answeredUpTo` alone would stall behind a write that waits for another region.
     const { answeredUpTo, executedUpTo } = this.#writes;
     return new BatchWriter(first, Math.max(answeredUpTo, executedUpTo), durable);
   }
@@ -98,7 +108,8 @@ export class Outbox {
    * Sends one batch, beginning with the item at `from`. Returns the index of the first item that it does not contain.
    */
   sendBatch(channel: Channel, items: readonly Item[], from: number): number {
-    // The head of the batch has the number and the `durable` of the first write that is not dropped, if there is one.
+    // Find the first write, because the batch header needs its number and its `durable`. On the way, `dropIfUnwanted`
+    // discards writes that were cancelled, or that depend on a refused collection policy.
     let at = from;
     while (at < items.length && (items[at]?.kind !== 'write' || this.#writes.dropIfUnwanted(items[at] as Call)))
       at += 1;
@@ -109,10 +120,10 @@ export class Outbox {
     let nextWriteId = firstWrite?.id;
     for (; i < items.length; i += 1) {
       const item = items[i] as Item;
-      // A cancelled item is left out, unless a node must learn the end of a subscription or read.
+      // Skip cancelled items. The exception is a read or subscription that was already sent: it needs an unsubscribe.
       if (item.kind === 'write' ? this.#writes.dropIfUnwanted(item) : item.isCancelled && !item.sent) continue;
-      // The writes of a batch are numbered consecutively. Repeated or cancelled writes can leave gaps, which start a
-      // new batch.
+      // End the batch at a write with another `durable`, or at a gap in the write numbers. Gaps arise when writes are
+      // cancelled or resent.
       if (item.kind === 'write' && (item.durable !== firstWrite?.durable || item.id !== nextWriteId)) break;
       if (batch.size >= (item.turn === previousTurn ? MAX_BATCH_BYTES : BATCH_BYTES)) break;
       if (item.kind === 'write') nextWriteId = item.id + 1;

@@ -1,5 +1,5 @@
 /**
- * The unanswered writes of a session, and how far the nodes have come with them. Writes are numbered from 1 and
+ * The unanswered writes of a session, and the progress of their execution. Writes are numbered from 1 and
  * executed in this order, but answered in any order: a write that waits for another region does not delay later ones.
  *
  * Example: of six writes, the node has executed four. Write 2 has the option `durable`, and waits for another region.
@@ -33,12 +33,16 @@ export class PendingWrites extends PendingCalls {
   /** The errors and results of the writes up to this number have arrived, even if their answers have not. */
   executedUpTo = 0;
   highestAnswered = 0;
-  /** The session's *shares*, its contributions to gauges and presences. shares.ts explains all records. */
+  /**
+   * The session's *shares*: its contributions to gauges and presences. This record and the next two accumulate the
+   * effect of executed writes, so that the session can restore it at a node after a reconnect (shares.ts).
+   */
   readonly shareRecord: WriteRecord = new WriteRecord(applyShare);
+  /** The collection policies that the session has declared. */
   readonly #policyRecord = new WriteRecord(applyPolicy);
-  /** Only with `exactlyOnce`. */
+  /** The sum of the session's increments of each counter. Set by `beginSession`, so only with `exactlyOnce`. */
   #sumRecord: WriteRecord | undefined;
-  /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
+  /** For each policy declaration that a node has refused: its promise (`Target.declaration`) → the error. */
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
   addWrite(target: Target, operation: Operation, durable: number): Call {
@@ -53,7 +57,7 @@ export class PendingWrites extends PendingCalls {
     if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code)) this.#sumRecord.noteCalled(write);
   }
 
-  /** What a node receives after its welcome, before any write. A repetition that it has already changes nothing. */
+  /** The idempotent operations that restore the three records at a node. Sent after the welcome, before any write. */
   repetitions(): Repetition[] {
     return [...this.#policyRecord.all(), ...this.shareRecord.all(), ...(this.#sumRecord?.all() ?? [])];
   }
@@ -69,7 +73,10 @@ export class PendingWrites extends PendingCalls {
     }
   }
 
+  /** Rejects a write with the node's error. */
   writeFailed(id: number, code: string, message: string): void {
+    // This special id means that the session has moved to a node without a disk. Executed writes that wait for
+    // `durable: 'disk'` can never be confirmed there, so reject them all. The browser build lets them time out.
     if (!IN_PAGE && id === WRITES_AWAITING_DISK)
       return this.drop('TIMEOUT', message, (call) => call.durable === ON_DISK && call.id <= this.executedUpTo);
     const write = this.forget(id);
@@ -78,14 +85,15 @@ export class PendingWrites extends PendingCalls {
       this.#refusedPolicies.set(write.promise, errorOf(code, message));
   }
 
-  /** Takes over the position of the node that has accepted the session, and removes writes that must not be sent. */
+  /** Adopts `done` of the node that has accepted the session, and removes the writes that must not be resent. */
   welcome({ failures, done }: Welcome): void {
-    // The failures come first, so that refused writes do not count for the shares.
+    // Handle the failures first. Otherwise `#noteExecuted` would add the refused writes to the records.
     for (const { from, to, code, message } of failures)
       for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);
     const message = 'the connection to the node is lost; the write may be done';
     this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isOvertaken(write));
     this.#noteExecuted(done);
+    // `#noteExecuted` only raises the position, but this node may be behind the previous node.
     this.executedUpTo = done;
     for (const write of this.all()) {
       write.mayBeDone = write.sent;
@@ -95,16 +103,19 @@ export class PendingWrites extends PendingCalls {
 
   /** Whether a write that the new node lacks would do harm if it were repeated there. */
   #isOvertaken({ id, operation: { code } }: Call): boolean {
-    // The share would count twice, because `shareRecord` includes the write already.
+    // An executed write of a share is already restored through `shareRecord`, so resending it would count it twice.
     if (isShare(code)) return id <= this.executedUpTo;
-    // The write would overwrite later ones. Only increments of counters have the same effect in any order.
+    // If a later write was already answered, resending this write could overwrite it. Counter increments are safe,
+    // because they commute.
     return id < this.highestAnswered && code !== Op.counter.increment;
   }
 
   /**
-   * With `exactlyOnce`, called for each new session id. The nodes add the sums of an old session to the counters, so
-   * sending these sums again would count them twice. Sent writes are rejected, because no node can tell the new session
-   * whether they were executed. Writes of shares stay, because the shares of the old session end with it.
+   * Resets the state for a new session id. Only called with `exactlyOnce`.
+   *
+   * The sums start empty: the nodes add the sums of an old session to the counters, so resending them would count them
+   * twice. Writes in flight are rejected, because the new session cannot find out whether they were executed. Writes of
+   * shares are safe to resend and therefore stay, because the shares of the old session end with it.
    */
   beginSession(): void {
     this.#sumRecord = new WriteRecord(applySum);
@@ -133,7 +144,7 @@ export class PendingWrites extends PendingCalls {
     return write.isCancelled;
   }
 
-  /** Removes and returns a write. Unless it is known to be executed, it does not count for the records. */
+  /** Removes and returns a write. The records drop it too, unless they have already applied it as executed. */
   forget(id: number): Call | undefined {
     this.shareRecord.forget(id);
     this.#policyRecord.forget(id);

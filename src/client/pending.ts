@@ -29,11 +29,11 @@ export class Call {
   /** Number of other regions that must hold a write before it is answered, or ON_DISK. */
   readonly durable: number;
   readonly promise: Promise<unknown> = new Promise(captureResolve);
-  /** Must follow `promise`, whose creation has just set `resolveLast`. */
+  /** Settles `promise`. This field must be declared right after it, because its creation sets `resolveLast`. */
   settle: Settle = resolveLast;
-  /** Position among all calls of this session. Reads and writes keep it after a reconnect. */
+  /** Position among all reads, writes and subscriptions of the session. A reconnect resends them in this order. */
   sequence = 0;
-  /** The turn of the event loop of the call. All calls of one turn are executed together. */
+  /** The event loop turn in which the call was queued. The outbox sets it, to batch the calls of a turn together. */
   turn = 0;
   /** Time of the call, in milliseconds of `performance.now()`. */
   calledAt = 0;
@@ -41,13 +41,13 @@ export class Call {
   timeout: number = Number.POSITIVE_INFINITY;
   /** Whether the call was ever passed to a socket. */
   sent = false;
-  /** Whether an earlier connection has carried this write. Its node may have executed it, even if the next refuses. */
+  /** Whether this write was sent on an earlier connection. If so, it may have been executed even if the retry fails. */
   mayBeDone = false;
-  /** Whether the call was rejected before its answer, so that it is not sent again. */
+  /** Whether the client has given up on the call, for example after a timeout. A cancelled call is not resent. */
   isCancelled = false;
   /** Whether this is a read that the session makes for its own use (session-reads.ts), not one of the application. */
   isInternal = false;
-  /** The result of a write, which arrives before the answer. */
+  /** The return value of a write. The node sends it ahead of the answer that resolves the promise. */
   result: unknown;
 
   constructor(kind: Call['kind'], id: number, target: Target, operation: Operation, durable: number) {
@@ -58,6 +58,7 @@ export class Call {
     this.durable = durable;
   }
 
+  /** Rejects the call. The error is created later, so that its stack trace includes the application's `await`. */
   reject(error: () => MerganserError): void {
     if (!this.isCancelled) this.settle(rejectLater(error));
   }
@@ -87,15 +88,17 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
 }
 
 /**
- * The map of the calls is replaced by a copy after this many calls, unless it has more entries. A map rebuilds its hash
- * table whenever it grows or shrinks. Once the table is in V8's old generation, so are all its successors, and the
- * abandoned ones keep their calls until a full garbage collection. Each minor collection would then copy thousands of
- * answered calls. The table of a new map is young again.
+ * Each time this many calls were added, `#calls` is replaced by a copy, unless it is too large to copy cheaply.
+ *
+ * This works around V8's garbage collector. A Map allocates a new hash table whenever it grows or shrinks. Once one
+ * table is in the old generation, all later tables are allocated there too. Discarded tables then keep their calls
+ * alive until a full collection, so each minor collection would copy thousands of answered calls. A new Map starts in
+ * the young generation again.
  */
 const CALLS_PER_MAP = 4096;
 
 export class PendingCalls {
-  /** In the order of the calls. */
+  /** The unanswered calls by id, oldest first. */
   #calls = new Map<number, Call>();
   /** The number of the last call. */
   lastId = 0;

@@ -27,7 +27,10 @@ export interface Platform {
   /** Undefined unless the class is that of `ws`. */
   readonly ws?: {
     readonly options: object;
-    /** Undefined if the runtime has no `process.getBuiltinModule`. An import would break bundlers for browsers. */
+    /**
+     * The `dns` module of Node.js. It is loaded with `process.getBuiltinModule`, because an import would break bundlers
+     * for browsers. Undefined if the runtime lacks that function.
+     */
     readonly dns: { readonly lookup: Lookup } | undefined;
     /** Explains why a connection failed. Browsers hide the cause. */
     readonly explain: (error: HandshakeError) => HandshakeFailure;
@@ -55,12 +58,12 @@ export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform>
     };
   };
   if (process?.versions?.node === undefined && WebSocket !== undefined) return { WebSocket };
-  // Bundlers for servers can replace `bufferutil` by an empty package, with which `ws` fails to send. So the variable
-  // is set while `ws` loads, unless the user has set it.
+  // Disable `bufferutil` while `ws` loads, unless the user has set the variable. Bundlers for servers can replace that
+  // package with an empty stub, which makes `ws` fail when it sends.
   const { env = {} } = process ?? {};
   const wasUnset = env[NO_BUFFER_UTIL] === undefined;
   if (wasUnset) env[NO_BUFFER_UTIL] = '1';
-  // The string type keeps the compiler from loading the types of `ws`, which include those of Node.js. Bundlers for
+  // `as string` keeps the compiler from loading the types of `ws`, which include those of Node.js. Bundlers for
   // servers still find the package. Bundlers for browsers that load this module replace it by a stub without a class.
   // oxlint-disable-next-line typescript/no-unnecessary-type-assertion
   const { WebSocket: NodeSocket = WebSocket } = (await import('ws' as string)) as Partial<Platform>;

@@ -1,6 +1,7 @@
 /**
- * Compares values that a client has received, to find the documents that have changed. The application gets copies of
- * them: if it changed the compared value in place and wrote it, the write would look like no change.
+ * Deep comparison and deep copy. A watcher of a query compares each result with the previous result to find the changed
+ * documents, and gives the application copies. Without the copies, the application could modify the previous result in
+ * place and write it, and the comparison would then miss that change.
  */
 import { mapLeaves } from '../base/argument.js';
 import { isBytes } from '../base/byte-array.js';
@@ -14,7 +15,7 @@ export function isSame(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
-  // Listing the entries of bytes would take a hundred times as long.
+  // Compare byte arrays directly, because `Object.entries` would take a hundred times as long.
   if (isBytes(a)) return a.length === (b as Uint8Array).length && a.every((byte, i) => byte === (b as Uint8Array)[i]);
   const [fieldsOfA, fieldsOfB] = [Object.entries(a), Object.entries(b)];
   return (

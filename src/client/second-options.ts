@@ -2,15 +2,19 @@
  * Refuses a second object of options, as in `set(id, doc, { ttl }, { durable: 1 })`. JavaScript would drop it, and the
  * write would not be durable.
  *
- * Only a method itself sees its surplus arguments, so each handwritten method is wrapped. Its options are its last
- * parameter. None of its parameters may have a default value, because `length` would not count it.
+ * Each handwritten method is wrapped in a function that looks for the extra argument. The wrapper finds the options by
+ * the method's arity (`length`). So the options must be the last parameter, and no parameter may have a default value,
+ * because `length` would not count it.
  * test/options.test.ts fails for a method that breaks these rules, and for a class without the check.
  */
 import { isPlainObject } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 
-/** Options whose check fails. So each method reports the error as it does others: it throws, or rejects. */
+/**
+ * A stand-in for the options that throws as soon as a method validates it. The error thus takes the method's usual
+ * path: a synchronous method throws, and an asynchronous method rejects.
+ */
 const REFUSED: object = /* @__PURE__ */ new Proxy(
   {},
   {
@@ -20,15 +24,15 @@ const REFUSED: object = /* @__PURE__ */ new Proxy(
   },
 );
 
-/** The argument at this position, or options that are refused if an object follows it. */
+/** Returns the options, which are the argument at `position`. Returns `REFUSED` if a second object follows them. */
 export function optionsAt(given: readonly unknown[], position: number): unknown {
   const options = given[position];
   if ((!IN_PAGE && given.length <= position + 1) || !isPlainObject(given[position + 1])) return options;
-  // Any other argument in the place of the options is the first mistake, which the method reports itself.
+  // If the options are not even an object, pass them on, so that the method reports that mistake first.
   return options === undefined || isPlainObject(options) ? REFUSED : options;
 }
 
-/** Adds the check to a method. */
+/** Wraps a method, so that it receives `REFUSED` as its options if the caller passes a second object. */
 export function withOneObjectOfOptions(method: (...given: never[]) => unknown): typeof method {
   const position = method.length - 1;
   function checked(this: unknown, ...given: unknown[]): unknown {
@@ -39,8 +43,8 @@ export function withOneObjectOfOptions(method: (...given: never[]) => unknown): 
 }
 
 /**
- * Methods that applications do not call. They are keys, so that the build for web pages shortens them together with the
- * methods. `in` also finds the constructor.
+ * Internal methods, which are not wrapped. The names are object keys rather than strings, so that the browser build
+ * minifies them together with the methods. `in` also matches the inherited `constructor`, which is thus skipped too.
  */
 const INTERNAL = {
   dependentCalls: true,

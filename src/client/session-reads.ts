@@ -18,13 +18,16 @@ import type { Item } from './outbox.js';
 export interface ReadSender {
   /** Sends a read for the session's own use. The promise never settles if the connection is lost. */
   request<T>(code: number, operands: readonly unknown[]): Promise<T>;
-  /** Sends reads that have waited. @param error rejects them instead; subscriptions are sent nevertheless */
+  /**
+   * Sends the reads and subscriptions that were held back.
+   * @param error if set, the reads are rejected with it, and only the subscriptions are sent
+   */
   release(waiting: readonly Item[], error: MerganserError | undefined): void;
 }
 
 export class SessionReads {
   readonly #sender: ReadSender;
-  /** The last token of the present node. */
+  /** The latest session token from a node. The session sets it whenever a token arrives. */
   lastToken: string | undefined;
   /**
    * The tokens that the present node must cover before it receives reads. There are several only if the session has
@@ -43,15 +46,16 @@ export class SessionReads {
     return this.#awaited.length > 0;
   }
 
-  /** Keeps a new read or subscription while the node catches up. Returns whether it did. */
+  /** Holds back a new read or subscription while the node catches up. Returns false if it can be sent now. */
   keep(item: Item): boolean {
     if (this.areWaiting) this.#waiting.push(item);
     return this.areWaiting;
   }
 
   /**
-   * Decides after a reconnect whether reads must wait, and keeps them if so. They wait if there is a token, and the
-   * node's process either is another one or had not caught up before the interruption.
+   * Called after a reconnect. Holds back `reads` if the node may lack data that the session has seen: either the node
+   * process is a different one, or it was still catching up when the connection broke.
+   * @param isOtherProcess whether the session is now at another node, or its node has restarted
    */
   resume(isOtherProcess: boolean, reads: Item[]): void {
     if (isOtherProcess && this.lastToken !== undefined) this.#awaited.push(this.lastToken);
@@ -67,10 +71,10 @@ export class SessionReads {
       for (const token of this.#awaited) await this.#sender.request(Op.store.waitFor, [token]);
     } catch (error) {
       failure = error as MerganserError;
-      // These errors say nothing about the data. The waiting reads have time limits of their own.
+      // Retry after a transient error. The retries need no limit, because the waiting reads have their own timeouts.
       if (['TIMEOUT', 'SHUTTING_DOWN', 'OVER_BUDGET'].includes(failure.code)) return this.#catchUp();
     }
-    // After a success, `lastToken` covers these tokens, because it came with the last answer.
+    // Drop the awaited tokens. After a success, the node's answer has brought a `lastToken` that covers them all.
     this.#awaited = [];
     this.#sender.release(this.#waiting.splice(0), failure);
   }

@@ -72,26 +72,32 @@ export interface SessionEvents {
 }
 
 export class Session implements NodeMessageHandler {
+  /**
+   * A bit set of the hash partitions of document keys that the connected node owns. `readNodeMessage` sets it, and
+   * `Collection.add` chooses ids in these partitions, so that the node can serve `take` for them by itself.
+   */
   declare partsForNewIds?: number | undefined;
-  /** Random, because the node identifies writes by session and number, so two processes must never share an id. */
+  /** The session id. It is random, because nodes deduplicate writes by id and write number, so it must be unique. */
   #id: string = randomId();
   readonly #options: SessionOptions;
   readonly #events: SessionEvents;
   readonly #timeouts: CallTimeouts;
   readonly #writes = new PendingWrites();
-  /** How far the writes have come, for `status`. */
+  /** A read-only view of the write numbers, for `Database.status`. */
   readonly position: Readonly<Pick<PendingWrites, 'lastId' | 'answeredUpTo'>> = this.#writes;
   readonly #reads = new PendingCalls();
+  /** With `read: 'session'`, holds back reads until a new node has all data that this session has seen. */
   readonly #sessionReads: SessionReads;
   readonly #subscriptions: SubscriptionTable;
   readonly #outbox = new Outbox(this.#writes);
+  /** The socket, between `attach` and `detach`. */
   #channel: Channel | undefined;
   #state: SessionState = 'waiting';
   /** The process of the node that last accepted the session, as `node@incarnation`. */
   #nodeProcess: string | undefined;
   /**
-   * When the session last received a message of its node, in milliseconds since 1970. This clock also counts while the
-   * machine sleeps.
+   * When the session last received a message from its node. It uses `Date.now()`, because that clock keeps running
+   * while the machine sleeps.
    */
   #receivedAt = 0;
   /** The error that ended the session. */
@@ -149,7 +155,12 @@ export class Session implements NodeMessageHandler {
     channel.send(this.hello(token));
   }
 
-  /** @param probe a session token, with which the message only asks whether the session could move to the node */
+  /**
+   * Encodes the HELLO message.
+   * @param token the access token
+   * @param probe a session token from `prepareMove`. With it, the HELLO opens no session, and only tests whether the
+   *   node has the data that the session has seen
+   */
   hello(token: string | undefined, probe?: string): Uint8Array {
     return encodeHello({
       version: CLIENT_PROTOCOL,
@@ -167,14 +178,14 @@ export class Session implements NodeMessageHandler {
 
   /** Called when the connection has ended. Unanswered calls stay, and are queued again after the next welcome. */
   detach(): void {
-    // The node may have crashed, and then could not hand out new documents.
+    // Stop choosing ids in this node's partitions. If the node has crashed, it cannot serve `take` for them.
     if (!IN_PAGE) this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
     this.#outbox.restart();
   }
 
-  /** Ends the session at the node, which then deletes its results. */
+  /** Ends the session at the node, which then frees the write results that it has kept for a reconnect. */
   sendBye(): void {
     if (this.#isAccepted) this.#channel?.send(encodeBye());
   }
@@ -206,6 +217,7 @@ export class Session implements NodeMessageHandler {
     });
   }
 
+  /** Rechecks the conditions of `#whenAnswered`. Call it whenever a pending call may have been removed. */
   #noteAnswer(): void {
     for (const check of this.#answerListeners) check();
   }
@@ -233,23 +245,24 @@ export class Session implements NodeMessageHandler {
     listener: (value: never) => void,
     options: CallOptions | undefined,
   ): () => void {
-    // `maxQueued` does not limit subscriptions.
+    // Do not use `#refusal` here, because `maxQueued` does not limit subscriptions.
     if (this.#closeError !== undefined) throw this.#closeError.withNewStack();
-    // Reads and subscriptions share their ids, because the same item of a batch ends both.
+    // Take the id from the reads' series, because the protocol cancels both with the same unsubscribe item.
     const id = (this.#reads.lastId += 1);
     const subscription = this.#subscriptions.open(id, target, operation, (this.#lastSequence += 1), (value) => {
       const refusal = this.#writes.refusalOf(target);
-      // Other refusals do not concern a subscription, such as that of a token that may only read.
+      // End the subscription if the policy declared for its collection conflicts with the stored policy. Ignore other
+      // refusals of the declaration: a read-only access token, for example, may not declare, but may subscribe.
       if (refusal?.code !== 'CONFIG_CONFLICT') return listener(value);
       end();
-      // Reported like an exception of the listener.
+      // `SubscriptionTable.deliver` catches this, and reports it like an exception of the listener.
       throw refusal;
     });
     const end = (): void => {
-      // Queued once more, the ended subscription is sent as an unsubscribe.
+      // Queue the subscription again. It is now marked as cancelled, so the outbox sends an unsubscribe.
       if (this.#subscriptions.end(subscription)) this.#queue(subscription);
     };
-    // For react/live-value.ts, which shares subscriptions.
+    // The React hooks (react/live-value.ts) use this to reopen a shared subscription that timed out or was refused.
     end.hasEnded = (): boolean | undefined => subscription.isCancelled;
     this.#queue(subscription);
     if (options !== undefined) this.#subscriptions.limit(subscription, options, end);
@@ -265,7 +278,7 @@ export class Session implements NodeMessageHandler {
       : 'the connection is still busy with earlier calls';
   }
 
-  /** Why no further operation is accepted; undefined if one is. */
+  /** The error for a new call if the session is closed or its queue is full; otherwise undefined. */
   #refusal(): MerganserError | undefined {
     const isFull = this.#closeError === undefined && this.queued >= this.#options.maxQueued;
     if (isFull) return new MerganserError('QUEUE_FULL', `${this.queued} operations wait for an answer`);
@@ -294,7 +307,10 @@ export class Session implements NodeMessageHandler {
     return call.promise as Promise<T>;
   }
 
-  /** Queues a call or a subscription, or the end of one. With the welcome, all open ones are queued again. */
+  /**
+   * Queues a call, a subscription, or the cancellation of either. While there is no connection, the outbox does not
+   * keep the item; `#resume` queues all open items after the next welcome.
+   */
   #queue(item: Call | Subscription): void {
     this.#scheduleFlush();
     // While a new node catches up, `keep` holds back reads and subscriptions. `#release` sends them later.
@@ -329,21 +345,22 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Prepares a planned move, and resolves with a session token that the other node must cover. Resolves with undefined
-   * if the session cannot move: its node is catching up, or its shares would count at both nodes for a while.
-   * @param pauses whether the session sends no further calls, and the token covers the answers to all sent ones
+   * Prepares a move to a nearer node. Resolves with a session token, which stands for the data that the nearer node
+   * must have. Resolves with undefined if the session cannot move now: it is disconnected, its node is catching up, or
+   * it contributes to gauges or presences, which would count at both nodes for a while.
+   * @param pauses whether to stop sending, and to wait for the calls in flight first, so that the token covers them too
    */
   async prepareMove(pauses: boolean): Promise<string | undefined> {
     if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return undefined;
     if (pauses) {
       this.#state = 'paused';
-      // This scans all calls after each answer, but only until the pause has ended.
+      // Wait until no call is in flight, or the pause has ended. The scan after each answer lasts only that long.
       await this.#whenAnswered(() => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent));
     }
     return this.#request(Op.store.token, []);
   }
 
-  /** Continues after `prepareMove`, at the same node. */
+  /** Resumes sending to the current node, after a move has failed. */
   unpause(): void {
     if (this.#state === 'paused') this.#state = 'accepted';
     this.#scheduleFlush();
@@ -366,7 +383,8 @@ export class Session implements NodeMessageHandler {
     call.isCancelled = true;
     if (call.kind === 'read') {
       this.#reads.removeCall(call.id);
-      // Queued once more, the read ends its wait at the node, which keeps only so many.
+      // Queue the cancelled read again, so that the outbox sends an unsubscribe. The read may still be waiting at the
+      // node, which has room for only a limited number of waiting reads.
       if (call.sent) this.#queue(call);
     } else if (!call.sent || call.id <= this.#writes.executedUpTo) this.#writes.forget(call.id);
     this.#noteAnswer();
@@ -388,13 +406,14 @@ export class Session implements NodeMessageHandler {
 
   /** Sends everything that the node lacks after a reconnect. `done` is the last write that the node has executed. */
   #resume(channel: Channel, { node, incarnation, done }: Welcome): void {
+    // Internal reads (`#request`) belong to the previous connection, so drop them instead of resending them.
     for (const read of this.#reads.all()) if (read.isInternal) this.#reads.removeCall(read.id);
     const process = `${node}@${incarnation}`;
     const isOtherProcess = process !== this.#nodeProcess;
     this.#nodeProcess = process;
     const executed = this.#writes.all().filter(({ id }) => id <= done);
     const missing = this.#writes.all().filter(({ id }) => id > done);
-    // A repeated write can have another result, or none.
+    // Discard results from the previous connection, because a resent write can return a different result, or none.
     for (const write of missing) write.result = undefined;
     const reads = [...this.#subscriptions.all(), ...this.#reads.all()];
     this.#sessionReads.resume(isOtherProcess, reads);
@@ -405,7 +424,9 @@ export class Session implements NodeMessageHandler {
     this.#confirm(channel, executed);
   }
 
-  /** Sends the reads that waited for the node. @param error rejects them instead */
+  /**
+   * Queues the items that `#sessionReads` has held back. With an `error`, the reads among them are rejected instead.
+   */
   #release(waiting: readonly (Call | Subscription)[], error: MerganserError | undefined): void {
     const isConnected = true;
     for (const item of waiting) {
@@ -485,7 +506,8 @@ export class Session implements NodeMessageHandler {
   }
 
   closingError(code: string, message: string): void {
-    // The answers were too large for the node's memory. The same reads would end the next connection as well.
+    // OVER_BUDGET means that the answers were too large for the node's memory. Reject the reads in flight, because
+    // resending them would end the next connection as well.
     if (code === 'OVER_BUDGET')
       for (const { sent, id } of this.#reads.all()) if (sent) this.readFailed(id, code, message);
     if (code === 'SESSION_EXPIRED') this.#renew();
@@ -493,7 +515,7 @@ export class Session implements NodeMessageHandler {
   }
 
   sessionToken(token: string): void {
-    // A node that refuses the session must not replace the token of the previous one.
+    // Ignore tokens before the welcome. The node may yet refuse the session, which still needs its previous token.
     if (this.#isAccepted) this.#sessionReads.lastToken = token;
   }
 

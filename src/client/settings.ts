@@ -18,7 +18,7 @@ export function toKeyOptions(type: TypeName, options: object): HandleOptions {
   const settings = { ...withoutUndefined(checkKeyOptions(type, options)) };
   if (Object.keys(settings).length === 0) return NO_OPTIONS;
   if (IN_PAGE || !isBuiltIn(type)) return copyChecked(settings);
-  // These functions are called only for their errors.
+  // These functions throw for invalid settings. Their results are not needed.
   if (type === 'bounded') boundsIn(settings);
   else if (type === 'window') spansIn(settings, DEFAULT_BUCKET_MS);
   else checkRanges(type as 'log', settings);

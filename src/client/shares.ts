@@ -1,13 +1,13 @@
 /**
- * Records what a session must repeat after a reconnect, because the node may lack it:
+ * Records the state that a session must resend after a reconnect, because the node may lack it:
  *
  *   shares     the parts of gauges and presences that belong to the session. They end with the node's process
  *   sums       with `exactlyOnce`, the sum of the session's increments of each counter
  *   policies   the policies that the session has declared for collections
  *
  * Shares and sums belong to this session alone. Other programs may have changed a policy since, so a node applies a
- * repeated one only while it knows no other (store/collections/policy.ts). Expiries are not repeated, because a
- * repetition would override the changes of other programs in all regions.
+ * resent policy only if it knows no other policy (store/collections/policy.ts). Expiries are not resent, because that
+ * would override the changes of other programs in all regions.
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.
@@ -22,17 +22,19 @@ import type { Operation } from '../protocol/operands.js';
 import type { Call } from './pending.js';
 import type { Target } from './target.js';
 
-/** A key, and the operation that restores something there. */
+/** An operation that restores one share, sum or policy after a reconnect, with its target. */
 export type Repetition = readonly [target: Target, operation: Operation];
+/** The map keys identify a share, sum or policy. Repetitions are sent in the insertion order of the map. */
 type Repetitions = Map<string, Repetition>;
 
+/** Accumulates one kind of state. A write enters with `noteCalled`, and takes effect with `noteExecuted`. */
 export class WriteRecord {
   readonly #repetitions: Repetitions = new Map();
   /** The writes that may not be executed yet, by number, oldest first. */
   readonly #waiting = new Map<number, Call>();
   readonly #apply: (repetitions: Repetitions, write: Call) => void;
 
-  /** @param apply `applyShare`, `applySum` or `applyPolicy` */
+  /** @param apply folds an executed write into the repetitions: `applyShare`, `applySum` or `applyPolicy` */
   constructor(apply: (repetitions: Repetitions, write: Call) => void) {
     this.#apply = apply;
   }
@@ -65,15 +67,15 @@ export class WriteRecord {
   }
 }
 
-/** A gauge has a single share. A presence has one for each member that the session has announced. */
+/** Records a write to a gauge or presence. A gauge has one entry, and a presence has one per joined member. */
 export function applyShare(shares: Repetitions, { target, operation }: Call): void {
   const { code, value } = operation;
-  // The operand of `leave` is the name of the member.
+  // The name of a member is in `value` for `leave`, and in `operation.name` for `join`.
   const name = JSON.stringify([target.type, target.key, code === Op.presence.leave ? value : operation.name]);
   // `gauge.set` replaces the recorded number, and `add` adds to it.
   const n = operation.n + (code === Op.gauge.set ? 0 : (shares.get(name)?.[1].n ?? 0));
   if (code === Op.presence.join) shares.set(name, [target, operation]);
-  // A member has left, or the share of a gauge is back at 0.
+  // `n` is 0 after `leave`, or if the share of a gauge is back at 0. In both cases there is nothing to restore.
   else if (n === 0) shares.delete(name);
   else shares.set(name, [target, { ...operation, code: Op.gauge.set, n }]);
 }
@@ -87,9 +89,14 @@ export const SUM_CODES: readonly number[] = [
 ];
 
 /**
- * In a recorded sum, `at` is the number of the last increment, and `step` is 1 if the session has reset or deleted the
- * counter since. The sum never starts again from 0, because nodes merge it with earlier versions. Instead, the last sum
- * that was reset is repeated before it, and the node subtracts that one.
+ * Records an increment, reset or deletion of a counter. The recorded operation reuses three fields of `Operation`:
+ *
+ *   n      the sum of all increments of this session
+ *   at     the write number of the last increment
+ *   step   1 if the session has reset or deleted the counter since that increment, otherwise 0
+ *
+ * A reset does not restart the sum at 0, because nodes merge the sum with its earlier versions. Instead, the sum at the
+ * last reset stays as a second entry. That entry is sent first, and the node subtracts it.
  *
  * Example: write 1 adds 1,000, write 2 resets the counter, and write 3 adds 1. The record is "1,000 at write 1, reset"
  * and "1,001 at write 3".
@@ -101,13 +108,14 @@ export function applySum(sums: Repetitions, { id, target, operation }: Call): vo
     if (recorded) recorded[1].step = 1;
     return;
   }
-  // No key begins with U+0000. The deletion puts the new sum behind the one that was reset.
+  // On the first increment after a reset, move the old sum to an entry of its own. The prefix U+0000 cannot collide
+  // with a real key. Deleting `key` makes the new sum come later in the map, so that it is sent after the old sum.
   if (recorded?.[1].step === 1) sums.set(`\u0000${key}`, recorded).delete(key);
   const n = operation.n + (recorded?.[1].n ?? 0);
   sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step: 0 }]);
 }
 
-/** Records each distinct policy once. `configure` ends the earlier policies of its collection. */
+/** Records each distinct policy once. A policy with `replaces` (from `configure`) drops its collection's older ones. */
 export function applyPolicy(policies: Repetitions, { target, operation }: Call): void {
   const policy = (operation.value as EncodedValue).decode() as CollectionOperand;
   const { name } = policy;

@@ -20,7 +20,7 @@ import { type KeysOptions, listKeys } from './keys.js';
 import { refuseSecondOptions } from './second-options.js';
 import { newTarget, STORE_TARGET, type Target } from './target.js';
 
-/** Sends the reads of one snapshot through the session. */
+/** Takes the place of the session for a snapshot's handles: wraps each read with the snapshot's id, and forwards it. */
 class SnapshotReads implements CallSink {
   readonly #session: CallSink;
   readonly #id: string;
@@ -54,7 +54,9 @@ export type SnapshotCollection<T extends object = AnyDocument> = Pick<
 export class Snapshot extends HandleSource {
   /** When the snapshot was taken, in milliseconds since 1970. */
   readonly time: number;
+  /** Calls to the live database, used to close the snapshot. */
   readonly #database: Calls;
+  /** Calls that read from the snapshot. */
   readonly #reads: Calls;
   readonly #id: string;
 
@@ -67,7 +69,7 @@ export class Snapshot extends HandleSource {
     this.#id = id;
   }
 
-  /** The keys that begin with `prefix` and existed then, in order. Rejects with SNAPSHOT_CLOSED. */
+  /** The keys that begin with `prefix` in the snapshot, in order. Rejects with SNAPSHOT_CLOSED. */
   keys(prefix?: string, options?: KeysOptions): Promise<string[]> {
     return listKeys(this.#reads, prefix, options);
   }

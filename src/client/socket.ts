@@ -4,7 +4,7 @@ import { IN_PAGE } from '../base/in-page.js';
 import type { AnySocket, Platform } from './platform.js';
 
 export interface SocketEvents {
-  /** @param bytes empty for a text, which no node sends */
+  /** @param bytes the binary message. A text message, which nodes never send, is passed as an empty array */
   received(bytes: Uint8Array): void;
   /**
    * Called once, even if the socket never opened.
@@ -20,6 +20,7 @@ const NORMAL_CLOSURE = 1000;
 
 export class Socket {
   readonly #socket: AnySocket;
+  /** The callbacks. They are replaced when the socket changes its owner, as from dial.ts to connection.ts. */
   events: SocketEvents;
 
   /** Throws an error of the platform for an invalid address. @param platform not needed in a page */
@@ -31,9 +32,10 @@ export class Socket {
         : new platform.WebSocket(address, [], platform.ws?.options);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
+    // In Node.js, the cause of a failure comes with the `error` event. Keep it for the `close` event that follows.
     let firstFailure: HandshakeFailure = { reason: '', code: 'CONNECT_FAILED' };
     socket.onmessage = ({ data }) => {
-      // No `instanceof`, because test runners can use another realm.
+      // Avoid `instanceof ArrayBuffer`, which fails if a test runner runs this code in another realm.
       this.events.received(typeof data === 'string' ? new Uint8Array() : new Uint8Array(data as ArrayBuffer));
     };
     if (!IN_PAGE)

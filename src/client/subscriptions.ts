@@ -23,6 +23,7 @@ export interface Subscription {
   turn: number;
   /** Whether it has ended. */
   isCancelled?: boolean;
+  /** Whether the outbox has ever sent the subscription. If not, ending it needs no unsubscribe. */
   sent?: boolean;
   /** Cancels the timeout for the first value. */
   cancelTimeout?: () => void;
@@ -47,6 +48,7 @@ export class SubscriptionTable {
     return this.#subscriptions.values();
   }
 
+  /** Registers a subscription. The session sends it. Errors: TOO_MANY_SUBSCRIPTIONS. */
   open(
     id: number,
     target: Target,
@@ -77,7 +79,7 @@ export class SubscriptionTable {
     if (signal !== undefined) subscription.removeAbortListener = limitCall({ signal }, onTimeout, end);
   }
 
-  /** Returns whether the subscription was open. */
+  /** Ends a subscription in the client only, without notifying the node. Returns false if it had already ended. */
   end(subscription: Subscription): boolean {
     subscription.isCancelled = true;
     subscription.cancelTimeout?.();
@@ -105,6 +107,7 @@ export class SubscriptionTable {
     if (this.#subscriptions.has(id)) this.#report(error);
   }
 
+  /** Ends a subscription that the node has refused, and reports the error. */
   refuse(id: number, error: MerganserError): void {
     const subscription = this.#subscriptions.get(id);
     if (subscription === undefined) return;

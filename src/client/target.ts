@@ -19,7 +19,10 @@ export class Target {
   readonly type: TypeName;
   readonly key: string;
   readonly options: HandleOptions;
-  /** The number that `TargetNumbers` assigned last; -1 before the first use. It may be another target's by now. */
+  /**
+   * The number that `TargetNumbers` last assigned to this target; -1 before the first use. It is stale after a
+   * reconnect or once the number was reused, so `numberOf` verifies it.
+   */
   number = -1;
   /**
    * For a document, a query or a `take`: the write that declares the policy of its collection. If the node refuses the
@@ -40,6 +43,7 @@ export const STORE_TARGET: Target = new Target('register', ' ', NO_OPTIONS);
 /** The targets of one connection, by their numbers. */
 export class TargetNumbers {
   readonly #targets: Target[] = [];
+  /** The next number to assign. It wraps around at `MAX_TARGETS`. */
   #next = 0;
 
   /** The target's number. Adds its definition to `batch` if necessary. */

@@ -74,7 +74,8 @@ class WriteCollector implements CallSink {
     if (options?.durable !== undefined || options?.timeout !== undefined || options?.signal !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'pass the options to the transaction, not to one of its writes');
     this.#writer.add(target, { ...operation, expiry: expiryIn(options) });
-    // Not COLLECTED, which would keep every function that awaits it in memory.
+    // Return a new promise that never settles. Helpers such as `whetherExisted` await it, and awaiting the shared
+    // COLLECTED would keep them in memory for ever.
     return new Promise(() => undefined);
   }
 
@@ -96,7 +97,7 @@ class WriteCollector implements CallSink {
   }
 }
 
-/** Throws errors instead of rejecting a promise, so that a wrong write ends the transaction. */
+/** The `Calls` of a transaction. Errors are thrown synchronously, so that an invalid write aborts the transaction. */
 class CollectedCalls extends Calls {
   override get isCollected(): boolean {
     return true;
@@ -145,6 +146,7 @@ class CollectingHandles extends KeyWrites {
   }
 
   collection<T extends object>(name: string, ...surplus: unknown[]): CollectionWrites<T> {
+    // Refuse options. The browser build uses the generic error message, to stay small.
     if (IN_PAGE) checkKnown(surplus[0] ?? NO_OPTIONS, NO_OPTIONS);
     else if (surplus[0] !== undefined)
       throw new MerganserError(
@@ -159,16 +161,16 @@ class CollectingHandles extends KeyWrites {
   }
 }
 
-/** The encoded writes of `work`. Errors: those of `work`, BAD_ARGUMENT, TRANSACTION_ASYNC. */
+/** Runs `work`, and returns its writes, encoded. Errors: those of `work`, BAD_ARGUMENT, TRANSACTION_ASYNC. */
 export function collectWrites(work: (tx: Transaction) => void, conditions: readonly VersionCondition[]): Uint8Array {
   checkFunction('a transaction', work);
   const collector = new WriteCollector(conditions);
   try {
     const result: unknown = work(new CollectingHandles(collector));
-    // An arrow function such as `(tx) => tx.set(key).add(1)` returns COLLECTED without being asynchronous.
-    // A call of `isThenable` would enlarge the browser bundle.
+    // Refuse an async `work`. COLLECTED is exempt, because a synchronous arrow function such as `(tx) =>
+    // tx.set(key).add(1)` returns it. The test is inline, because `isThenable` would enlarge the bundle.
     if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED) {
-      // Its later writes are refused, and that rejection must not end the process.
+      // `work` keeps running, and its later writes throw. Swallow that rejection, so that it does not end the process.
       Promise.resolve(result).catch(() => undefined);
       throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
     }

@@ -1,7 +1,9 @@
 /**
- * Runs a task at the end of the current turn of the event loop, after all ready promises. If one answer resumes many
- * callers, their next calls therefore share a batch. In Node.js, `process.nextTick` does this for calls from promises,
- * which are most calls. Browsers have no equivalent; a few rounds of the microtask queue come closest without a delay.
+ * Runs a task at the end of the current turn of the event loop, after all pending promise callbacks. The session
+ * flushes at that point, so if one answer resumes many callers, their next calls share a batch.
+ *
+ * In Node.js, `process.nextTick` has this timing when it is called from a promise callback, as it usually is here.
+ * Browsers have no equivalent. Waiting a few microtask rounds comes closest without the delay of a timer.
  */
 import { IN_PAGE } from '../base/in-page.js';
 
