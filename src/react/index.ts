@@ -3,7 +3,8 @@
  * subscription, because the SDK returns the same handle for the same key.
  *
  * All hooks return undefined until the first value has arrived, and null if nothing exists. A server that renders a
- * page subscribes to nothing. Nor does a hook whose handle, query or id is null, because React forbids skipping a hook.
+ * page subscribes to nothing. React forbids calling a hook conditionally, so pass null as the handle, query or id to
+ * skip the subscription.
  */
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
 import type {
@@ -50,7 +51,11 @@ export function useQuery<T extends object>(
   );
 }
 
-/** Passes on each result with the previous objects of its unchanged documents, so that `memo` skips their components. */
+/**
+ * Wraps a listener so that unchanged documents keep their object identity between results, which lets `React.memo` skip
+ * their components. The application receives a copy (`shown`), and the comparison uses the original (`received`),
+ * because the application may change its copy in place.
+ */
 function keepingUnchanged<T>(listener: (entries: Entry<T>[]) => void): (entries: Entry<T>[]) => void {
   let previous = new Map<string, { readonly received: Entry<T>; readonly shown: Entry<T> }>();
   return (entries) => {
@@ -79,8 +84,8 @@ export function useDocument<T extends object>(
 }
 
 /**
- * The members that are present, by default at most 1,000. If `member` is given, the hook also announces that member for as long
- * as a component that names it is mounted.
+ * The members that are present, by default at most 1,000. If `member` is given, that member also joins, and stays
+ * present until the last component that uses it unmounts.
  * @param meta JSON that the others see, such as a name or the position of a cursor
  */
 export function usePresence(
@@ -94,32 +99,36 @@ export function usePresence(
   // Two effects, because the member must not leave when only `meta` changes.
   useEffect(() => {
     if (member === undefined) return undefined;
-    const isLast = countComponent(presence, member);
+    const releaseComponent = countComponent(presence, member);
     return () => {
-      if (isLast()) writeMember(presence, member, () => presence.leave(member, UNLIMITED)).catch(reportUnlessClosed);
+      const wasLast = releaseComponent();
+      if (wasLast) writeMember(presence, member, () => presence.leave(member, NO_TIMEOUT)).catch(reportUnlessClosed);
     };
   }, [presence, member]);
   useEffect(() => {
     if (member !== undefined)
-      writeMember(presence, member, () => presence.join(member, JSON.parse(text), UNLIMITED)).catch(reportUnlessClosed);
+      writeMember(presence, member, () => presence.join(member, JSON.parse(text), NO_TIMEOUT)).catch(
+        reportUnlessClosed,
+      );
   }, [presence, member, text]);
   return useValue(presence, ...options);
 }
 
 /**
- * Keeps operands apart that are the same in JSON. Otherwise the refused query `{ state: undefined }` would share the
- * subscription of `{}`, and show all documents. Likewise `Infinity` and `NaN`, which become null, and a Date.
+ * A replacer for `JSON.stringify`, which builds the names under which subscriptions are shared. It marks the values
+ * that JSON would drop or convert: undefined, `Infinity`, `NaN` and dates. Otherwise the invalid query
+ * `{ state: undefined }` would share the subscription of `{}`, and show all documents.
  */
 function markNonJson(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   // A signal ends a subscription, so only components with the same signal may share one.
-  // It may come from another realm or a polyfill, as in the client.
-  if (name === 'signal' && isSignal(value)) return `(signal ${numberOf(value)})`;
+  if (name === 'signal' && isSignal(value)) return `(signal ${signalId(value)})`;
   // The value before `toJSON`.
   const given = this[name];
   const isJson = given === value && value !== undefined && (typeof value !== 'number' || Number.isFinite(value));
   return isJson ? value : { [`(${typeof given})`]: String(value) };
 }
 
+/** Avoids `instanceof`, because a signal may come from another realm or from a polyfill. */
 function isSignal(value: unknown): value is AbortSignal {
   return typeof (value as Partial<AbortSignal> | null | undefined)?.addEventListener === 'function';
 }
@@ -127,7 +136,8 @@ function isSignal(value: unknown): value is AbortSignal {
 const SIGNALS = new WeakMap<AbortSignal, number>();
 let lastSignal = 0;
 
-function numberOf(signal: AbortSignal): number {
+/** Returns a unique number for a signal, which is assigned on first use. */
+function signalId(signal: AbortSignal): number {
   const number = SIGNALS.get(signal) ?? (lastSignal += 1);
   SIGNALS.set(signal, number);
   return number;
@@ -145,24 +155,25 @@ function useShared<T>(
   name: string,
   open: Subscribe<T>,
 ): Exclude<T, undefined> | Missing<T> | undefined {
-  // The name stands for `open`, which is a new function in each render.
+  // `open` is not a dependency, because it is a new function in each render. `name` changes with its arguments.
   const { subscribe, current } = useMemo(
     () => (source === null ? NO_SUBSCRIPTION : sharedValue(source, name, open)),
     [source, name],
   );
+  // Throws if `name` changes with every render, which would resubscribe in an endless loop.
   useStableName(name, current);
   return useSyncExternalStore(subscribe, current, nothing).value as Exclude<T, undefined> | undefined;
 }
 
-/** The value while a server renders the page, and in the first moment in the browser. */
+/** The value while a server renders the page, and during hydration in the browser. */
 const NOTHING: Current<never> = { value: undefined };
 const nothing = (): Current<never> => NOTHING;
 const NO_SUBSCRIPTION: SharedValue<never> = { subscribe: () => () => undefined, current: nothing };
 
 /** No time limit, so that a member joins as soon as there is a connection. */
-const UNLIMITED = { timeout: Number.POSITIVE_INFINITY };
+const NO_TIMEOUT = { timeout: Number.POSITIVE_INFINITY };
 
-/** Lets the browser report an error, because a component cannot catch it. */
+/** Rethrows an error as an unhandled rejection, which the browser reports. A component could not catch it. */
 function reportUnlessClosed(error: MerganserError): void {
   if (error.code !== 'DISCONNECTED') throw error;
 }

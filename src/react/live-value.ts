@@ -2,8 +2,9 @@
  * A subscription that any number of components share. It ends a moment after the last component has gone, so a
  * component that is mounted again at once, as React does in strict mode, costs no message.
  *
- * Invariant: only subscriptions that an effect has opened are stored. A render without effects, as on a server, therefore leaves nothing
- * behind, and a component that was hidden for long joins the subscription of that later moment.
+ * Invariant: a subscription is opened and stored only when React calls `subscribe` in an effect, never during a render.
+ * So server rendering leaks nothing. And a component that was hidden for long looks the subscription up again, instead
+ * of using one that has ended.
  */
 import type { Unsubscribe } from '../client/index.js';
 
@@ -13,7 +14,7 @@ const LINGER_MS = 1_000;
 /** Opens a subscription. */
 export type Subscribe<T> = (listener: (value: T) => void) => Close;
 
-/** The functions of the SDK also tell whether their subscription has ended (client/session.ts). */
+/** Closes a subscription. The SDK adds `hasEnded`, which is true after a timeout or refusal has ended it. */
 type Close = Unsubscribe & { readonly hasEnded?: () => boolean | undefined };
 
 export interface Current<T> {
@@ -24,14 +25,16 @@ export interface Current<T> {
 class LiveValue<T> {
   /** Undefined until the first value has arrived. */
   current: Current<T> | undefined;
+  /** For each subscribed component, the callback that notifies React of a new value. */
   readonly #components = new Set<() => void>();
   readonly #open: Subscribe<T>;
   #close: Close;
-  readonly #ended: () => void;
-  #ending: ReturnType<typeof setTimeout> | undefined;
+  /** Removes this subscription from SHARED. */
+  readonly #onEnded: () => void;
+  #lingerTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(open: Subscribe<T>, ended: () => void) {
-    this.#ended = ended;
+    this.#onEnded = ended;
     this.#open = open;
     this.#close = this.#subscribe();
   }
@@ -43,20 +46,21 @@ class LiveValue<T> {
     });
   }
 
+  /** Adds a component. Returns the function that removes it. */
   add(changed: () => void): Unsubscribe {
-    // A new component tries again after a timeout or a refusal, also for the components that are still waiting.
+    // Reopen a subscription that has timed out or was refused. The existing components receive its values too.
     if (this.#close.hasEnded?.() === true) this.#close = this.#subscribe();
-    clearTimeout(this.#ending);
+    clearTimeout(this.#lingerTimer);
     this.#components.add(changed);
     return () => {
       this.#components.delete(changed);
-      if (this.#components.size === 0) this.#ending = setTimeout(() => this.#end(), LINGER_MS);
+      if (this.#components.size === 0) this.#lingerTimer = setTimeout(() => this.#end(), LINGER_MS);
     };
   }
 
   #end(): void {
     this.#close();
-    this.#ended();
+    this.#onEnded();
   }
 }
 
@@ -78,7 +82,8 @@ export function sharedValue<T>(source: object, name: string, open: Subscribe<T>)
     );
   const values = (SHARED.get(source) ?? new Map()) as Map<string, LiveValue<T>>;
   SHARED.set(source, values);
-  // An object of its own: otherwise React would not notice that a component shows another subscription.
+  // Create a separate placeholder for each call. React compares snapshots by identity, so with a shared constant it
+  // would not notice that a component has switched to another subscription.
   const waiting: Current<T> = { value: undefined };
   return {
     subscribe(changed) {

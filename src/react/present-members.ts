@@ -1,12 +1,14 @@
 /**
- * Counts the components that announce a member. Several components of a page can announce the same one, for example a
- * header and a list: the member leaves with the last of them. Repeats joins and leaves that found no room.
+ * Helpers for `usePresence`. Several components, such as a header and a list, can announce the same member of a
+ * presence. They are reference-counted, so that the member leaves only when the last one unmounts. Joins and leaves are
+ * retried while the node is out of memory or the client's queue is full.
  */
 import type { MerganserError } from '../client/index.js';
 
+/** The number of mounted components, by presence handle and member. */
 const COMPONENTS = new WeakMap<object, Map<string, number>>();
 
-/** Counts a component. The returned function must be called when it has gone, and tells whether it was the last one. */
+/** Counts a mounted component. Call the returned function on unmount: it returns true for the last component. */
 export function countComponent(presence: object, member: string): () => boolean {
   const counts = COMPONENTS.get(presence) ?? new Map<string, number>();
   COMPONENTS.set(presence, counts);
@@ -23,24 +25,29 @@ export function countComponent(presence: object, member: string): () => boolean 
 const WRITES = new WeakMap<object, Map<string, () => Promise<void>>>();
 const RETRY_MS = 1000;
 
-/** Repeats a join or leave while the node or the client has no room for it, until a later one replaces it. */
+/** Runs a join or leave, and retries it after overload errors. A later call for the same member ends the retries. */
 export async function writeMember(presence: object, member: string, write: () => Promise<void>): Promise<void> {
   const latest = WRITES.get(presence) ?? new Map<string, () => Promise<void>>();
   WRITES.set(presence, latest.set(member, write));
   const isLatest = (): boolean => latest.get(member) === write;
   try {
-    while (isLatest() && (await lacksRoom(write))) await new Promise((resolve) => void setTimeout(resolve, RETRY_MS));
+    while (isLatest()) {
+      const isWritten = await tryWrite(write);
+      if (isWritten) break;
+      await new Promise((resolve) => void setTimeout(resolve, RETRY_MS));
+    }
   } finally {
     if (isLatest()) latest.delete(member);
   }
 }
 
-async function lacksRoom(write: () => Promise<void>): Promise<boolean> {
+/** Makes one attempt. Returns false after a transient overload error, and rethrows other errors. */
+async function tryWrite(write: () => Promise<void>): Promise<boolean> {
   try {
     await write();
-    return false;
+    return true;
   } catch (error) {
-    if (['OUT_OF_MEMORY', 'QUEUE_FULL'].includes((error as MerganserError).code)) return true;
+    if (['OUT_OF_MEMORY', 'QUEUE_FULL'].includes((error as MerganserError).code)) return false;
     throw error;
   }
 }

@@ -13,20 +13,26 @@ const MAX_CHANGES = 50;
 /**
  * Must be called in each render. Errors: BAD_ARGUMENT after 50 results in a row, if each led to another subscription.
  * @param name describes the subscription in the error
- * @param current reads its value, which is undefined at first. Each subscription has another function
+ * @param current reads the value of the subscription, which is undefined until the first result. Each subscription has
+ *   its own function, so a different function means that the query has changed
  */
 export function useStableName(name: string, current: () => Current<unknown>): void {
-  const last = useRef({ current, changes: 0 });
+  const last = useRef({ read: current, changes: 0 });
   useEffect(() => {
-    const { current: lastCurrent, changes } = last.current;
-    const isChanged = current !== lastCurrent;
-    // A change counts only if the previous query had its result. An unchanged query resets the count. So does a query
-    // for which another component already has the result, because it causes no further rendering.
-    const count = isChanged && current().value === undefined ? changes + Number(lastCurrent().value !== undefined) : 0;
+    const { read: readPrevious, changes } = last.current;
+    const isChanged = current !== readPrevious;
+    // The loop continues only if the new query still waits for its result, which will cause another render. Otherwise
+    // the count restarts: the query is unchanged, or another component has its result already.
+    const awaitsNewResult = isChanged && current().value === undefined;
+    let count = 0;
+    if (awaitsNewResult) {
+      const hadPreviousResult = readPrevious().value !== undefined;
+      count = hadPreviousResult ? changes + 1 : changes;
+    }
     if (count > MAX_CHANGES) {
       const message = `the query changes with each rendering, now to ${name.slice(0, 200)}; compute times such as Date.now() once, for example in useState, and declare the policy of a collection outside components`;
       throw new MerganserError('BAD_ARGUMENT', message);
     }
-    last.current = { current, changes: count };
+    last.current = { read: current, changes: count };
   });
 }
