@@ -29,11 +29,11 @@ export async function backup(
   { at = DEFAULT_ADDRESS, json = false, force = false }: BackupFlags,
 ): Promise<void> {
   const progress = new ProgressLine(process.stderr);
-  // If the backup goes to a stream, that stream can be standard output, which must not receive the summary too.
+  // A stream (`-`, a pipe or a device) may be stdout, so print the summary to stderr to keep it out of the backup.
   const summaryOutput = (await isStream(file)) ? process.stderr : process.stdout;
   try {
     const { size, result } = await download(file, { node: at, path: '/v1/backup', force }, (content, written) =>
-      readBackup(endAtBreak(content), {
+      readBackup(endOnDisconnect(content), {
         progress: (share) => progress.show(`${bar(share)} ${bytes(written())}`),
       }),
     );
@@ -56,7 +56,7 @@ export async function restore(
 ): Promise<void> {
   const progress = new ProgressLine(process.stderr);
   try {
-    // Checks a file before the node receives anything of it. A stream can be read only once.
+    // Validate a regular file before uploading any of it. A stream, such as a pipe, cannot be read twice.
     if (!(await isStream(file))) await readBackup(contentOf(file, (done) => progress.show(`checking ${done}`)));
     // Fails early if no node serves at the address.
     await readStatus(at);
@@ -84,8 +84,8 @@ function report(out: NodeJS.WriteStream, json: boolean, content: object, text: s
   out.write(json ? `${JSON.stringify(content, null, 2)}\n` : `${text}\n`);
 }
 
-/** Ends the stream when the connection breaks. The reader then reports how much of the backup has arrived. */
-async function* endAtBreak(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Turns a broken connection into a normal end of the stream, so that `readBackup` reports how much has arrived. */
+async function* endOnDisconnect(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* body;
   } catch (error) {

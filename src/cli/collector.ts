@@ -1,16 +1,18 @@
 /**
- * Adjusts the garbage collector of V8 for a process that only runs a node in front of a backing store.
+ * Tunes V8's garbage collector for a process that only runs a node in front of a backing store, such as S3.
  *
- * V8 counts the buffers that pass through towards the growth of the heap, and lets a small heap grow by only a tenth if
- * the program creates few other objects. It then collects the whole heap after every few megabytes of objects, which
- * takes a third of the CPU time. V8's own choice is up to a factor of four, so a fixed factor of three needs no more
- * memory than it might have taken. A large heap is left to V8, because a tenth of it is enough.
+ * Such a node streams many buffers, but allocates few JavaScript objects. V8 then starts a full collection each time
+ * the heap has grown by 10%, and it counts the buffers as growth. With a small heap, that is a full collection every
+ * few megabytes, which takes a third of the CPU time.
+ *
+ * So a small heap is allowed to triple between collections. This does not raise the worst-case memory use, because V8
+ * itself chooses factors of up to four. A large heap keeps V8's default, because 10% of it is enough headroom.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const SMALL_HEAP_BYTES = 64 << 20;
 const GROWTH_PERCENT = 200;
-/** The value with which V8 chooses the growth. */
+/** The value of `--heap-growing-percent` that lets V8 choose. */
 const AUTOMATIC = 0;
 const CHECK_MS = 1_000;
 
@@ -18,6 +20,8 @@ export function collectSmallHeapLessOften(): void {
   let percent = AUTOMATIC;
   setInterval(() => {
     const wanted = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES ? GROWTH_PERCENT : AUTOMATIC;
-    if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${(percent = wanted)}`);
+    if (wanted === percent) return;
+    percent = wanted;
+    setFlagsFromString(`--heap-growing-percent=${percent}`);
   }, CHECK_MS).unref();
 }

@@ -24,7 +24,9 @@ export function config(flags: Flags): void {
 
 function describeValue(setting: Setting): string {
   const value = shownValue(setting);
+  // The setting is unset. `withoutValue` describes how the node behaves without it.
   if (value === null) return `(${setting.option.withoutValue})`;
   const text = [value].flat().join(', ');
-  return setting.option.value === '<time>' && /^\d+$/.test(text) ? `${text}ms` : text;
+  const isTimeWithoutUnit = setting.option.value === '<time>' && /^\d+$/.test(text);
+  return isTimeWithoutUnit ? `${text}ms` : text;
 }

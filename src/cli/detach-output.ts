@@ -1,4 +1,4 @@
-/** Keeps a server independent of the readers of its output. */
+/** Prevents a closed or stalled stdout or stderr from crashing or blocking the server. */
 
 /** The internal handle of a stream in Node.js. */
 interface Handle {
@@ -6,11 +6,11 @@ interface Handle {
 }
 
 /**
- * Lets the process go on when a pipe or terminal is closed, and when it is not read, for example after Ctrl-S or while
- * an SSH connection hangs. Unread output then waits in memory.
+ * Ignores write errors, which occur when the pipe or terminal is closed, and makes writes non-blocking. If the reader
+ * stalls, for example after Ctrl-S or while an SSH connection hangs, the output is buffered in memory.
  */
 export function detachFromReader(stream: NodeJS.WriteStream): void {
   stream.on('error', () => undefined);
-  // Node.js stops the process while a terminal accepts no output, and has no public method to change that.
+  // Writes to a terminal block the whole process by default. Only the internal handle can change that.
   (stream as { readonly _handle?: Handle | null })._handle?.setBlocking?.(false);
 }

@@ -14,7 +14,7 @@ export function duration(seconds: number): string {
   return minutes > 0 ? `${minutes} min ${seconds % 60} s` : `${seconds} s`;
 }
 
-/** Reads the time in a flag, in milliseconds. Errors: BAD_ARGUMENT. */
+/** Parses the duration in a flag, such as `90d`, to milliseconds. `0` needs no unit. Errors: BAD_ARGUMENT. */
 export function timeOf(flag: string, text: string): number {
   const ms = text === '0' ? 0 : parseTime(text);
   if (ms !== undefined) return ms;

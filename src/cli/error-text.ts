@@ -19,7 +19,7 @@ export function errorText({ code, message }: MerganserError): string {
  * it suggests a similar name. If no option is similar, it lists all options.
  */
 export function usageError(text: string, command: Command): string {
-  // Commander's own suggestions are omitted: it takes `--port` for a misspelt `--s3-port`.
+  // Cut off Commander's own suggestion, which can mislead: it takes `--port` for a misspelt `--s3-port`.
   const [message = ''] = withoutSecrets(text)
     .trim()
     .replace(/^error: /, '')

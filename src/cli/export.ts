@@ -28,14 +28,14 @@ export async function exportKeys(
   { at = DEFAULT_ADDRESS, prefix = '', force = false }: ExportFlags,
 ): Promise<void> {
   const path = `/v1/export?prefix=${encodeURIComponent(prefix)}`;
-  if (file === STDIO) return print(reportBreak(await requestStream(at, path)));
+  if (file === STDIO) return print(failOnDisconnect(await requestStream(at, path)));
   const progress = new ProgressLine(process.stderr);
-  // If the keys go to a stream, that stream can be standard output, which must not receive the summary too.
+  // A stream (a pipe or a device) may be stdout, so print the summary to stderr to keep it out of the export.
   const summaryOutput = (await isStream(file)) ? process.stderr : process.stdout;
   try {
     const { size, result } = await download(file, { node: at, path, force }, async (content, written) => {
       let lines = 0;
-      for await (const chunk of reportBreak(content)) {
+      for await (const chunk of failOnDisconnect(content)) {
         for (const byte of chunk) if (byte === NEWLINE) lines++;
         progress.show(`${lines} lines, ${bytes(written())}`);
       }
@@ -85,7 +85,7 @@ function summaryOf({ imported, existing, expired, omitted }: ImportSummary, isDr
 }
 
 /** Passes the content on. Errors: CONNECT_FAILED if the connection breaks before the end. */
-async function* reportBreak(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* failOnDisconnect(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* content;
   } catch (error) {

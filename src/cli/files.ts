@@ -1,6 +1,6 @@
 /**
- * Files that commands receive from a node and send to it; `-` stands for standard output and input. A file gets its
- * name only when it is complete and on the disk, so a broken transfer leaves nothing that looks like a result. Pipes
+ * Downloads files from a node and uploads files to it; `-` stands for standard output or input. A download goes to a
+ * temporary file, which is synced and then renamed, so a broken transfer leaves nothing that looks like a result. Pipes
  * and devices, such as `/dev/stdout`, are written directly.
  */
 import { rmSync, type Stats } from 'node:fs';
@@ -20,12 +20,13 @@ import { bytes } from './table.js';
 /** Stands for standard input or output. */
 export const STDIO = '-';
 
-/** The program that decompresses a file, by the first bytes of the file in hexadecimal digits. */
+/** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
 const DECOMPRESSORS: Readonly<Record<string, string>> = { '1f8b': 'gunzip', '28b52ffd': 'unzstd', fd377a58: 'unxz' };
 
 export interface Download {
   /** The address of the node. */
   readonly node: string;
+  /** The HTTP path to request, with its query. */
   readonly path: string;
   /** Whether to replace an existing file. */
   readonly force: boolean;
@@ -39,15 +40,17 @@ export async function isStream(file: string): Promise<boolean> {
 }
 
 /**
- * Writes the answer of a node to a new file or to a stream. Errors: BAD_ARGUMENT if the file exists or cannot exist
- * there; DISK_FAILED; those of `readStatus`, `requestStream` and `inspect`.
- * @param inspect sees the content while it is written, and the number of bytes so far; its result is returned
+ * Writes a node's response to a new file or to a stream. Errors: BAD_ARGUMENT if the file exists or its path is
+ * invalid; DISK_FAILED; those of `readStatus`, `requestStream` and `inspect`.
+ * @param inspect drives the download, so it must read `content` to the end. It receives each chunk after that chunk was
+ *   written, and `written()` gives the bytes so far. Its return value becomes `result`
  */
 export async function download<T>(
   file: string,
   { node, path, force }: Download,
   inspect: (content: AsyncIterable<Uint8Array>, written: () => number) => Promise<T>,
 ): Promise<{ readonly size: number; readonly result: T }> {
+  // If `file` is a symbolic link, write to its target. `pathToWrite` refuses a link that another user owns.
   const target = file === STDIO ? file : await pathToWrite(file);
   if (await isStream(file)) {
     if (file !== STDIO) await checkStreamOwner(file);
@@ -60,6 +63,7 @@ export async function download<T>(
   // Contacts the node first, so that a wrong address leaves nothing behind.
   await readStatus(node);
   const partial = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
+  // On Ctrl-C or another stop signal, delete the temporary file, then raise the signal again to end the process.
   const removeHandler = onStopSignals((signal) => {
     rmSync(partial, { force: true });
     removeHandler();
@@ -73,7 +77,8 @@ export async function download<T>(
       const result = await copy({ node, path }, (chunk) => onDisk(file, () => out.writeFile(chunk)), inspect);
       await onDisk(file, () => out.sync());
       await onDisk(file, () => rename(partial, target));
-      // Some file systems cannot sync a folder, and a user may be allowed only to write to it.
+      // Make the rename durable, but ignore a failure: some file systems cannot sync a folder, and the user may lack
+      // the permission to read it.
       await syncFolder(dirname(target)).catch(() => undefined);
       return result;
     } finally {
@@ -88,7 +93,10 @@ export async function download<T>(
   }
 }
 
-/** Another user can create a pipe with the name of the file in a shared folder. Errors: BAD_ARGUMENT, BAD_CONFIG. */
+/**
+ * Refuses a pipe or device that another user owns or, if root runs the command, could replace. That user may have
+ * planted it in a shared folder to receive the data. Errors: BAD_ARGUMENT, BAD_CONFIG.
+ */
 async function checkStreamOwner(file: string): Promise<void> {
   if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return refuseForeignFolder(file);
   const remedy = 'choose another name, or write to standard output with -';
@@ -110,7 +118,7 @@ async function downloadToStream<T>(
   }
 }
 
-/** Passes the answer of a node to `write` and to `inspect`. */
+/** Requests the path, and passes each chunk of the response first to `write` and then to `inspect`. */
 async function copy<T>(
   { node, path }: Pick<Download, 'node' | 'path'>,
   write: (chunk: Uint8Array) => Promise<void>,
@@ -118,14 +126,14 @@ async function copy<T>(
 ): Promise<{ readonly size: number; readonly result: T }> {
   let size = 0;
   const body = await requestStream(node, path);
-  const written = async function* (): AsyncGenerator<Uint8Array> {
+  const writtenChunks = async function* (): AsyncGenerator<Uint8Array> {
     for await (const chunk of body) {
       await write(chunk);
       size += chunk.length;
       yield chunk;
     }
   };
-  const result = await inspect(written(), () => size);
+  const result = await inspect(writtenChunks(), () => size);
   return { size, result };
 }
 
@@ -136,8 +144,8 @@ function print(chunk: Uint8Array): Promise<void> {
 }
 
 /**
- * Sends a file or standard input to a node, and returns its answer. Errors: those of `contentOf`, before the node is
- * contacted if the file cannot be read at all, and of `requestStream`.
+ * Sends a file or standard input to a node, and returns the JSON response. Errors: those of `contentOf` and
+ * `requestStream`.
  */
 export async function upload<T>(
   file: string,
@@ -161,7 +169,7 @@ export async function upload<T>(
   try {
     return (await new Response(await requestStream(node, path, sent())).json()) as T;
   } catch (error) {
-    // Reports the cause if the request has failed because the rest of the file could not be read.
+    // A read error also fails the request. Report the read error then, because it is the root cause.
     throw readError ?? error;
   } finally {
     void content.return(undefined);
@@ -221,7 +229,7 @@ async function statOf(file: string): Promise<Stats | undefined> {
   }
 }
 
-/** Runs an operation on a file, and translates its error with `writeError`. */
+/** Runs a file operation. Errors: BAD_ARGUMENT if the path is wrong, otherwise DISK_FAILED. */
 async function onDisk<T>(file: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();

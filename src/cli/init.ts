@@ -24,7 +24,7 @@ import { type SettingTexts, writePrivately, writeSettings } from './settings/wri
 
 const SECRET_FILE = 'merganser.secret';
 const DATA_FOLDER = 'data';
-/** The answer that selects no address. */
+/** The answer to the address prompt that keeps the node private to this machine. */
 const NONE = 'none';
 /** The address for all network interfaces, with IPv4. */
 const ALL_INTERFACES = '0.0.0.0';
@@ -48,7 +48,7 @@ export function printNextSteps(): void {
 
 /**
  * Whether the files may be written: none of them exists, or the user agrees to replace them.
- * Errors: those of `refuseForeignFolder` and `pathToWrite`.
+ * Errors: BAD_CONFIG or BAD_ARGUMENT if another user could redirect a write, through a folder or a symbolic link.
  */
 export async function mayWrite(files: readonly string[], yes: boolean): Promise<boolean> {
   for (const file of files) refuseForeignFolder(file);
@@ -63,7 +63,7 @@ export async function mayWrite(files: readonly string[], yes: boolean): Promise<
  * Writes settings to a file, and a secret beside it if the node needs one and has none. Errors: BAD_CONFIG,
  * DISK_FAILED.
  * @param settings with paths relative to the working directory
- * @param writtenBefore files that the caller has written, to be named with the others
+ * @param writtenBefore files that the caller has already written, to include in the "wrote …" message
  */
 export async function writeNode(file: string, settings: SettingTexts, writtenBefore: string[] = []): Promise<void> {
   const folder = dirname(resolve(file));
@@ -95,13 +95,17 @@ export async function writeNode(file: string, settings: SettingTexts, writtenBef
 
 export interface SecretFile {
   readonly path: string;
-  /** Whether there was no file when its owner was checked. One that appears later must not be used. */
+  /**
+   * True if the file did not exist when it was checked. `writePrivately` then fails if the file has appeared since,
+   * because another user may have planted it.
+   */
   readonly isNew: boolean;
 }
 
 /**
- * The file for the secret: the one that the settings name, or else the one beside `file`. Errors: BAD_CONFIG if the
- * latter belongs to another user. That user may have created it in a shared folder to choose the secret, or to read it.
+ * Chooses the secret file: the setting `secret-file`, or else merganser.secret in the folder of `file`.
+ * Errors: BAD_CONFIG if that merganser.secret belongs to another user, who may have planted it in a shared folder to
+ * choose or read the secret.
  */
 export async function secretFileFor(file: string, settings: SettingTexts): Promise<SecretFile> {
   const named = settings['secret-file']?.[0];
@@ -118,16 +122,17 @@ function addressOf({ host, port }: ListenAddress): string {
   return urlHost({ host: hostForOthers(host), port });
 }
 
-/** The settings, with all paths as a merganser.toml in this folder needs them. */
+/** Converts each path among the settings with `pathFrom`, for a merganser.toml in `folder`. */
 function withPathsFrom(folder: string, settings: SettingTexts): SettingTexts {
   const paths = SERVER_OPTIONS.filter(({ name, isPath }) => isPath === true && settings[name] !== undefined);
   const converted = paths.map(({ name }) => [name, settings[name]?.map((path) => pathFrom(folder, path))] as const);
   return { ...settings, ...Object.fromEntries(converted) };
 }
 
-/** A path as merganser.toml gets it: relative if it is within the folder, so that the folder can be moved. */
+/** Formats a path for merganser.toml: relative if it is inside `folder`, so that the folder can be moved. */
 function pathFrom(folder: string, path: string): string {
   const relativePath = relative(folder, resolve(path));
+  // Write a folder that is really called `none` as `./none`, because `none` means "keep the data in memory only".
   if (relativePath === NO_DATA_FOLDER) return `./${relativePath}`;
   return relativePath.startsWith('..') ? resolve(path) : relativePath;
 }
@@ -159,7 +164,7 @@ function reachableAt(address: string): Flags {
   return { listen: listenAddressFor({ host, port }), advertise: [addressOf({ host, port })] };
 }
 
-/** The setting `listen` of a node that others reach at this address: all interfaces, with the same version of IP. */
+/** The `listen` setting for a node with this public address: all interfaces, IPv6 or IPv4 like the address. */
 export function listenAddressFor({ host, port }: ListenAddress): string {
   return urlHost({ host: host.includes(':') ? '::' : ALL_INTERFACES, port });
 }

@@ -38,7 +38,7 @@ export async function invite({ at = DEFAULT_ADDRESS, expires = DEFAULT_EXPIRY }:
 
 /**
  * Prepares a node in the working directory, as `merganser init` does, with the secret and the addresses of a cluster.
- * @param code of the invitation; undefined reads it from the terminal or standard input
+ * @param code the invitation code; if undefined, it is read from the terminal or standard input
  */
 export async function join(address: string, code: string | undefined, flags: Flags): Promise<void> {
   // Hides the code from other users of this machine: the title replaces the arguments, which everyone can read.
@@ -50,14 +50,16 @@ export async function join(address: string, code: string | undefined, flags: Fla
   const addresses = await addressesToward(address, settings.listen?.[0]);
   if (!(await mayWrite([file, secretFile.path], flags.yes === true))) return;
   const region = settings.region ?? [await regionFromTerminal()];
-  // The invitation works only once, so it is used after all questions and checks that can end the command.
+  // Redeem the invitation only now, after all prompts and checks that can fail, because it works only once. The node's
+  // response is encrypted, and `open` decrypts it.
   const { cluster, secrets, join: seeds } = invitation.open(await acceptInvitation(address, invitation.request));
   if (secrets.length > 0) await writePrivately(secretFile.path, `${secrets.join('\n')}\n`, secretFile);
   const access = secrets.length > 0 ? { 'secret-file': [secretFile.path] } : { insecure: ['true'] };
+  const writtenFiles = access['secret-file'];
   await writeNode(
     file,
     { ...addresses, ...access, ...settings, region, cluster: [cluster], join: seeds },
-    access['secret-file'],
+    writtenFiles,
   );
   printNextSteps();
 }
@@ -96,6 +98,7 @@ async function addressesToward(address: string, configured: string | undefined):
     if (signal.aborted) throw new NoAnswer(address, timeoutMs());
     throw new MerganserError('CONNECT_FAILED', `${address} does not answer (${(error as Error).message})`);
   }
+  // Reduce an IPv4-mapped IPv6 address to plain IPv4.
   const host = (socket.localAddress ?? '').replace(/^::ffff:/, '');
   socket.destroy();
   // A second node on the same machine gets the next port.

@@ -41,20 +41,21 @@ const YES = ['--yes', 'skip the confirmation'] as const;
 const ONCE = ['--once', 'with a Redis server: copy all keys, but do not follow changes'] as const;
 const FUNCTIONS = ['--functions', 'with a Redis server: also copy its functions, which replace none'] as const;
 
-/** The options of `import` and `export` that only one kind of argument has, by their names in the parsed flags. */
+/** Options of `import` and `export` that apply only to Redis or only to files: name in the parsed flags → flag. */
 const ONLY_FOR_REDIS = { once: '--once', functions: '--functions' };
 const ONLY_FOR_FILES = { dryRun: '--dry-run', prefix: '--prefix', force: '--force', json: '--json' };
 
 /**
- * Whether the argument of `import` or `export` is the address of a Redis server, not a file. Errors: BAD_ARGUMENT for
- * an option that would have no effect, because an ignored `--dry-run` would change data.
+ * Whether the argument of `import` or `export` is a Redis URL instead of a file. Errors: BAD_ARGUMENT for an option
+ * that does not apply to this kind of argument. Ignoring it would be unsafe: a `--dry-run` would change data.
  */
 function isRedis(argument: string, flags: object): boolean {
   const isServer = /^rediss?:\/\//.test(argument);
-  const [, unused] = Object.entries(isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS).find(([name]) => name in flags) ?? [];
-  if (unused === undefined) return isServer;
+  const [, inapplicable] =
+    Object.entries(isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS).find(([name]) => name in flags) ?? [];
+  if (inapplicable === undefined) return isServer;
   const kind = isServer ? 'a file, not to a Redis server' : 'a Redis server, not to a file';
-  throw new MerganserError('BAD_ARGUMENT', `${unused} applies to ${kind}; nothing was copied. Omit the option`);
+  throw new MerganserError('BAD_ARGUMENT', `${inapplicable} applies to ${kind}; nothing was copied. Omit the option`);
 }
 
 /** The option that selects the node which a command contacts. `--url` is an alias of `--at`. */
@@ -431,7 +432,8 @@ program.hook('preAction', async (_, command) => {
   (await import('./settings/own-node.js')).useOwnNode(command);
 });
 
-// `ready` has a `--timeout` of its own, for all its attempts together.
+// Commands that wait for a node's response get `--timeout`. `ca` sends no request, and `ready` defines its own
+// `--timeout`, which covers all its attempts together.
 const waitingCommands = allCommands.filter(
   (command) =>
     command.name() === 'join' || (contactingCommands.includes(command) && !['ca', 'ready'].includes(command.name())),
@@ -445,7 +447,7 @@ for (const command of waitingCommands)
     .hook('preAction', () => {
       const { timeout } = command.opts<{ timeout?: string }>();
       if (timeout !== undefined) process.env.MERGANSER_TIMEOUT = timeout;
-      // Refuses a wrong time before the command has done anything.
+      // Requests read the variable through `timeoutMs`. Call it now, so that an invalid value fails before any work.
       timeoutMs();
     });
 

@@ -17,7 +17,10 @@ export interface MembersFlags {
 }
 
 const POLL_MS = 200;
-/** The transfer of many objects can take hours. silence.ts notices a node that hangs much earlier. */
+/**
+ * The timeout of a handover: a day, because moving many objects can take hours. A hung node is still detected early, by
+ * liveness probes (silence.ts).
+ */
 const HANDOVER_MS = 86_400_000;
 
 export async function members({ at = DEFAULT_ADDRESS, json = false }: MembersFlags): Promise<void> {
@@ -33,7 +36,10 @@ function row({ node, region, incarnation, state, addresses, silentMs }: MemberSt
   return [region, node, colouredState, silent, String(incarnation), addresses.join(' ')];
 }
 
-/** Confirms that the cluster is new, so that bounded counters can be used (`MerganserNode.bootstrap`). */
+/**
+ * Confirms that the cluster is new. Bounded counters can be used only once a node knows every node that has ever
+ * written to its cluster (`complete` in its status). In a new cluster, the operator has to vouch for that.
+ */
 export async function bootstrap({ at = DEFAULT_ADDRESS, yes }: MembersFlags): Promise<void> {
   const status = await readStatus(at);
   const { node, cluster, complete, members: all, seeds } = status;
@@ -75,13 +81,15 @@ export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: Member
   const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
   try {
-    // Only the answer proves that the data is safe. A node also falls silent if it stalls or crashes.
+    // Only a successful response proves that the data was handed over. A lost connection does not, because the node may
+    // have stalled or crashed.
     await requestHandover(before, at, '/v1/admin/leave', { force });
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'CONNECT_FAILED') throw error;
     const remedy = 'Keep its folder until merganser members at another node shows it as closed';
     throw new MerganserError('CONNECT_FAILED', `it is unknown whether ${node} has left. ${remedy}. ${error.message}`);
   }
+  // Wait until the process that has left no longer answers at this address.
   while ((await statusIfAny(at))?.incarnation === before.incarnation) await pause(POLL_MS);
   process.stdout.write(`${node} has left the cluster for good\n`);
 }
@@ -105,7 +113,7 @@ async function showProgress(at: string, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** The status of a node; undefined if it does not tell it, for whatever reason. */
+/** The status of a node; undefined if the request fails for any reason. */
 function statusIfAny(at: string): Promise<NodeStatus | undefined> {
   return readStatus(at).catch(() => undefined);
 }

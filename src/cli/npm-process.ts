@@ -1,22 +1,22 @@
 /**
- * Notices that the npm process which started this command was killed. npm runs `npx merganser` and the scripts of a
- * package.json in a shell, and passes signals only to that shell. The command would continue after both have ended.
+ * Detects that the npm process which started this command was killed. npm runs `npx merganser` and package.json scripts
+ * in a shell (npm → `sh -c SCRIPT` → this process), and forwards signals only to that shell. Without this check, the
+ * command would keep running after npm and the shell have died.
  *
- * Invariant: an end is reported only if npm was waiting for this process, because npm then cannot have ended in order.
- * In each doubtful case, such as a command in the background or a file of /proc that cannot be read, nothing is
- * reported.
+ * Invariant: npm's exit is reported only if npm was waiting for this process, because only then must it have been
+ * killed. In case of doubt, such as a background command or an unreadable file in /proc, nothing is reported.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
 
 const CHECK_MS = 250;
 
 /**
- * An `&` that is no part of `&&` or `2>&1`, or a form of bash with the same effect. `&>` counts, because dash reads it
- * as `&` and `>`.
+ * Matches shell syntax that starts a background job: an `&` that is not part of `&&` or `2>&1`, or bash's process
+ * substitution or "coproc". `&>` matches too, because the shell dash reads it as `&` followed by `>`.
  */
 const BACKGROUND = /(?<![&<>])&(?!&)|[<>]\(|\bcoproc\s/;
-/** A command with which the shell runs further text, which may contain such an `&`. */
-const FURTHER_TEXT = /(?:^|[\s;&|(])(?:source|eval)\s|(?:^|[\n;&|({]|\b(?:then|else|do)\s)\s*\.\s/;
+/** Matches `source`, `eval` and `.`. They run code that is not visible here, and that may start a background job. */
+const RUNS_OTHER_CODE = /(?:^|[\s;&|(])(?:source|eval)\s|(?:^|[\n;&|({]|\b(?:then|else|do)\s)\s*\.\s/;
 /** A script that consists of this command alone, as with `npx merganser`. */
 const ONLY_COMMAND = /^["']?merganser["']?(?: (?:[^\n;&|`(]|>&)*)?$/;
 
@@ -34,26 +34,34 @@ export function watchNpm(onEnd: () => void): void {
 
 /** Returns a function that tests whether npm has ended; undefined if no npm process is known to wait for this one. */
 export function endOfNpm(env: NodeJS.ProcessEnv): (() => boolean) | undefined {
+  // npm and other package managers pass the script's text and their own name in these variables.
   const { npm_lifecycle_script: script = '', npm_config_user_agent: tool = '' } = env;
-  if (!/\bmerganser\b/.test(script) || BACKGROUND.test(script) || FURTHER_TEXT.test(script)) return undefined;
+  if (!/\bmerganser\b/.test(script) || BACKGROUND.test(script) || RUNS_OTHER_CODE.test(script)) return undefined;
 
   // The parent is the shell of the script, or npm if the shell has replaced itself by its last command, as bash does.
   const parent = process.ppid;
   const [program = '', flag, text] = readProc(parent, 'cmdline')?.split('\0') ?? [];
-  const isShell = flag === '-c' && `${text} `.startsWith(`${script} `);
+  const isParentShell = flag === '-c' && `${text} `.startsWith(`${script} `);
   // The system assigns another parent to a process whose parent has ended.
   const hasNewParent = (): boolean => process.ppid !== parent;
-  // A parent other than npm may be a program that starts a server and then ends in order.
-  if (!isShell && !ONLY_COMMAND.test(script)) return program.startsWith('npm ') ? hasNewParent : undefined;
-  // Other tools set the same variables, but may replace themselves by the script. Its parent is then the user's shell.
+  // In a more complex script, the parent may be a launcher that starts the server and then exits normally. So watch the
+  // parent only if it is npm itself.
+  if (!isParentShell && !ONLY_COMMAND.test(script)) return program.startsWith('npm ') ? hasNewParent : undefined;
+  // Other package managers may `exec` the script, so the process above it can be the user's shell. Watch only the
+  // direct parent.
   if (!tool.startsWith('npm/')) return hasNewParent;
-  const npm = isShell ? statusOf(parent)?.parent : undefined;
+  const npmPid = isParentShell ? statusOf(parent)?.parent : undefined;
   // npm may have been killed while this program was loading.
-  if (isOrphan(isShell ? parent : process.pid)) return () => true;
-  return () => hasNewParent() || (npm !== undefined && (statusOf(parent)?.parent ?? npm) !== npm);
+  if (isOrphan(isParentShell ? parent : process.pid)) return () => true;
+  // If only npm is killed, the shell survives and gets a new parent. An unreadable status counts as unchanged.
+  const hasShellLostNpm = (): boolean => npmPid !== undefined && (statusOf(parent)?.parent ?? npmPid) !== npmPid;
+  return () => hasNewParent() || hasShellLostNpm();
 }
 
-/** Whether a process has lost its first parent: it has inherited a session, to which its parent does not belong. */
+/**
+ * Whether the original parent of a process has died. A process inherits its parent's Unix session, unless it leads a
+ * session itself. So if its current parent is in another session, the process was reparented.
+ */
 function isOrphan(pid: number): boolean {
   const own = statusOf(pid);
   const parent = own && statusOf(own.parent);
@@ -61,7 +69,7 @@ function isOrphan(pid: number): boolean {
 }
 
 function statusOf(pid: number): { readonly parent: number; readonly session: number } | undefined {
-  // The name in parentheses can contain any character. The state, the parent, the group and the session follow it.
+  // The format is `pid (name) state parent group session …`. The name can contain `)`, so match up to the last one.
   const [, parent, session] = /^.*\) \S (\d+) \d+ (\d+) /s.exec(readProc(pid, 'stat') ?? '') ?? [];
   return parent === undefined ? undefined : { parent: Number(parent), session: Number(session) };
 }
@@ -69,7 +77,7 @@ function statusOf(pid: number): { readonly parent: number; readonly session: num
 /** Reads a file that describes a process. Undefined if the process has ended, or the system is not Linux. */
 function readProc(pid: number, name: string): string | undefined {
   try {
-    // In a sandbox, /proc can show the processes of the host, which have other numbers.
+    // In a sandbox, /proc can show the host's process IDs. Trust it only if it agrees about this process's ID.
     return readlinkSync('/proc/self') === `${process.pid}` ? readFileSync(`/proc/${pid}/${name}`, 'utf8') : undefined;
   } catch {
     return undefined;

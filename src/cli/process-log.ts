@@ -8,7 +8,7 @@ import { printableLines } from '../base/printable.js';
 import type { NodeLog } from '../node/log.js';
 import { withoutSecrets } from './without-secrets.js';
 
-/** By the numbers that pino gives to its levels. */
+/** pino's numeric level → its name and colour. */
 const LEVELS: Readonly<Record<number, readonly [name: string, colour: 'gray' | 'cyan' | 'yellow' | 'red']>> = {
   20: ['debug', 'gray'],
   30: ['info', 'cyan'],
@@ -16,7 +16,7 @@ const LEVELS: Readonly<Record<number, readonly [name: string, colour: 'gray' | '
   50: ['error', 'red'],
 };
 
-/** Size of the log that can wait for its reader. */
+/** Lines are dropped while more than this is buffered for standard error. */
 const MAX_UNREAD_BYTES = 1 << 20;
 
 /** @param beforeLine called before each readable line, to clear other output on the terminal */
@@ -28,6 +28,7 @@ export function processLog(json: boolean, level: string, beforeLine: () => void)
       return;
     }
     if (omitted > 0) {
+      // Reset the count before logging, because `log.warn` re-enters this function.
       const lines = omitted;
       omitted = 0;
       log.warn({ lines }, 'lines are missing here: the output was not read in time');

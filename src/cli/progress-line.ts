@@ -35,7 +35,7 @@ export class ProgressLine {
     this.#text = line;
   }
 
-  /** Must be called before other output. */
+  /** Erases the line. Call this before printing anything else, which would otherwise be appended to the line. */
   clear(): void {
     this.show('');
   }

@@ -1,7 +1,9 @@
 /**
- * `merganser ready`: waits until a node serves clients. Service managers, containers and scripts use it between a start
- * and the next step. The node asks for no credentials, but the command reads the secret that merganser.toml names, to
- * check the certificate. Exit status: 0 the node is ready, 1 it was not in time, or the process of its service has ended.
+ * `merganser ready`: waits until a node serves clients. Service managers, containers and scripts run it after starting
+ * a node. The readiness check needs no credentials; the secret named in merganser.toml is needed only to verify the
+ * node's certificate.
+ *
+ * Exit status: 0 if the node is ready; 1 after the timeout, or if the node's systemd service has exited.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { timeOf } from './duration.js';
@@ -20,7 +22,7 @@ export async function ready({ at = DEFAULT_ADDRESS, timeout, quiet = false }: Re
   let lastReason: string | undefined;
   for (;;) {
     const reason = await readiness(at);
-    // A node that is ready at once causes no output.
+    // `reason` says why the node is not ready. Print only its changes, so a node that is ready at once prints nothing.
     if (reason !== lastReason && !quiet) process.stderr.write(`${reason ?? 'ready'}\n`);
     if (reason === undefined) return;
     lastReason = reason;
@@ -30,10 +32,14 @@ export async function ready({ at = DEFAULT_ADDRESS, timeout, quiet = false }: Re
   process.exitCode = 1;
 }
 
-/** systemd names the process of a service in MAINPID, and waits for this command even after that process has ended. */
+/**
+ * Whether the node's process, which systemd passes in MAINPID, has exited. The command must then give up, because
+ * systemd would keep waiting for it.
+ */
 function hasServiceEnded(): boolean {
   const pid = Number(process.env.MAINPID);
   try {
+    // Signal 0 only tests whether the process exists, and throws ESRCH if it does not.
     if (pid > 0) process.kill(pid, 0);
     return false;
   } catch (error) {

@@ -4,11 +4,12 @@
  *   get, post       send a request, and return the JSON of the answer
  *   postTo          like `post`, but only the intended node carries out the request
  *   readStatus      returns the status, and makes sure that a node has answered
- *   request         returns the answer unread, for bodies that are large or no JSON
+ *   request         returns the answer unread, for bodies that are large or not JSON
  *   requestStream   like `request`, but returns only the body
  *
  * All of them end in `send`, which adds the credentials, and gives up if the node hangs (silence.ts). Their parameter
- * `node` is an address, such as `--at` has it, and `workMs` is how long a running node may work before it answers.
+ * `node` is an address in the format of `--at`. `workMs` extends the timeout for slow requests: it is how long the node
+ * may take to answer, provided that it responds to liveness probes meanwhile. With 0, only `--timeout` applies.
  * Errors: CONNECT_FAILED, NOT_A_NODE, BAD_ARGUMENT, and any code that the node returns.
  */
 import type { Socket } from 'node:net';
@@ -30,7 +31,7 @@ import { readPrivateFile } from './settings/settings-file.js';
 import { NoAnswer, SilenceLimit, timeoutMs } from './silence.js';
 
 export const DEFAULT_ADDRESS: string = `${DEFAULT_HOST}:${DEFAULT_PORT}`;
-/** The port of an address with http:// that names none. */
+/** The default port of http:// URLs. */
 const HTTP_PORT = '80';
 
 /** Codes of a failed request that mean that no node could be reached at the address. */
@@ -42,7 +43,7 @@ export const UNREACHABLE: ReadonlySet<string> = new Set([
 ]);
 
 interface Content extends Omit<NodeRequest, 'authorise'> {
-  /** Whether the answer is an event stream. Once it has begun, its reader decides when it is silent for too long. */
+  /** True for an event stream. The timeout then ends with the response headers, and the caller must detect stalls. */
   readonly isLive?: boolean;
 }
 
@@ -72,7 +73,7 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
 ): Promise<Status> {
   const url = address(node, `/status${query}`);
   const { response, answer } = await sendAndParse(url, {}, workMs);
-  // Checks for an incarnation, because another server may also have this path.
+  // Another server may also serve `/status`, so recognise a node by the field `incarnation`.
   if (response.ok && 'incarnation' in answer) return answer as Status;
   if (answer.code === 'NOT_READY') throw notReadyError(url, answer.detail);
   if (isErrorCode(answer.code ?? '')) throw new MerganserError(answer.code as ErrorCode, `${answer.detail}`);
@@ -80,9 +81,9 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
 }
 
 /**
- * The reason why a node does not serve clients now; undefined if it does. The reason is the text of the answer. A node
- * that has only begun to start answers with an error in JSON (RFC 9457) instead; the reason is then the `detail` of
- * that error.
+ * Returns the reason why a node does not serve clients; undefined if it is ready. The reason is normally the plain text
+ * of the response. For an error in JSON (RFC 9457) it is the field `detail`, and for a failed connection the error's
+ * message.
  */
 export async function readiness(node: string): Promise<string | undefined> {
   const url = address(node, '/readyz');
@@ -100,7 +101,10 @@ export function post<T>(node: string, path: string, body: object, workMs?: numbe
   return postContent(node, path, JSON.stringify(body), workMs);
 }
 
-/** Sends a command that only the node with this status carries out; others refuse it (node/access/recipient.ts). */
+/**
+ * Like `post`, but names the intended recipient: the node and incarnation in `status`. If the request reaches another
+ * process, for example after a restart, that process refuses it (node/access/recipient.ts).
+ */
 export function postTo(
   status: NodeStatus,
   node: string,
@@ -121,8 +125,8 @@ function postContent<T>(node: string, path: string, body: NodeRequest['body'], w
 }
 
 /**
- * Accepts an invitation, and returns the encrypted answer. The certificate is not checked: only the node that issued
- * the invitation can encrypt the answer (node/access/invitations.ts).
+ * Redeems an invitation, and returns the encrypted answer. The certificate need not be checked, because only the node
+ * that issued the invitation can encrypt a valid answer (node/access/invitations.ts).
  */
 export async function acceptInvitation(node: string, invitation: string): Promise<string> {
   const url = address(node, `/v1/join/${invitation}`);
@@ -158,7 +162,10 @@ function sendAndParse(url: URL, request: Content, workMs: number): Promise<Parse
   return receiveWithin(url, Math.max(workMs, timeoutMs()), (signal) => send(url, { ...request, signal }, workMs));
 }
 
-/** Reads a short answer. It has a time limit as a whole, because that of another server could be endless. */
+/**
+ * Sends a request with `begin`, and reads its short answer. The deadline `ms` covers the whole exchange, because a
+ * server that is not a node might send an endless body.
+ */
 async function receiveWithin(
   url: URL,
   ms: number,
@@ -174,7 +181,7 @@ async function receiveWithin(
   }
 }
 
-/** The error for an answer that no node gives. */
+/** The error for an answer that is not from a node. A 5xx status may come from a proxy whose node is down. */
 function unexpectedAnswer({ origin }: URL, { status }: Response): MerganserError {
   return status >= 500
     ? new MerganserError('CONNECT_FAILED', `${origin} answered ${status}`)
@@ -215,7 +222,7 @@ export async function request(
   return answerOrThrow(url, response, answer);
 }
 
-/** Like `request`, but also receives the whole answer, so that a connection that breaks meanwhile is a coded error. */
+/** Like `request`, but buffers the body, so that a connection that breaks midway also throws a MerganserError. */
 export async function requestWhole(...parameters: Parameters<typeof request>): Promise<Response> {
   const [node, path] = parameters;
   const response = await request(...parameters);
@@ -246,13 +253,13 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
   const target = `${url.pathname}${url.search}`;
   const authorise = (channel: string, body: RequestBody): string | undefined => {
     if (token !== undefined) return `Bearer ${token}`;
-    // The proof is bound to the TLS session (`channel`). Without TLS it is bound to the port instead, so that a program
-    // that receives it cannot use it at another node of this machine.
+    // The secret itself is never sent, only a proof that this command knows it. To prevent a replay at another node,
+    // the proof is bound to the TLS session (`channel`), or without TLS to the port.
     const isEncrypted = channel !== '';
     const port = isEncrypted ? undefined : url.port || HTTP_PORT;
     return secret && administratorHeader(secret, { method, target, channel, port, body });
   };
-  const limit = new SilenceLimit(url, workMs, (signal) => askForSignOfLife(url, signal));
+  const limit = new SilenceLimit(url, workMs, (signal) => probeLiveness(url, signal));
   const signal = AbortSignal.any([limit.signal, ...(request.signal === undefined ? [] : [request.signal])]);
   const onSocket = (socket: Socket): void => limit.watch(socket);
   const lookup = chooseNode(url, signal);
@@ -268,8 +275,8 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
   }
 }
 
-/** Resolves once the node has answered a request that needs neither work nor credentials. */
-async function askForSignOfLife(node: URL, signal: AbortSignal): Promise<void> {
+/** The liveness probe: resolves once the node has answered `/livez`, which needs neither work nor credentials. */
+async function probeLiveness(node: URL, signal: AbortSignal): Promise<void> {
   const url = new URL('/livez', node);
   (
     await sendToNode(url, { signal, lookup: chooseNode(url, signal), authorise: () => undefined }, () =>
@@ -284,8 +291,9 @@ export async function trustedAuthorities(
 ): Promise<{ readonly ca?: string | string[]; readonly servername?: string }> {
   const { MERGANSER_CA: file } = process.env;
   const secret = secretInEnvironment();
-  // On this machine, only the authority that is derived from the secret is trusted, even with `--ca`: it proves that
-  // the node has the secret. Every node with a secret has a certificate of that authority for `NODE_NAME`.
+  // For a loopback address, trust only the certificate authority derived from the secret, even with `--ca`. This proves
+  // that the server knows the secret. Every node with a secret has a certificate from that authority, issued for the
+  // fixed host name `NODE_NAME`.
   if (secret !== undefined && isLoopback(url.hostname))
     return { ca: await authorityCertificates(secret), servername: NODE_NAME };
   if (file !== undefined) return { ca: readPrivateFile(file) };
@@ -334,7 +342,7 @@ function address(text: string, path: string): URL {
  */
 function defaultScheme(host: string): string {
   if (tokenInEnvironment() !== undefined) {
-    // With an authority, the command can verify the node before it sends the token, also on this machine.
+    // With `--ca`, use TLS even on this machine, so that the node is verified before it receives the token.
     const hasAuthority = process.env.MERGANSER_CA !== undefined;
     return hasAuthority || !isLoopback(host.replace(/:\d*$/, '')) ? 'https' : 'http';
   }

@@ -12,13 +12,13 @@ import type { MerganserNode } from '../node/node.js';
 import type { NodeEnd, NodeOptions } from '../node/node-options.js';
 import type { Settings } from './settings/settings.js';
 
-/** Interval between attempts to listen on an address that is in use, or to set evicted data aside. */
+/** The pause between attempts to start the node, or to restart it after an eviction. */
 const RETRY_MS = 200;
-/** The number of further attempts after a stopping node at the address no longer answers. */
+/** How often `start` still retries after the stopping node that occupies the address has ceased to answer. */
 const MAX_RETRIES = 10;
-/** How long the node at the address may take to report its state. */
+/** The timeout for asking the node that occupies the address whether it is stopping. */
 const STATE_LIMIT_MS = 2_000;
-/** How long other nodes may take to dial a server that restarts without knowing them. */
+/** How long a node that reaches no peer delays its readiness, so that members from before its restart can dial it. */
 const RETURN_MS = 1_000;
 
 export class ServerNode {
@@ -41,7 +41,7 @@ export class ServerNode {
    * This happens when a script does not wait for the end of a process. Errors: as `createNode`.
    */
   async start(): Promise<MerganserNode> {
-    // Stays 0, so that an address in use is an error at once, unless a stopping node has answered there.
+    // An address in use normally fails at once. Retries are granted only when a stopping node answers at the address.
     let retriesLeft = 0;
     for (;;) {
       try {
@@ -67,16 +67,21 @@ export class ServerNode {
     this.#isStopping = true;
     const { node } = this;
     await node?.close();
+    // `close` only logs a disk failure. Throw it here, so that the process exits with an error.
     const failure = closeFailureOf(node);
     if (failure !== undefined) throw failure;
   }
 
+  /**
+   * Creates the node, without waiting until it is ready (`eager`).
+   * @param evicted the closed predecessor, after an eviction. The new node dials the members that it knew
+   */
   async #open(evicted?: MerganserNode): Promise<MerganserNode> {
     const listen = this.#listen;
     const options: NodeOptions = {
       ...this.#settings.node,
       listen,
-      // With a port that the system has just chosen, no other node can know this one.
+      // With port 0 the system picks a new port. No other node knows that port, so do not wait to be dialled.
       returnMs: listen.port === 0 ? 0 : RETURN_MS,
       log: this.#log,
       eager: true,
@@ -111,9 +116,10 @@ export class ServerNode {
         await this.#open(evicted);
         return;
       } catch (error) {
-        const isReplaced = error instanceof MerganserError && error.code === 'ADDRESS_IN_USE';
-        if (closeFailureOf(evicted) === undefined || isReplaced) throw error;
-        // Perhaps only this process knows of the eviction. The next one would then start with the evicted data.
+        const isAddressTaken = error instanceof MerganserError && error.code === 'ADDRESS_IN_USE';
+        if (closeFailureOf(evicted) === undefined || isAddressTaken) throw error;
+        // The disk failed while the evicted node was closing, so its data has not been set aside. Retry instead of
+        // exiting: a new process might not know of the eviction, and would start with the evicted data.
         if (attempt === 0) this.#log.error({ error: String(error) }, 'cannot restart yet; the node tries again');
         await pause(RETRY_MS);
       }

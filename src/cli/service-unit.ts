@@ -1,9 +1,9 @@
 /**
- * The systemd unit of a node. It restarts the node after a failure and a reboot, and permits the process only what a
- * node needs: the network, and writing to its own folders.
+ * Generates the systemd unit of a node. The unit restarts the node after a failure or reboot, and restricts the process
+ * to network access and to writing its own folders.
  *
- * The owner of merganser.toml chooses some of the texts, and may have fewer rights than systemd. All texts are
- * therefore escaped, so that none can add a line to the unit.
+ * Some paths in the unit come from merganser.toml, which an unprivileged user may own. All values are therefore
+ * escaped, so that this user cannot inject a line into the unit.
  */
 import { dirname } from 'node:path';
 import { MerganserError } from '../base/error.js';
@@ -16,7 +16,7 @@ export interface ServiceUnit {
   readonly command: readonly string[];
   /** The other files that the node reads: its secret and its certificates. */
   readonly files: readonly string[];
-  /** The folders in which the node writes: that of its data, and backing stores. */
+  /** The folders that the node writes to: its data folder, and backing stores on the local disk. */
   readonly folders: readonly string[];
   readonly ports: readonly number[];
   /** How long the node may take to hand over its data. */
@@ -31,7 +31,7 @@ const CLOSING_SECONDS = 30;
 /** The content of the unit file. Errors: BAD_CONFIG if a text cannot be part of a unit. */
 export function unitText({ file, user, command, files, folders, ports, stopMs }: ServiceUnit): string {
   const capabilities = ports.some((port) => port > 0 && port < FIRST_UNPRIVILEGED_PORT) ? 'CAP_NET_BIND_SERVICE' : '';
-  // A private /tmp would hide these files from the node.
+  // Turn `PrivateTmp` off if any path is in /tmp or /var/tmp, because it would hide that path from the node.
   const usesTmp = [file, ...files, ...folders, ...command].some((path) => /^(?:\/var)?\/tmp\//.test(path));
   return `[Unit]
 Description=Merganser node of ${escape(file)}
@@ -86,7 +86,7 @@ WantedBy=multi-user.target
 `;
 }
 
-/** The merganser.toml of a unit; undefined if `unitText` has not written the unit. */
+/** Extracts the path of merganser.toml from a unit's text; undefined if `unitText` did not generate the unit. */
 export function settingsFileOf(unit: string): string | undefined {
   return /^Description=Merganser node of (.+)$/m.exec(unit)?.[1]?.replaceAll('%%', '%');
 }
@@ -108,7 +108,10 @@ function quote(path: string): string {
   return `"${escape(path).replaceAll(/["\\]/g, String.raw`\$&`)}"`;
 }
 
-/** Quotes the words of a command. Doubles `$`, which begins a variable there; `$$` in a replacement is one `$`. */
+/**
+ * Quotes the words of a command line. systemd expands `$` in commands, so each `$` is doubled. (In the replacement of
+ * `replaceAll`, `$$$$` produces `$$`.)
+ */
 function commandLine(words: readonly string[]): string {
   return words.map((word) => quote(word).replaceAll('$', '$$$$')).join(' ');
 }

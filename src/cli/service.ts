@@ -1,12 +1,13 @@
 /**
- * `merganser service`, `stop`, `restart` and `logs`: run the node of a folder as a service of systemd, which starts it
- * after a reboot.
+ * `merganser service`, `stop`, `restart` and `logs`: run the node of a folder as a systemd service, which starts after
+ * a reboot. The owner of merganser.toml decides which user the service runs as.
  *
- * The service runs as the owner of merganser.toml. If that is root, the service gets a user of its own, because a
- * server must not be able to change the system. The command then gives the node's files to that user.
+ * If root owns the file, the service runs as the dedicated user `merganser`, because a server must not be able to
+ * change the system. `install` transfers the ownership of the node's files to that user.
  *
- * Any other owner chooses the paths in merganser.toml, but may have fewer rights than the user of this command. The
- * command therefore never changes the owner of such paths, and uses them only with the rights of that owner.
+ * If another user owns the file, the service runs as that user. That user controls the paths in the file, while
+ * `install` usually runs as root. To prevent a privilege escalation, `install` never changes the owner of those paths,
+ * and accesses them only as that user.
  */
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -40,7 +41,7 @@ const ROOT_UID = 0;
 const UNIT_MODE = 0o644;
 /** The user of the service must be able to pass through the folders above its own, which belong to root. */
 const PARENT_MODE = 0o755;
-/** The entries of a data folder: those that a node creates, and that of an empty file system. */
+/** The names expected in a data folder: the node's own files, and the `lost+found` of an empty file system. */
 const DATA_ENTRY = /^(?:\d{6,}|lock|members|objects|spill|lost\+found)(?:\.|$)/;
 const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
@@ -48,8 +49,9 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   const file = resolve(config ?? DEFAULT_FILE);
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
   const { settings, owner } = readSettingsFile(file);
+  // In a shared folder such as /tmp, anyone could have planted merganser.toml. Another user's file needs `--config`.
   if (config === undefined) refuseSharedFolder(owner);
-  // By replacing the file, another user could run a node with the rights of the file's owner.
+  // Refuse a folder in which a third user could replace the file, and so run a node with the rights of its owner.
   refuseForeignFolder(file, owner);
   const { node } = resolveSettings(combineSettings({}, {}, settings));
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
@@ -63,7 +65,7 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
     return;
   }
   await refuseOtherNode(name, file);
-  // The first command changes nothing, and fails if the machine does not run systemd.
+  // This first reload is only a test: on a machine without systemd, it fails before anything has been changed.
   system('systemctl', ['daemon-reload']);
   // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
   if (owner === ROOT_UID) await giveToService(defined(file, secretFile, data), folders);
@@ -107,7 +109,7 @@ export async function restart(flags: ServiceFlags): Promise<void> {
 /** Errors: SERVICE_FAILED, also if the service has never written a line. */
 export async function logs({ follow = false, lines = '100', ...flags }: ServiceFlags): Promise<void> {
   const name = await serviceOf(flags);
-  // Checks for a line first: without any, journalctl prints nothing, or waits for ever.
+  // Check first that the log is not empty. Otherwise journalctl would print nothing, or wait for ever with `--follow`.
   const lastLine = capture('journalctl', ['--unit', name, '--lines', '1', '--output', 'cat', '--quiet']);
   if (lastLine.status === 0 && lastLine.stdout === '')
     throw new MerganserError(
@@ -117,18 +119,22 @@ export async function logs({ follow = false, lines = '100', ...flags }: ServiceF
   system('journalctl', ['--unit', name, '--lines', lines, '--output', 'cat', ...(follow ? ['--follow'] : [])]);
 }
 
-/** The name of the service that a command acts on. Errors: those of `refuseOtherNode`, unless `--name` chooses it. */
+/**
+ * The service that a command acts on: `--name`, or else the default service. Errors: BAD_ARGUMENT if the working
+ * directory has a merganser.toml, but the default service runs a different node.
+ */
 async function serviceOf({ name }: ServiceFlags): Promise<string> {
   if (name === undefined && (await exists(DEFAULT_FILE))) await refuseOtherNode(DEFAULT_NAME, resolve(DEFAULT_FILE));
   return name ?? DEFAULT_NAME;
 }
 
-/** Errors: BAD_ARGUMENT if the service runs another node than that of this merganser.toml. */
+/** Errors: BAD_ARGUMENT if the service `name` is installed for a different merganser.toml than `file`. */
 async function refuseOtherNode(name: string, file: string): Promise<void> {
   const installed = settingsFileOf(await readFile(unitFile(name), 'utf8').catch(() => ''));
   if (installed === undefined) return;
   const own = await realpath(file);
-  // If the file of the service is gone, its folder was moved, and the service has to be installed again.
+  // If the service's merganser.toml no longer exists, assume that its folder was moved here. Treat it as the same node,
+  // so that the service can be installed again.
   const other = await realpath(installed).catch(({ code }: NodeJS.ErrnoException) =>
     code === 'ENOENT' ? own : installed,
   );
@@ -140,8 +146,9 @@ async function refuseOtherNode(name: string, file: string): Promise<void> {
 }
 
 /**
- * Errors: SERVICE_FAILED if `merganser ready` has failed in the unit. systemd is told to ignore that, because it would
- * otherwise end a node that still waits for its data.
+ * Checks the exit status of `merganser ready`, which the unit runs as `ExecStartPost`. `systemctl` does not report that
+ * status: the unit ignores it, so that systemd does not kill a node that is still waiting for its data.
+ * Errors: SERVICE_FAILED if the node did not become ready.
  */
 function checkStart(name: string): void {
   const { stdout } = capture('systemctl', ['show', '--property', 'ExecStartPost', name]);
@@ -162,7 +169,7 @@ function createUser(): void {
   system('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', SYSTEM_USER]);
 }
 
-/** The name of a user. Errors: SERVICE_FAILED if there is none: systemd would run the service as root. */
+/** The name for a user ID. Errors: SERVICE_FAILED if it has none, because an empty `User=` would mean root. */
 function nameOf(owner: number, file: string): string {
   const name = capture('id', ['-un', String(owner)]).stdout.trim();
   if (name !== '') return name;
@@ -176,7 +183,10 @@ function defined<T>(...values: readonly (T | undefined)[]): T[] {
   return values.filter((value) => value !== undefined);
 }
 
-/** Gives paths to the system user, and the folders that it has to create. Errors: BAD_CONFIG, SERVICE_FAILED. */
+/**
+ * Creates SYSTEM_USER and any missing `folders`, and makes that user the owner of `paths` and of the new folders.
+ * Errors: BAD_CONFIG, SERVICE_FAILED.
+ */
 async function giveToService(paths: readonly string[], folders: readonly string[]): Promise<void> {
   const missing = folders.filter((folder) => !existsSync(folder));
   const given = new Set([...paths, ...missing]);
@@ -192,7 +202,7 @@ async function giveToService(paths: readonly string[], folders: readonly string[
   system('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
 }
 
-/** Errors: BAD_CONFIG if the path is a folder with files that are not the node's, which must keep their owners. */
+/** Protects unrelated files from the recursive `chown`. Errors: BAD_CONFIG if `path` is a folder that has any. */
 async function refuseOtherFiles(path: string, given: ReadonlySet<string>): Promise<void> {
   const entries = await readdir(path).catch(() => []);
   const other = entries.find((entry) => !DATA_ENTRY.test(entry) && !given.has(join(path, entry)));

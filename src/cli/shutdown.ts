@@ -1,9 +1,9 @@
 /**
- * Stops a server process gracefully when it receives a signal, when its terminal closes, or when its parent ends.
- * A later signal that would stop it ends the process at once (see `SAME_SIGNAL_MS`).
+ * Stops a server process gracefully when it receives a signal, when its terminal closes, or when its parent exits. A
+ * second signal during the shutdown ends the process at once.
  *
- * The handlers must be installed before the node starts, because the first process of a container ignores signals
- * without a handler.
+ * The handlers must be installed before the node starts, because PID 1 in a container ignores signals for which it has
+ * no handler.
  */
 import { isatty } from 'node:tty';
 import type { NodeLog } from '../node/log.js';
@@ -55,10 +55,11 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
 /** Whether a handler of `onStopSignals` has received a signal. */
 let isStopping = false;
 
-/** Lets the end of npm stop a command other than the server and the demo, as SIGTERM does. */
+/** Sends this process SIGTERM if the npm process that started it dies. The server and the demo watch npm themselves. */
 export function stopWithNpm(): void {
   watchNpm(() => {
-    // A signal to the whole group has ended npm too. A second one would interrupt a command that is ending in order.
+    // If the command is already stopping, one signal (such as Ctrl-C) has reached both npm and this process. Do not
+    // send a second signal, which would interrupt the graceful stop.
     if (!isStopping) process.kill(process.pid, 'SIGTERM');
   });
 }
@@ -75,6 +76,7 @@ export function onStopSignals(handler: (signal: NodeJS.Signals) => void): () => 
   };
 }
 
+/** Whether stdin, stdout or stderr is a terminal that is still open. */
 function isOnTerminal(): boolean {
   return [0, 1, 2].some((descriptor) => isatty(descriptor));
 }

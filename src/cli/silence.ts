@@ -1,9 +1,12 @@
 /**
- * Gives up a request when its node hangs. A request may take any time while bytes move on its connection. Some requests
- * are also silent for long, because the node works or waits for other regions. The command then asks for a sign of life
- * on a second connection, and continues to wait as long as the node gives one.
+ * Aborts a request when its node hangs, but not when the node is merely slow.
  *
- * Time is counted in checks, so the time in which this process was suspended does not count.
+ * A request may take any time while bytes move on its connection. The connection may also be idle for long, while the
+ * node works or waits for other regions. For such requests (`workMs`), the command sends liveness probes on a second
+ * connection. A *sign of life* is either traffic or an answered probe. The request is aborted if there is no sign of
+ * life for `--timeout`, or no traffic for the longer of `workMs` and `--timeout`.
+ *
+ * Time is measured by counting periodic checks, so the time during which this process was suspended does not count.
  */
 import type { Socket } from 'node:net';
 import { MerganserError } from '../base/error.js';
@@ -13,10 +16,13 @@ import { timeOf } from './duration.js';
 export const DEFAULT_TIMEOUT = '5s';
 /** The number of checks within the timeout. */
 const CHECKS = 10;
-/** After this many checks without a sign of life, the node is asked for one. */
-const ASK_AFTER_CHECKS = 3;
+/** After this many checks without a sign of life, a probe is sent. */
+const PROBE_AFTER_CHECKS = 3;
 
-/** How long a node may give no sign of life. `--timeout` sets the variable. Errors: BAD_ARGUMENT. */
+/**
+ * How long a node may give no sign of life. main.ts copies `--timeout` to MERGANSER_TIMEOUT; 0 means no limit. Errors:
+ * BAD_ARGUMENT.
+ */
 export function timeoutMs(): number {
   const ms = timeOf('--timeout', process.env.MERGANSER_TIMEOUT ?? DEFAULT_TIMEOUT);
   return ms === 0 ? MAX_TIMER_MS : Math.min(Math.ceil(ms), MAX_TIMER_MS);
@@ -29,28 +35,32 @@ export class NoAnswer extends MerganserError {
   }
 }
 
+/** The watchdog of one request. Pass `signal` to the request, and call `watch` once the request has a socket. */
 export class SilenceLimit {
   readonly #url: URL;
   readonly #workMs: number;
-  readonly #ask: (signal: AbortSignal) => Promise<unknown>;
+  readonly #sendProbe: (signal: AbortSignal) => Promise<unknown>;
   readonly #timeoutMs = timeoutMs();
   readonly #expired = new AbortController();
+  /** Aborted by `end`, to cancel a probe that is in flight. */
   readonly #ended = new AbortController();
   #timer: NodeJS.Timeout | undefined;
+  /** The bytes read and written on the socket, as of the last check. */
   #movedBytes = 0;
-  /** The number of checks since bytes have moved, and since any sign of life. */
+  /** The number of checks since the last traffic on the socket. */
   #idleChecks = 0;
+  /** The number of checks since the last sign of life. */
   #silentChecks = 0;
-  #isAsking = false;
+  #isProbing = false;
 
   /**
    * @param workMs how long the connection may be idle while the node gives signs of life; 0 if it answers at once
-   * @param ask resolves once the node has answered another request
+   * @param sendProbe sends a liveness probe, and resolves once the node has answered it
    */
-  constructor(url: URL, workMs: number, ask: (signal: AbortSignal) => Promise<unknown>) {
+  constructor(url: URL, workMs: number, sendProbe: (signal: AbortSignal) => Promise<unknown>) {
     this.#url = url;
     this.#workMs = workMs;
-    this.#ask = ask;
+    this.#sendProbe = sendProbe;
   }
 
   /** Aborts with `NoAnswer`. */
@@ -71,28 +81,31 @@ export class SilenceLimit {
 
   #check(socket: Socket): void {
     const movedBytes = socket.bytesRead + socket.bytesWritten;
-    // A paused socket waits for this process, for example for the reader of its output.
+    // A paused socket counts as active: the backpressure comes from this process, for example from a slow stdout.
     if (movedBytes !== this.#movedBytes || socket.isPaused()) this.#idleChecks = this.#silentChecks = 0;
     this.#movedBytes = movedBytes;
-    const idleMs = (++this.#idleChecks * this.#timeoutMs) / CHECKS;
-    if (++this.#silentChecks >= CHECKS) this.#expire(this.#timeoutMs);
+    this.#idleChecks++;
+    this.#silentChecks++;
+    const mayTakeLong = this.#workMs > this.#timeoutMs;
+    const idleMs = (this.#idleChecks * this.#timeoutMs) / CHECKS;
+    if (this.#silentChecks >= CHECKS) this.#expire(this.#timeoutMs);
     else if (idleMs >= Math.max(this.#workMs, this.#timeoutMs)) this.#expire(idleMs);
-    else if (this.#silentChecks >= ASK_AFTER_CHECKS && this.#workMs > this.#timeoutMs) void this.#askForSignOfLife();
+    else if (this.#silentChecks >= PROBE_AFTER_CHECKS && mayTakeLong) void this.#probe();
   }
 
   #expire(ms: number): void {
     this.#expired.abort(new NoAnswer(this.#url.origin, ms));
   }
 
-  async #askForSignOfLife(): Promise<void> {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+  async #probe(): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
     try {
-      await this.#ask(this.#ended.signal);
+      await this.#sendProbe(this.#ended.signal);
       this.#silentChecks = 0;
     } catch {
-      // The next check asks again.
+      // The next check retries the probe.
     }
-    this.#isAsking = false;
+    this.#isProbing = false;
   }
 }

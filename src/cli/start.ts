@@ -17,7 +17,8 @@ import { changedSettings, collectSettings, type Flags, resolveSettings, type Set
 
 export async function start(flags: Flags): Promise<void> {
   const collected = collectSettings(flags, process.env);
-  // `merganser service install` gives the file to the user of the service.
+  // Refuse a merganser.toml that another user owns. `merganser service install` transfers the file to the service's
+  // user, so the error suggests starting the service instead.
   refuseOtherUser(collected, 'start its service with merganser restart');
   const settings = resolveSettings(collected);
   const progress = new ProgressLine(process.stdout);
@@ -29,14 +30,17 @@ export async function start(flags: Flags): Promise<void> {
     log,
     () => void server.node?.reloadCredentials(),
   );
+  // This process runs nothing but the node, so the node may raise V8's process-wide limit for inlining.
   permitMoreInlining();
   const node = await server.start();
-  if (Object.keys(node.status().objects.uploads).length > 0) collectSmallHeapLessOften();
-  // Not on a terminal, where the operator has just entered the settings.
+  // `uploads` has one entry for each bucket with a backing store.
+  const hasBackingStore = Object.keys(node.status().objects.uploads).length > 0;
+  if (hasBackingStore) collectSmallHeapLessOften();
+  // Log the non-default settings for auditing, except on a terminal, where the operator has just entered them.
   if (!process.stdout.isTTY)
     log.info({ audit: 'start', settings: changedSettings(collected) }, 'started with settings');
-  // Logs a failed promise without a handler, which would otherwise end the process. The node can continue, because the
-  // store changes in synchronous steps only, and so stays consistent.
+  // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
+  // steps, so a rejected promise cannot leave it half changed.
   process.on('unhandledRejection', (error) =>
     log.error({ code: 'INTERNAL_ERROR', error: stackOf(error) }, 'unexpected error'),
   );
@@ -46,10 +50,7 @@ export async function start(flags: Flags): Promise<void> {
   progress.follow(() => describeActivity(server.node ?? node));
 }
 
-/**
- * The line under the greeting: the reason why the node does not serve yet, or why it still runs. Undefined while it
- * serves.
- */
+/** The progress line under the greeting: why the node is still joining or still stopping. Undefined otherwise. */
 function describeActivity({ joiningReason, stoppingReason }: MerganserNode): string | undefined {
   if (stoppingReason !== undefined) return `  stopping: ${stoppingReason} (Ctrl-C ends the process at once)`;
   return joiningReason === undefined ? undefined : `  joining: ${joiningReason}`;
@@ -69,17 +70,17 @@ function greeting(node: MerganserNode, { node: { listen, join, tls, secret, secr
   const { port, protocol } = new URL(node.url as string);
   const address = urlHost({ host: hostForOthers(listen.host), port: Number(port) });
   const url = `${protocol}//${address}`;
-  const socket = url.replace('http', 'ws');
+  const webSocketUrl = url.replace('http', 'ws');
   // With a secret, `--at` is shown without a scheme, so that the command chooses TLS even on this machine.
   const usesTls = tls !== false && (secret ?? secretFile) !== undefined;
   const isLocal = isLoopback(listen.host);
   const nextAddress = `${listen.host}:${listen.port === 0 ? 7401 : listen.port + 1}`;
-  const addNodeCommand = isLocal ? `start --region other --listen ${nextAddress} --join ${socket}` : 'invite';
+  const addNodeCommand = isLocal ? `start --region other --listen ${nextAddress} --join ${webSocketUrl}` : 'invite';
   const rows = [
     `${styleText('bold', 'merganser')}  node ${node.name}, region ${node.region}, cluster ${node.cluster}`,
     `  console   ${url}`,
     `  status    merganser status --at ${usesTls ? address : url}`,
-    `  clients   connect('${socket}')`,
+    `  clients   connect('${webSocketUrl}')`,
     `  data      ${dataPlace(node.storage)}`,
     `  one more  merganser ${addNodeCommand}`,
   ];

@@ -1,7 +1,9 @@
 /**
  * `merganser status`: shows the state of nodes and their peers, as a table or as JSON. With several `--at`, it also
- * compares their data. Nodes that do not answer are listed with the reason. Exit status: 0 healthy, 1 not healthy, not
- * serving, different or separate, 2 at least one node does not answer.
+ * compares their data. Nodes that do not answer are listed with the reason.
+ *
+ * Exit status: 0 if all nodes are healthy; 1 if a node is unhealthy or not serving, or if the nodes hold different data
+ * or form separate clusters; 2 if a node does not answer.
  */
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
@@ -21,7 +23,7 @@ export interface StatusFlags {
   readonly digest?: boolean;
 }
 
-/** How long a node may take for a digest. Ten million keys take an idle node about ten seconds. */
+/** The timeout for computing a digest, a hash of all data. An idle node hashes about a million keys per second. */
 const DIGEST_MS = 300_000;
 
 export async function status(flags: StatusFlags): Promise<void> {
@@ -114,9 +116,10 @@ function describeExpiry({ expiringKeys }: NodeStatus): string {
   return expiringKeys > 0 ? `, ${expiringKeys} of them expire` : '';
 }
 
-/** The state of a node that is not simply healthy. */
+/** Describes a node that is unhealthy or stopping: `degraded` if it serves, otherwise its state and the reason. */
 function stateOf(node: NodeStatus): string {
   if (node.ready && node.stopping === undefined) return 'degraded';
+  // The state (`stopping`, `joining` or `refused`) is also the name of the field that holds the reason.
   const state = unreadyState(node);
   return `${state}, ${node[state]}`;
 }
@@ -127,7 +130,7 @@ function describeMemory({ kind, usedBytes, limitBytes }: NodeStatus['memory']): 
   return `${Math.round((100 * usedBytes) / limitBytes)} % of ${bytes(limitBytes)} ${unit} used`;
 }
 
-/** The memory by purpose, the largest part first, without those below a hundredth. */
+/** Memory use by purpose, largest first. Omits parts below 1% of the resident memory. */
 function describeMemoryParts({ parts, rssBytes }: NodeStatus['memory']): string {
   const large = Object.entries(parts).filter(([, part]) => part >= rssBytes / 100);
   return large
@@ -140,7 +143,7 @@ function describeMovedValues({ diskBytes }: NodeStatus['memory']): string[] {
   return diskBytes === 0 ? [] : [`  ${bytes(diskBytes)} of values are on disk, because they do not fit into memory`];
 }
 
-/** Values that can be evicted, and how many reads they have answered. */
+/** The size, evictions and hit rate of the caches. */
 function describeCaches({ caches }: NodeStatus['memory']): string[] {
   if (caches === undefined) return [];
   const { values, evicted, hits, misses } = caches;
@@ -148,20 +151,20 @@ function describeCaches({ caches }: NodeStatus['memory']): string[] {
   return [`  caches: ${values} values in ${bytes(caches.bytes)}, ${evicted} evicted${found}`];
 }
 
-/** The bytes of objects on the node, and the changes that backing stores lack. */
+/** The size and hit rate of the node's object storage, and the pending uploads to each backing store. */
 function describeObjects({ objects }: NodeStatus): string[] {
   const { bytesInMemory, bytesOnDisk, hits, misses, uploads } = objects;
   const found =
     hits + misses === 0 ? '' : `, ${Math.round((100 * hits) / (hits + misses))} % of reads found theirs here`;
   const stored = `  objects: ${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${found}`;
-  const waiting = Object.entries(uploads).flatMap(([bucket, { waiting, oldest }]) =>
+  const pendingUploads = Object.entries(uploads).flatMap(([bucket, { waiting, oldest }]) =>
     oldest === undefined
       ? []
       : [
           `  ${waiting} ${waiting === 1 ? 'change' : 'changes'} of the bucket ${bucket} ${waiting === 1 ? 'waits' : 'wait'} for its backing store, since ${timeOfDay(oldest)}`,
         ],
   );
-  return [...(bytesInMemory + bytesOnDisk + misses === 0 ? [] : [stored]), ...waiting];
+  return [...(bytesInMemory + bytesOnDisk + misses === 0 ? [] : [stored]), ...pendingUploads];
 }
 
 /** Shows open snapshots, because one that was forgotten takes more and more memory. */

@@ -19,6 +19,7 @@ export function table(head: readonly string[], cells: readonly (readonly string[
   return [styleText('bold', line(head)), ...rows.map(line)].map((text) => `  ${text}\n`).join('');
 }
 
+/** Replaces unsafe characters, but keeps the colour codes: `split` returns them too, because STYLE captures them. */
 function printableCell(cell: string): string {
   return cell
     .split(STYLE)

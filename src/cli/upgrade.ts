@@ -35,6 +35,7 @@ function obstaclesIn({ node, ready, joining, refused, stopping, members, problem
   // Nodes that have left (`closed`) or were evicted are still in the list, but are no members.
   const others = members.filter((member) => member.node !== node && !['closed', 'evicted'].includes(member.state));
   const obstacles: string[] = [...problems];
+  // A drained node does not serve either, but that is the intended state before a restart.
   if (!ready && stopping !== DRAINED) obstacles.push(`${node} does not serve: ${joining ?? stopping ?? refused}`);
   for (const { node: name, state } of others)
     if (state === 'joining' || state === 'stopping' || state === 'leaving')

@@ -16,7 +16,7 @@ export interface VerifyFlags {
   readonly yes?: boolean;
 }
 
-/** Longer than the minute after which a node ends a comparison. */
+/** The request timeout. It exceeds the node's own one-minute limit for a comparison, so that the node answers first. */
 const VERIFY_MS = 70_000;
 const COLOURS = { equal: 'green', DIFFERENT: 'red', 'not comparable yet': 'yellow' } as const;
 

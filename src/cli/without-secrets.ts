@@ -1,14 +1,21 @@
 /**
- * Removes credentials from errors and from the log. Messages repeat what an operator has entered, and a common mistake
- * is to give a secret or a key itself in place of the name of its file. Addresses can contain passwords.
+ * Masks credentials in errors and in the log. Error messages quote the operator's input, and a common mistake is to
+ * pass a secret or private key where its file name is expected. URLs can contain passwords too.
  */
 import { MAX_NAME_BYTES } from '../base/limits.js';
 
-/** The first group of each is kept. None matches a quote or a part of an escape, so JSON stays valid. */
+/**
+ * In each pattern, the capture group is a harmless prefix that is kept; the rest of the match becomes `***`. No pattern
+ * matches a quote or half an escape sequence, so a line of JSON stays valid.
+ */
 const CREDENTIALS: readonly RegExp[] = [
+  // A cluster secret or an invitation code.
   /(mg[si]_)[\w-]{43}/g,
+  // An access token. Its name stays visible.
   new RegExp(String.raw`(mgt_[\w.-]{1,${MAX_NAME_BYTES}}\.)[\w-]{43}`, 'g'),
+  // A private key in PEM format, with real or escaped line breaks.
   /(BEGIN [A-Z ]{0,20}PRIVATE KEY-----)(?:[\w+/=\s]|\\[nr])+/g,
+  // The password in `scheme://user:password@host`.
   /(:\/\/[^\s/:@"\\]*:)[^\s/@"\\]+(?=@)/g,
 ];
 

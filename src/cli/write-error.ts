@@ -4,7 +4,7 @@
  */
 import { MerganserError } from '../base/error.js';
 
-/** The causes that another path avoids, by the error codes of the system. */
+/** System error codes that mean that the path is wrong, each with its explanation for the user. */
 const WRONG_PATHS: Readonly<Record<string, string>> = {
   EACCES: 'this user may not write there',
   EEXIST: 'another program has created it meanwhile; use a folder that other users cannot change',

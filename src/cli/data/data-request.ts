@@ -59,6 +59,7 @@ export function deleteRequest(path: KeyPath): DataRequest {
 /** Sets a value. For a type with elements, the first word is the element: `name Ann`. Errors: BAD_ARGUMENT. */
 export function setRequest(type: BuiltIn, key: string, words: readonly string[]): DataRequest {
   if (type === 'map' && words.length < 2) return documentRequest(key, words[0] ?? '');
+  // The resource lists the HTTP methods that the type supports, on the whole key and on one element.
   const resource: Resource = RESOURCES[type];
   const hasElements = resource.element?.PUT !== undefined;
   if (!hasElements && resource.key.PUT === undefined)
@@ -94,19 +95,20 @@ export function callRequest(type: BuiltIn, key: string, name: string, words: rea
       'BAD_ARGUMENT',
       `a ${type} has no method "${name}"; ${remedyFor(name, [...methods.keys()])}`,
     );
-  // The kind of each operand that the method takes.
+  // For each operand of the method, its kind (such as text, number or bytes), which decides how `jsonOf` encodes it.
   const kinds = KINDS[method.takes ?? 'none'];
   if (words.length > kinds.length)
     throw new MerganserError(
       'BAD_ARGUMENT',
       `"${words.at(-1)}" is one word too many; the form is ${formOf(name, method)}`,
     );
-  // The element is a part of the path, and all other operands are in the query or the body.
+  // If the first operand is an element, field or member, it goes into the URL path. The other operands go into the
+  // query of a read, or the body of a write.
   const element = concernsElement(method) ? words[0] : undefined;
   const wordsInPath = element === undefined ? 0 : 1;
   const path = pathOf({ type, key, element });
   const operands = words.slice(wordsInPath).map((word, i) => ({
-    // The first operand has the name of the method, as in `?sum=0&to=60000`.
+    // The first of these operands is sent under the method's name, the others under their own: `?sum=0&to=60000`.
     name: i === 0 ? name : (namesOf(method)[i + wordsInPath] as string),
     word,
     kind: kinds[i + wordsInPath] as Kind,
@@ -122,8 +124,8 @@ export function callRequest(type: BuiltIn, key: string, name: string, words: rea
 }
 
 /**
- * The value for the method's field in a body without operands: `true`, or the default of an optional operand.
- * Errors: BAD_ARGUMENT if an operand is required.
+ * The body of a write must name its method even if the command gives no operand. Returns the JSON for that field:
+ * `true` if the method needs no operand, or else the operand's default. Errors: BAD_ARGUMENT if an operand is required.
  * @param missing the number of operands that the method takes and the command omits
  */
 function defaultJson(name: string, method: Method, missing: number): string {
@@ -153,13 +155,16 @@ function pathOf({ type, key, element }: KeyPath): string {
 
 /** Encodes a name as a part of a path. Errors: BAD_ARGUMENT. */
 export function encodeName(name: string): string {
-  // HTTP clients interpret these two as folders, and URLs have no other form for them.
+  // URL parsers resolve `.` and `..` as relative path segments, even if they are percent-encoded.
   if (name === '.' || name === '..')
     throw new MerganserError('BAD_ARGUMENT', `the name "${name}" cannot be sent over HTTP; use the SDK`);
   return encodeURIComponent(name);
 }
 
-/** The JSON of an operand. Numbers keep their digits, so that the node notices those that it would round. */
+/**
+ * Encodes an operand as JSON. A word that is already JSON is passed on verbatim: parsing it here could silently round a
+ * long number, which the node must be able to detect.
+ */
 function jsonOf(word: string, kind: Kind): string {
   if (kind === 'text') return JSON.stringify(word);
   if (kind === 'bytes') return JSON.stringify({ $bytes: word });

@@ -33,14 +33,14 @@ export interface DataFlags {
   readonly watch?: boolean;
   readonly count?: boolean;
   readonly unique?: boolean;
-  /** The bucket that `save` and `load` name in the policy. */
+  /** The bucket to make the collection's backing store before `save` (`--to`) or `load` (`--from`). */
   readonly to?: string;
   readonly from?: string;
   /** Ends `watch`. Set only for a command that runs in `merganser prompt`. */
   readonly signal?: AbortSignal;
 }
 
-/** Longer than the half minute for which a node waits for other regions. */
+/** The request timeout. It exceeds the 30 seconds for which a node waits for other regions. */
 const WORK_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
@@ -52,7 +52,7 @@ export async function get(key: string, element: string | undefined, flags: DataF
   await show(getRequest({ type: await existingType(key, flags), key, element }), flags);
 }
 
-/** Sets a value. Without `--type`, a new key is a register after one word, and a map after two. */
+/** Sets a value. Without `--type`, a new key is a register for `set KEY VALUE`, and a map for `set KEY FIELD VALUE`. */
 export async function set(key: string, words: readonly string[], flags: DataFlags): Promise<void> {
   const type = (await typeOf(key, flags)) ?? (words.length > 1 ? 'map' : 'register');
   // The prompt reads its commands from standard input, so `-` is an ordinary word there.
@@ -81,7 +81,7 @@ export async function keys(prefix: string, flags: DataFlags): Promise<void> {
   if (flags.limit !== undefined && !/^\d+$/.test(flags.limit))
     throw new MerganserError('BAD_ARGUMENT', `--limit: "${flags.limit}" is not a number of keys`);
   let remaining = flags.limit === undefined ? Number.POSITIVE_INFINITY : Number(flags.limit);
-  // JSON is one array, however many pages there are.
+  // With `--json`, collect the pages, and print them as a single array at the end.
   const pages: string[][] = [];
   for (let after = ''; remaining > 0;) {
     const page = await keysAfter(after, prefix, Math.min(remaining, PAGE_KEYS), flags);
@@ -137,7 +137,7 @@ export async function load(collection: string, id: string | undefined, flags: Da
   await useBucket(collection, flags.from, flags);
   const path = backingPath(collection, id);
   if (id !== undefined) return show({ method: 'GET', path }, flags);
-  // Without a time limit, because a collection can be large.
+  // Bypass `send` and its timeout WORK_MS, because loading a large collection can take longer.
   print(await (await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${path}?load`, { method: 'POST' })).json(), flags);
 }
 
@@ -145,7 +145,7 @@ function backingPath(collection: string, id: string | undefined): string {
   return `/v1/backing/${encodeName(collection)}${id === undefined ? '' : `/${encodeName(id)}`}`;
 }
 
-/** Names a bucket in the policy of a collection, and keeps the rest of the policy. */
+/** Makes the bucket `backing`, if given, the backing store of a collection. Keeps its other settings (its policy). */
 async function useBucket(collection: string, backing: string | undefined, flags: DataFlags): Promise<void> {
   if (backing === undefined) return;
   const path = `/v1/collections/${encodeName(collection)}?policy`;
@@ -207,7 +207,7 @@ async function show(read: DataRequest, flags: DataFlags): Promise<void> {
   else print(await answer.json(), flags);
 }
 
-/** Prints a value now and after every change, until the output fails, as it does after the end of `head`. */
+/** Prints a value now and after every change, until `flags.signal` aborts or stdout closes, as with `| head`. */
 async function follow(read: DataRequest, flags: DataFlags): Promise<void> {
   const path = withParameters(read.path, flags);
   const output = new AbortController();

@@ -11,14 +11,14 @@ import { request, UNREACHABLE } from '../request.js';
 /** Pause before the next attempt to connect. */
 const RETRY_MS = 500;
 /**
- * After this time without data, the connection is broken, although no error says so: the machine of the node may have
- * vanished. A node sends a comment every 15 seconds.
+ * After this time without data, the connection counts as dead, because a node sends a keep-alive comment every 15
+ * seconds. The socket itself reports no error if the node's machine vanishes.
  */
 const SILENT_MS = 40_000;
 
 /**
- * Yields each new value until the signal aborts. Every error of the first request is thrown. A later error is thrown
- * only if another attempt would fail in the same way; otherwise the function connects again.
+ * Yields each new value until the signal aborts. Any error of the first request is thrown. After that, the function
+ * reconnects on transient errors, and throws only permanent ones.
  */
 export async function* readEvents(
   node: string,
@@ -26,10 +26,12 @@ export async function* readEvents(
   signal?: AbortSignal,
   silentMs: number = SILENT_MS,
 ): AsyncGenerator<unknown> {
-  // Not the header Accept, for which a node that is not ready answers without an error status, as browsers need.
+  // Request the stream with `?watch` instead of the Accept header. With that header, a node that is not ready responds
+  // without an error status, for the sake of browsers, and this function would miss the error.
   const livePath = `${path}${path.includes('?') ? '&' : '?'}watch`;
   let lastId: string | undefined;
   let isFirst = true;
+  // The error code printed last since the connection was lost, so that retries do not print it again.
   let reportedCode: string | undefined;
   const isAborted = (): boolean => signal?.aborted === true;
   while (!isAborted()) {
@@ -48,10 +50,11 @@ export async function* readEvents(
       }
     } catch (error) {
       if (isAborted()) return;
-      const isTemporary =
+      const isTransient =
         !(error instanceof MerganserError) || UNREACHABLE.has(error.code) || statusOf(error.code) === 503;
-      if (isFirst || !isTemporary) throw error;
-      // A refusal can last, and the last value would look current meanwhile.
+      if (isFirst || !isTransient) throw error;
+      // The node is reachable but refuses the request, possibly for a long time. Warn the user, because the last
+      // printed value would otherwise look current.
       if (error instanceof MerganserError && !UNREACHABLE.has(error.code) && error.code !== reportedCode) {
         reportedCode = error.code;
         process.stderr.write(`${error.code} ${error.message}; trying again\n`);
@@ -80,7 +83,7 @@ async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void)
     const events = (text + part).split('\n\n');
     text = events.pop() ?? '';
     for (const event of events) {
-      // Not with the flag `m`, for which the character U+2028 in a value would end the line.
+      // Match `\n` explicitly. With the regex flag `m`, a U+2028 inside a value would also count as a line break.
       const field = (name: string): string | undefined => new RegExp(`(?:^|\n)${name}: ?([^\n]*)`).exec(event)?.[1];
       const data = field('data');
       if (data !== undefined) yield { id: field('id'), name: field('event') ?? 'message', data };
@@ -88,7 +91,7 @@ async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void)
   }
 }
 
-/** Reports that the value cannot be read at present. */
+/** Prints a `problem` event, which the node sends when it currently cannot read the value. */
 function report(data: string): void {
   const { code, detail } = JSON.parse(data) as { readonly code: string; readonly detail: string };
   process.stderr.write(`${isErrorCode(code) ? code : 'INTERNAL_ERROR'} ${detail}\n`);

@@ -54,7 +54,7 @@ export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<voi
   terminal.close();
 }
 
-/** The node and its region; nothing if the credentials do not permit to read them. */
+/** The node's name and region; an empty object if the credentials do not permit reading the status. */
 async function readStatusIfAllowed(at: string): Promise<{ readonly node?: string; readonly region?: string }> {
   try {
     return await readStatus(at);
@@ -95,7 +95,7 @@ async function complete(line: string, at: string): Promise<[words: string[], las
   const last = words.pop() ?? '';
   try {
     const possible = await wordsAfter(words, last, at);
-    // Control characters in a name would change the terminal.
+    // Omit names with control characters, which the terminal would interpret.
     const offered = possible.filter((word) => word.startsWith(last) && printable(word) === word);
     return [offered.map((word) => `${word} `), last];
   } catch {
@@ -104,9 +104,9 @@ async function complete(line: string, at: string): Promise<[words: string[], las
 }
 
 /**
- * The candidates for the word that is being typed. The forms of a line are `COMMAND KEY`, `find COLLECTION` and
- * `call TYPE KEY METHOD`.
- * @param last the beginning of that word; the first argument has the finished words before it
+ * The candidates for the word that is being typed, given the finished words before it. The forms of a line are `COMMAND
+ * KEY`, `find COLLECTION` and `call TYPE KEY METHOD`.
+ * @param last the part of the word that has been typed so far
  */
 async function wordsAfter(
   [command, firstArgument, ...others]: readonly string[],
@@ -132,7 +132,7 @@ async function collectionNames(prefix: string, at: string): Promise<string[]> {
     for (const key of keys) {
       const [name] = readDocumentKey(key) ?? [];
       if (name !== undefined) names.add(name);
-      // The semicolon follows the colon, so the next page skips the other documents of the collection.
+      // `;` sorts directly after `:`, so a page that starts after `NAME;` skips the collection's other documents.
       after = name === undefined ? key : `${name};`;
     }
     if (keys.length < MAX_OFFERED_KEYS) break;

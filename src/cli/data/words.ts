@@ -9,8 +9,8 @@ const OPENING = new Set(['{', '[']);
 const CLOSING = new Set(['}', ']']);
 
 /**
- * Refuses input in another encoding. Node.js has replaced its bytes with U+FFFD before the program sees them, so that
- * different names would become one. Errors: BAD_ARGUMENT.
+ * Refuses input that was not valid UTF-8. Node.js has already replaced the invalid bytes with U+FFFD, so different
+ * names could collide. Errors: BAD_ARGUMENT.
  */
 export function checkUtf8(text: string): void {
   if (!text.includes('\u{fffd}')) return;

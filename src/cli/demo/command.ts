@@ -53,7 +53,8 @@ export async function demo(flags: DemoFlags): Promise<void> {
   const { promise: ended, resolve: quit, reject: failed } = deferred();
   const interruption = new AbortController();
   const healed = (report: HealReport): void => say(healLines(report));
-  // The next two functions are called only after the demo has opened, when `running` and `playScene` exist.
+  // These two callbacks use `playScene` and `running`, which are defined below. That is safe, because the demo calls
+  // them only after `Demo.open` has returned.
   const playRequested = (): void => playScene();
   const burstRequested = (): void => {
     const { increments, keys } = running.burst();
@@ -64,7 +65,7 @@ export async function demo(flags: DemoFlags): Promise<void> {
     try {
       await playHeal({ stage: running, say, apartMs, signal: interruption.signal });
     } catch (error) {
-      // The end of the demo interrupts the scene.
+      // Quitting the demo aborts the scene, which is not a failure to report.
       if (!interruption.signal.aborted) say(`the scene failed: ${(error as Error).message}`);
     }
   });
@@ -107,7 +108,7 @@ function deferred(): Deferred {
   return { promise, resolve, reject };
 }
 
-/** Ignores a call while the previous one still runs. @param work must not reject */
+/** Wraps `work` so that a call is ignored while the previous call is still running. @param work must not reject */
 function oneAtATime(work: () => Promise<void>): () => void {
   let isRunning = false;
   const run = async (): Promise<void> => {

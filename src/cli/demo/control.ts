@@ -16,7 +16,7 @@ export interface ControlSource {
   readonly cut: (link: string) => Promise<boolean>;
   readonly heal: (link: string) => Promise<boolean>;
   readonly kill: (region: string) => boolean;
-  /** Plays the heal scene (play.ts). */
+  /** Plays the heal scene: partitions the regions, writes on both sides, and reconnects them (play.ts). */
   readonly play: () => void;
   /** Writes many increments in every region (burst.ts). */
   readonly burst: () => void;
@@ -54,6 +54,7 @@ export class Control {
 export function controlApp({ state, cut, heal, kill, play, burst }: ControlSource): Hono {
   const app = new Hono();
   app.use(cors({ origin: (origin) => (isLocal(origin) ? origin : null), allowMethods: ['GET', 'POST'] }));
+  // CORS only hides the response from a foreign page. Refuse its request too, so that a POST has no effect.
   app.use(async (c, next) => {
     const origin = c.req.header('origin');
     if (origin !== undefined && !isLocal(origin)) return c.json({ error: `pages from ${origin} are not allowed` }, 403);

@@ -9,11 +9,15 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ServerProcess, type ServerProcessOptions } from '../../node/server-process.js';
 
-/** Long enough to be visible on the other pages. */
+/** The delay before a restart, long enough for the outage to show on the pages of the other regions. */
 const RESTART_MS = 3_000;
-/** Nodes must not bypass the simulated links. All regions stop together and discard their data. */
+/**
+ * `--advertise none` keeps nodes from dialling each other directly, which would bypass the simulated links.
+ * `--stop-timeout 0` skips the wait for a handover, because all regions stop together and discard their data.
+ */
 const FLAGS = ['--advertise', 'none', '--stop-timeout', '0'];
 
+/** Callbacks for an outage: `down` when the process has exited, then `up` or `failed` for the result of the restart. */
 export interface RegionReports {
   readonly down: (region: string) => void;
   readonly up: (region: string) => void;
@@ -25,6 +29,7 @@ export class DemoRegion {
   readonly url: string;
   readonly #options: ServerProcessOptions;
   readonly #reports: RegionReports;
+  /** Aborted by `stop` and `abandon`, to prevent further restarts. */
   readonly #ending = new AbortController();
   #process: ServerProcess | undefined;
   #isReady = false;
@@ -47,7 +52,7 @@ export class DemoRegion {
       this.#options,
       { onEnd: () => this.#noteEnd() },
       {
-        // Settings for the user's own nodes do not apply here.
+        // Drop the MERGANSER_ variables, which are meant for the user's own nodes.
         env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MERGANSER_'))),
         stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
         // A process group of its own, so that Ctrl-C reaches only the demo, which then stops its nodes gracefully.
@@ -74,6 +79,7 @@ export class DemoRegion {
     this.kill();
   }
 
+  /** Called when the process exits. A process that never became ready is not restarted; `start` rejects instead. */
   #noteEnd(): void {
     const wasReady = this.#isReady;
     this.#isReady = false;

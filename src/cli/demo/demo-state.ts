@@ -12,7 +12,7 @@ export interface RegionState {
   /** Writes that another region has and this one lacks; undefined while the region is away. */
   readonly lacks: number | undefined;
   readonly digest: string | undefined;
-  /** Total number of calls according to this region. */
+  /** The total number of simulated telephone calls, as this region sees it. */
   readonly calls: number | undefined;
 }
 
@@ -23,14 +23,14 @@ export interface LinkState {
   readonly cut: boolean;
 }
 
-/** A partition of the regions that still lasts. */
+/** An ongoing network partition between the regions. */
 export interface Apart {
   readonly forMs: number;
   /** Writes by clients since the cut, per region. */
   readonly writes: Readonly<Record<string, number>>;
 }
 
-/** Data transferred from one region to another by a heal. */
+/** The data sent from one region to another after a *heal*, the reconnection that ends a partition. */
 export interface Direction {
   readonly from: string;
   readonly to: string;

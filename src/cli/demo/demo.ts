@@ -18,16 +18,19 @@ import { World } from './world.js';
 export interface DemoOptions {
   /** One port per region. */
   readonly ports: readonly number[];
+  /** Seeds the random numbers of the simulated traffic. */
   readonly seed: number;
   /** Simulated seconds per second. */
   readonly speed: number;
 }
 
+/** The callbacks through which the demo reports to the command that runs it. */
 export interface DemoReports {
+  /** Prints a message for the user. */
   readonly say: (text: string) => void;
   readonly healed: (report: HealReport) => void;
   readonly failed: (error: Error) => void;
-  /** Called when a page requests the heal scene. */
+  /** Called when a page requests the heal scene (play.ts): cut the regions in half, write on both sides, and heal. */
   readonly playRequested: () => void;
   /** Called when a page requests a burst of writes. */
   readonly burstRequested: () => void;
@@ -35,26 +38,32 @@ export interface DemoReports {
 
 /** Multiplies the number of calls of the real call centre, for a livelier page. */
 const SCALE = 4;
-/** Interval of the traffic's steps. The longest link takes 165 ms, so linked regions are equal before each step. */
+/**
+ * The traffic writes in steps, at this interval. The slowest link takes 165 ms one way, so connected regions have
+ * converged before the next step.
+ */
 const STEP_MS = 500;
-/** How long a region may take to answer before a step. */
-const ANSWER_LIMIT_MS = 400;
-/** How long a region may take to answer during the measurement of a heal. */
-const MEASUREMENT_LIMIT_MS = 5_000;
+/** Timeout of the status requests before each step of the traffic. */
+const COMPARISON_TIMEOUT_MS = 400;
+/** Timeout of the status requests that measure a heal. */
+const MEASUREMENT_TIMEOUT_MS = 5_000;
 
 export class Demo {
   readonly #options: DemoOptions;
   readonly #reports: DemoReports;
   readonly #world: World;
   readonly #splits: Splits;
+  /** The simulated call centre, with one client per region. Set by `start`. */
   #traffic: Traffic | undefined;
+  /** The HTTP server through which the pages read the state and send commands. Set by `start`. */
   #control: Control | undefined;
+  /** The result of the last `#compare`: whether the regions have the same writes and the same data. */
   #verdict: Verdict = { state: 'apart', digest: undefined, views: [] };
   /** The last status of each region. */
   #readings: ReadonlyMap<string, DetailedStatus> = new Map();
   /** The report of the last heal. */
   #healed: HealReport | undefined;
-  /** The number of increments of bursts that were refused. */
+  /** How many increments were refused, summed over all bursts. */
   #burstRefused = 0;
   #stopping: Promise<void> | undefined;
 
@@ -64,7 +73,7 @@ export class Demo {
     this.#world = world;
     this.#splits = new Splits({
       world,
-      read: () => this.#readStatus(MEASUREMENT_LIMIT_MS),
+      read: () => this.#readStatus(MEASUREMENT_TIMEOUT_MS),
       healed: (report) => this.#reportHeal(report),
     });
   }
@@ -80,6 +89,7 @@ export class Demo {
     return new Demo(options, reports, world);
   }
 
+  /** Starts the regions, the control server and the traffic. */
   async start(): Promise<void> {
     await this.#world.start();
     this.#control = await Control.open({
@@ -98,6 +108,7 @@ export class Demo {
       stepMs: STEP_MS,
       beforeStep: () => this.#compare(),
     });
+    // Publish the port of the control server in a replicated register, where the page of every region finds it.
     await this.#traffic
       .client(this.regions[0] as string)
       .register(CONTROL_KEY)
@@ -144,18 +155,21 @@ export class Demo {
     return this.#world.linksBetweenHalves();
   }
 
-  /** Returns false for an unknown link. */
+  /** Cuts the named links. Returns false if a name is unknown. */
   cut(links: readonly string[]): Promise<boolean> {
     return this.#splits.cut(links);
   }
 
-  /** Resolves with the cost once all regions have all writes; undefined if nothing was cut. */
+  /** Heals the named links. Resolves with the cost once the regions have caught up; undefined if nothing was cut. */
   async heal(links: readonly string[]): Promise<HealReport | undefined> {
     await this.#splits.heal(links);
     return this.#splits.waitForMeasurement();
   }
 
-  /** Writes a burst in every region through its own client. The returned numbers are those of one region. */
+  /**
+   * Writes a burst of increments in every region. The returned counts are per region, while `answered` waits for all
+   * regions.
+   */
   burst(): Burst {
     const bursts = this.regions.map((region) => {
       const db = (this.#traffic as Traffic).client(region);
@@ -164,7 +178,7 @@ export class Demo {
     return { ...(bursts[0] as Burst), answered: Promise.all(bursts.map(({ answered }) => answered)) };
   }
 
-  /** Returns false for an unknown region. */
+  /** Kills the process of a region, which then restarts without data. Returns false for an unknown region. */
   kill(region: string): boolean {
     if (!this.regions.includes(region)) return false;
     this.#world.region(region).kill();
@@ -208,7 +222,7 @@ export class Demo {
     this.#reports.healed(report);
   }
 
-  /** Reads the status of all regions. Those that do not answer in time are missing. */
+  /** Reads the status of all regions into `#readings`, and returns it. Omits regions that do not answer in time. */
   async #readStatus(withinMs: number): Promise<ReadonlyMap<string, DetailedStatus>> {
     const answers = await Promise.all(
       this.regions.map((region) => readDigest(this.#world.region(region).url, withinMs)),
@@ -219,8 +233,9 @@ export class Demo {
 
   /** Compares the regions before each step of the traffic. */
   async #compare(): Promise<void> {
+    // Hold back the traffic while a heal is measured, so that new writes do not add to its cost.
     await this.#splits.waitForMeasurement();
-    const readings = await this.#readStatus(ANSWER_LIMIT_MS);
+    const readings = await this.#readStatus(COMPARISON_TIMEOUT_MS);
     this.#verdict = compare([...readings.values()]);
     await this.#splits.updateWrites(readings);
   }

@@ -16,13 +16,17 @@
 import type { DetailedStatus } from '../../node/status.js';
 import type { HealReport, Direction } from './demo-state.js';
 
+/** The status of one region at one moment. `vv` is its version vector. */
 export type Reading = Pick<DetailedStatus, 'node' | 'region' | 'incarnation' | 'vv' | 'clients' | 'peers'>;
 /** Readings by region; regions that did not answer are missing. */
 export type Readings = ReadonlyMap<string, Reading>;
 
 export interface HealTimes {
+  /** When the measurement ended, in milliseconds since 1970. */
   readonly at: number;
+  /** The time from the cut to the heal. */
   readonly apartMs: number;
+  /** The time from the heal until all regions had caught up; undefined after a timeout. */
   readonly tookMs: number | undefined;
 }
 
@@ -34,14 +38,14 @@ export function healReport(before: Readings, atHeal: Readings, after: Readings, 
     writes[from] = written.writes;
     for (const [to, target] of atHeal) {
       if (to === from) continue;
-      const lackedShare = written.dots === 0 ? 0 : Math.min(1, lackedDots(source, target) / written.dots);
+      const lackedFraction = written.dots === 0 ? 0 : Math.min(1, lackedDots(source, target) / written.dots);
       const received = receivedBetween(target, after.get(to), from);
       directions.push({
         from,
         to,
         ...received,
-        lacked: Math.round(written.writes * lackedShare),
-        bytesIfSentSingly: Math.round(written.bytes * lackedShare),
+        lacked: Math.round(written.writes * lackedFraction),
+        bytesIfSentSingly: Math.round(written.bytes * lackedFraction),
       });
     }
   }
@@ -81,7 +85,7 @@ function writtenBy(
   };
 }
 
-/** The earlier reading, if its counters continue; undefined if the node has restarted since. */
+/** Returns `before` as the baseline for the counters in `now`; undefined if a restart has reset the counters since. */
 function ofSameProcess(before: Reading | undefined, now: Reading | undefined): Reading | undefined {
   return before?.incarnation === now?.incarnation ? before : undefined;
 }

@@ -64,6 +64,7 @@ function regionOf(stage: Stage, name: string): { readonly incarnation: number | 
   return stage.state().regions.find(({ region }) => region === name) ?? { incarnation: undefined };
 }
 
+/** The hash of the first region's data. Call it when all regions are equal, so that it stands for all of them. */
 function digestOf(stage: Stage): string {
   return stage.state().regions[0]?.digest ?? '?';
 }
@@ -76,7 +77,7 @@ function waitUntilEqual(stage: Stage, signal: AbortSignal): Promise<void> {
   return waitUntil(areEqual, signal, 'the regions did not become equal');
 }
 
-/** Errors: an error with this message if the condition is not met in time. */
+/** Polls until `condition` holds. Throws an Error with `message` after `RESULT_LIMIT_MS`. */
 async function waitUntil(condition: () => boolean, signal: AbortSignal, message: string): Promise<void> {
   const deadline = performance.now() + RESULT_LIMIT_MS;
   while (!condition()) {

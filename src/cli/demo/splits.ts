@@ -25,6 +25,7 @@ export interface SplitsOptions {
   readonly world: World;
   /** Reads the status of every region. */
   readonly read: () => Promise<Readings>;
+  /** Called with the cost of a heal, unless no region lacked any writes. */
   readonly healed: (report: HealReport) => void;
 }
 
@@ -36,7 +37,7 @@ interface Split {
 
 export class Splits {
   readonly #options: SplitsOptions;
-  /** A promise, so that concurrent calls share one reading. */
+  /** The start of the current split. It is a promise, so that concurrent calls of `cut` share one set of readings. */
   #split: Promise<Split> | undefined;
   /** The readings when the first link was healed. */
   #atHeal: Promise<Readings> | undefined;
@@ -53,14 +54,17 @@ export class Splits {
     return this.#apart;
   }
 
-  /** Returns false for an unknown link. */
+  /** Cuts the named links, after reading all regions if this begins a split. Returns false if a name is unknown. */
   async cut(names: readonly string[]): Promise<boolean> {
     this.#split ??= this.#readStart();
     await this.#split;
     return names.map((name) => this.#options.world.cut(name)).every(Boolean);
   }
 
-  /** Returns false for an unknown link. Resolves when the links are healed; the cost is reported later. */
+  /**
+   * Heals the named links, and starts the measurement without waiting for its result. Returns false if a name is
+   * unknown.
+   */
   async heal(names: readonly string[]): Promise<boolean> {
     this.#atHeal ??= this.#options.read();
     const atHeal = await this.#atHeal;
@@ -74,16 +78,17 @@ export class Splits {
 
   /** Waits for the running measurement, and resolves with its result; undefined if there is none. */
   async waitForMeasurement(): Promise<HealReport | undefined> {
+    // A concurrent `heal` sets `#healing` only after it has awaited these two promises. Await them in the same order,
+    // so that `heal` resumes first and `#healing` is set when it is read below.
     await this.#atHeal;
-    // `heal` awaits the same two promises before it sets `#healing`, so a heal in progress has set it after this.
     await this.#split;
     return this.#healing;
   }
 
-  /** Updates the writes made during the cut; called between two steps of the traffic. */
+  /** Recomputes `apart` from new readings. The demo calls it between two steps of the traffic. */
   async updateWrites(now: Readings): Promise<void> {
     const split = await this.#split;
-    // The second check is necessary because the last link may have been healed during the wait.
+    // Check `#split` again, because the split may have ended during the `await`.
     if (split === undefined || this.#split === undefined) return;
     const forMs = performance.now() - split.since;
     this.#apart = { forMs: Math.round(forMs), writes: writesPerRegion(split.before, now) };
@@ -93,6 +98,7 @@ export class Splits {
     return { before: await this.#options.read(), since: performance.now() };
   }
 
+  /** Polls the regions until they have caught up or `LIMIT_MS` has passed, and reports the cost of the heal. */
   async #measure(split: Split, atHeal: Readings): Promise<HealReport> {
     const started = performance.now();
     let after = atHeal;
@@ -119,6 +125,7 @@ export class Splits {
       const readingsAtHeal = group.flatMap((region) => atHeal.get(region) ?? []);
       return group.every((region) => {
         const reading = now.get(region);
+        // Do not wait for a region that gives no answer.
         return reading === undefined || covers(reading, readingsAtHeal);
       });
     });

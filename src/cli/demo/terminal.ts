@@ -1,6 +1,6 @@
 /**
  * The demo's terminal output and keyboard input: messages, and a status line that is rewritten every second. The status
- * line needs a terminal as output, the keys one as input.
+ * line appears only if the output is a TTY, and key presses are read only if the input is a TTY.
  */
 import { styleText } from 'node:util';
 import { bytes, table } from '../table.js';
@@ -25,7 +25,7 @@ export class Terminal {
 
   /** Prints a message above the status line. */
   say(text: string): void {
-    this.#erase();
+    this.#eraseStatusLine();
     this.#out.write(`${text}\n`);
   }
 
@@ -33,7 +33,7 @@ export class Terminal {
   showStatus(state: () => DemoState): void {
     if (!this.#out.isTTY) return;
     const draw = (): void => {
-      this.#erase();
+      this.#eraseStatusLine();
       this.#out.write(fit(lineOf(state()), this.#out.columns - 1));
       this.#isLineShown = true;
     };
@@ -53,13 +53,13 @@ export class Terminal {
 
   stop(): void {
     clearInterval(this.#timer);
-    this.#erase();
+    this.#eraseStatusLine();
     if (!this.#in.isTTY) return;
     this.#in.setRawMode(false);
     this.#in.pause();
   }
 
-  #erase(): void {
+  #eraseStatusLine(): void {
     if (!this.#isLineShown) return;
     this.#isLineShown = false;
     this.#out.write(ERASE);
@@ -77,17 +77,22 @@ const VERDICTS = {
 
 /** The status line: the simulated time, the calls in each region, and the state of the links. */
 export function lineOf(state: DemoState): Part[] {
+  // Hours and minutes, as HH:MM.
   const clock = new Date(state.clock).toISOString().slice(11, 16);
   const parts: Part[] = [[clock, 'gray'], ['  calls']];
   for (const region of state.regions) parts.push([`  ${region.region} `], ...regionParts(region));
   parts.push(['  ']);
   for (const { name, cut } of state.links) parts.push(cut ? [`  ${name} CUT`, 'red'] : [`  ${name} up`, 'gray']);
-  const isMissing = state.regions.some(({ running }) => !running);
-  parts.push(['  '], state.verdict === 'same' && isMissing ? ['others equal', 'yellow'] : VERDICTS[state.verdict]);
+  const isAnyRegionDown = state.regions.some(({ running }) => !running);
+  parts.push(
+    ['  '],
+    state.verdict === 'same' && isAnyRegionDown ? ['others equal', 'yellow'] : VERDICTS[state.verdict],
+  );
   if (state.refused > 0) parts.push([`  ${state.refused.toLocaleString('en-US')} writes refused`, 'red']);
   return parts;
 }
 
+/** The number of telephone calls that a region has counted, followed by the number of writes that it lacks, if any. */
 function regionParts({ calls, lacks, running }: RegionState): Part[] {
   if (!running || calls === undefined) return [['away', 'red']];
   const total: Part = [calls.toLocaleString('en-US'), 'bold'];

@@ -37,12 +37,14 @@ export interface LongLink {
   readonly name: string;
   readonly ends: readonly [string, string];
   readonly roundTripMs: number;
+  /** The local proxy through which the two regions connect. It delays their data, and can be cut. */
   readonly link: DelayedLink;
 }
 
 export class World {
   readonly regions: readonly string[];
   readonly links: readonly LongLink[];
+  /** The process of each region's node, by region name. */
   readonly #processes: ReadonlyMap<string, DemoRegion>;
 
   private constructor(links: readonly LongLink[], processes: ReadonlyMap<string, DemoRegion>) {
@@ -51,7 +53,10 @@ export class World {
     this.#processes = processes;
   }
 
-  /** @param ports one per region */
+  /**
+   * Creates the links and the regions, without starting the regions.
+   * @param ports one per region
+   */
   static async open(ports: readonly number[], cluster: string, reports: RegionReports): Promise<World> {
     const regions = regionNames(ports.length);
     const links = Object.entries(ROUND_TRIPS)
@@ -74,7 +79,7 @@ export class World {
   /** Starts all regions. Resolves when they serve clients. */
   async start(): Promise<void> {
     await Promise.all([...this.#processes.values()].map((region) => region.start()));
-    // Confirms that the cluster is new. Bounded counters cannot be used before that.
+    // Bootstrap the cluster, that is, confirm that it is new. Bounded counters cannot be used before that.
     await post(this.region(this.regions[0] as string).url, '/v1/admin/bootstrap', {});
   }
 
@@ -114,7 +119,7 @@ export class World {
     for (const first of this.regions) {
       if (!unassigned.delete(first)) continue;
       const group = [first];
-      // The loop also visits the regions that it adds.
+      // Breadth-first search: the loop also visits the regions that it appends to `group`.
       for (const region of group) {
         for (const { name, ends } of this.links) {
           if (!ends.includes(region) || this.isCut(name)) continue;
@@ -133,7 +138,7 @@ export class World {
     return this.links.filter(({ ends }) => half.has(ends[0]) !== half.has(ends[1])).map(({ name }) => name);
   }
 
-  /** Stops all regions. Heals the links first, so that the nodes can take leave of each other without delay. */
+  /** Stops all regions. Heals the links first, so that the nodes can announce their shutdown without delay. */
   async stop(): Promise<void> {
     for (const { link } of this.links) link.heal();
     await Promise.all([...this.#processes.values()].map((region) => region.stop()));

@@ -15,14 +15,20 @@ import { withoutSecrets } from '../without-secrets.js';
 import { isRefusal, KeyCopier, SETTING } from './key-copier.js';
 
 export interface RedisFlags {
+  /** The address of the Merganser node. */
   readonly at?: string;
+  /** Whether to end after the first copy, without following changes. */
   readonly once?: boolean;
+  /** Whether to copy the libraries of Redis functions too. */
   readonly functions?: boolean;
 }
 
 /** The pause between two attempts to connect again. */
 const RETRY_MS = 500;
-/** With `--once`, a server may be away for this multiple of `--timeout`. Without it, an operator ends the command. */
+/**
+ * With `--once`, the copy is abandoned when a server has been unreachable for this multiple of `--timeout`. Without
+ * `--once`, the command keeps reconnecting until the operator ends it.
+ */
 const OUTAGE_FACTOR = 12;
 /** Interval at which the progress line is updated. */
 const REFRESH_MS = 250;
@@ -51,14 +57,15 @@ export async function copyToRedis(server: string, flags: RedisFlags): Promise<vo
   await copy([at, await nodeOptions(at)], [server, {}], flags);
 }
 
-/** The address of the server can contain a password. The title replaces the arguments, which every user can read. */
+/** Overwrites the command line that "ps" shows to all users, because the Redis URL can contain a password. */
 function hideArguments(command: string): void {
   process.title = `merganser ${command}`;
 }
 
 /**
- * The Redis client would take the path for a database, and parameters for its options. The copy would still replace
- * keys in all databases. Errors: BAD_ARGUMENT.
+ * Refuses a Redis URL that selects a database, such as `redis://host/2`. The user would expect only that database to be
+ * copied, but the copy replaces keys in all databases. Also refuses unknown query parameters, because ioredis would use
+ * them as its options. Errors: BAD_ARGUMENT.
  */
 function checkAddress(server: string): void {
   if (!URL.canParse(server))
@@ -78,6 +85,7 @@ async function nodeOptions(node: string): Promise<Options> {
   const { protocol, hostname, port } = url;
   const token = tokenInEnvironment();
   return {
+    // Strip the brackets of an IPv6 address.
     host: hostname.replaceAll(/[[\]]/g, ''),
     port: port === '' ? (DEFAULT_PORTS[protocol] as number) : Number(port),
     ...(token !== undefined && { password: token }),
@@ -87,31 +95,39 @@ async function nodeOptions(node: string): Promise<Options> {
 
 /** The options of ioredis, without the one that would change the types of its replies. */
 type Options = Omit<RedisOptions, 'replyMapping'>;
-/** A Redis server or a node. The address of a Redis server has all options; that of a node is only for messages. */
+/**
+ * One end of the copy. For a Redis server, `address` is a URL with all connection settings, and `options` is empty. For
+ * a node, `options` has the settings, and `address` only appears in messages.
+ */
 type Server = readonly [address: string, options: Options];
 
-/** Errors: those of `connectTo`; NOT_ALLOWED if a server refuses a command that the whole copy needs. */
+/**
+ * Copies all keys, follows changes until a signal arrives, and prints a summary. Sets the exit code to 1 if the copy is
+ * incomplete. Errors: those of `connectTo`; NOT_ALLOWED if a server refuses a command that the whole copy needs.
+ */
 async function copy(from: Server, to: Server, { once = false, functions = false }: RedisFlags): Promise<void> {
   const source = await connectTo(from);
   const target = await connectTo(to);
   process.stdout.write(WARNING);
   const copier = new KeyCopier(source, target);
   const line = new ProgressLine(process.stderr);
-  const refresh = setInterval(() => line.show(textOf(copier)), REFRESH_MS);
+  const refresh = setInterval(() => line.show(progressText(copier)), REFRESH_MS);
   const removeHandlers = stopOnSignals(copier);
   const giveUp = once ? () => copier.abandon() : undefined;
   reportOutages(source, from, line, giveUp);
   reportOutages(target, to, line, giveUp);
+  // Resolves with whether the copy is complete. Watching begins first, so that no change during `copyAll` is missed.
   const transfer = async (): Promise<boolean> => {
     const isFollowing = !once && (await tryWatch(copier, withoutSecrets(from[0])));
     if (functions) await copyFunctions(copier);
     if (!(await copier.copyAll())) return false;
     if (!isFollowing) return true;
     line.clear();
-    const next = reportRefused(copier)
+    const hasRefusedKeys = reportRefused(copier);
+    const advice = hasRefusedKeys
       ? 'The target lacks the refused keys: remove the cause, and repeat the copy'
       : 'To switch: stop the clients that write, press Ctrl-C, and only then start them at the new address';
-    process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${next}\n`);
+    process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${advice}\n`);
     return copier.follow();
   };
   try {
@@ -120,17 +136,18 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
     const { copied, total, followed } = copier.progress;
     process.stdout.write(`${copied} of ${total} keys copied, and ${followed} that changed meanwhile\n`);
     if (!isComplete) process.stderr.write(INCOMPLETE);
-    if (reportRefused(copier) || !isComplete) process.exitCode = 1;
+    const hasRefusedKeys = reportRefused(copier);
+    if (hasRefusedKeys || !isComplete) process.exitCode = 1;
   } catch (error) {
     if (!isRefusal(error)) throw error;
     throw new MerganserError('NOT_ALLOWED', `a server refuses to copy: ${error.message}`);
   } finally {
     clearInterval(refresh);
     line.clear();
-    const setting = await copier.close();
-    if (setting !== undefined)
+    const unrestoredSetting = await copier.close();
+    if (unrestoredSetting !== undefined)
       process.stderr.write(
-        `the source may still send notifications; end that with CONFIG SET ${SETTING} "${setting}"\n`,
+        `the source may still send notifications; end that with CONFIG SET ${SETTING} "${unrestoredSetting}"\n`,
       );
     removeHandlers();
     source.disconnect();
@@ -143,7 +160,8 @@ function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, give
   let [attempts, lostAt] = [0, 0];
   redis.on('ready', () => (attempts = 0));
   redis.on('reconnecting', () => {
-    if (++attempts === 1) lostAt = performance.now();
+    attempts += 1;
+    if (attempts === 1) lostAt = performance.now();
     else if (attempts === 2) {
       line.clear();
       process.stderr.write(`the connection to ${withoutSecrets(address)} is lost; connecting again\n`);
@@ -151,7 +169,10 @@ function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, give
   });
 }
 
-/** The first signal ends the copy in order, and a later one abandons it. Returns a function that undoes this. */
+/**
+ * Installs signal handlers, and returns a function that removes them. The first signal stops the copy gracefully, and a
+ * second signal abandons it. Signals within `SAME_SIGNAL_MS` count as one, because npm forwards Ctrl-C a second time.
+ */
 function stopOnSignals(copier: KeyCopier): () => void {
   let stoppedAt: number | undefined;
   const onSignal = (): void => {
@@ -159,7 +180,7 @@ function stopOnSignals(copier: KeyCopier): () => void {
     else if (performance.now() - stoppedAt > SAME_SIGNAL_MS) copier.abandon();
     stoppedAt ??= performance.now();
   };
-  // After SIGHUP the terminal is gone, and a failed write would end the process.
+  // Ignore write errors. After SIGHUP the terminal is gone, and an unhandled error would end the process.
   process.stderr.on('error', () => undefined);
   return onStopSignals(onSignal);
 }
@@ -209,7 +230,7 @@ async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
   }
 }
 
-function textOf({ progress: { total, visited, followed, pending } }: KeyCopier): string {
+function progressText({ progress: { total, visited, followed, pending } }: KeyCopier): string {
   if (visited < total) return `${bar(visited / total)}  ${visited} of ${total} keys`;
   return `${followed} changed keys copied, ${pending} pending`;
 }

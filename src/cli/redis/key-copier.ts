@@ -13,10 +13,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 
-/** Keys that are copied together. */
-const BATCH = 100;
+/** The number of keys that are copied concurrently. */
+const KEYS_PER_BATCH = 100;
 /** The first byte of a DUMP names its type. These are the three versions of the type stream. */
-const STREAM_FORMS: ReadonlySet<number | undefined> = new Set([15, 19, 21]);
+const STREAM_TYPE_BYTES: ReadonlySet<number | undefined> = new Set([15, 19, 21]);
+/** The Redis configuration parameter that enables keyspace notifications. */
 export const SETTING = 'notify-keyspace-events';
 /** The channel of a notification: the number of the database, followed by the key. */
 const CHANNEL = /^__keyspace@(\d+)__:/;
@@ -24,23 +25,29 @@ const CHANNEL = /^__keyspace@(\d+)__:/;
 const IGNORED_EVENTS: ReadonlySet<string> = new Set(['expired', 'keymiss']);
 /** How long `close` waits for the source. */
 const CLOSE_MS = 5_000;
-/** The encoding for keys in sets. It has one character per byte, because keys can be any bytes. */
+/** Converts binary keys to strings and back without loss (one character per byte), for use in a `Set` or `Map`. */
 const KEY_ENCODING = 'latin1';
+/** Special replies of PTTL. */
+const PTTL_NO_KEY = -2;
+const PTTL_NO_EXPIRY = -1;
 
 export interface Progress {
-  /** Number of keys in the source. During the copy, those that it had at the beginning. */
+  /** Number of keys in the source. While `copyAll` runs, this is the number at its start. */
   readonly total: number;
-  /** Keys that the copy of all keys has dealt with, and those of them that were not refused. */
+  /** Keys that `copyAll` has tried to copy. */
   readonly visited: number;
+  /** Visited keys that neither server has refused. */
   readonly copied: number;
-  /** Changed keys that were copied afterwards, and those that still have to be. */
+  /** Changed keys that `follow` has copied. */
   readonly followed: number;
+  /** Changed keys that still wait for their copy. */
   readonly pending: number;
 }
 
 /** Key → the hash of its DUMP. */
 type Hashes = ReadonlyMap<string, string>;
 
+/** Call `watch`, `copyAll`, `follow` and `close` in this order. For a one-time copy, omit `watch` and `follow`. */
 export class KeyCopier {
   readonly #source: Redis;
   readonly #target: Redis;
@@ -48,8 +55,8 @@ export class KeyCopier {
   readonly #subscriber: Redis;
   /** Database → changed keys. */
   readonly #changed = new Map<number, Set<string>>();
-  /** Database → stream → the hash of its last copy. */
-  readonly #streams = new Map<number, Map<string, string>>();
+  /** Database → key of a stream → hash of the DUMP that was copied last. `follow` finds changed streams with it. */
+  readonly #streamHashes = new Map<number, Map<string, string>>();
   /** The selected database. */
   #database = 0;
   /** Wakes `follow`, which waits for the next change. */
@@ -67,14 +74,17 @@ export class KeyCopier {
   readonly refused: Map<string, string> = new Map();
   /** Gives up waiting for the servers. */
   abandon: () => void = () => undefined;
-  /** Resolves after `abandon`. Commands wait until their server is back, so the other methods may then never end. */
+  /**
+   * Resolves after `abandon`. Race the other methods against this promise: Redis commands wait until their server is
+   * back, so those methods can hang during an outage.
+   */
   readonly abandoned: Promise<false> = new Promise((resolve) => (this.abandon = () => resolve(false)));
 
   constructor(source: Redis, target: Redis) {
     this.#source = source;
     this.#target = target;
     this.#subscriber = source.duplicate();
-    // It connects again by itself. Without a listener, the library would print each error.
+    // Ignore errors, because the subscriber reconnects by itself. Without a listener, ioredis would print each error.
     this.#subscriber.on('error', () => undefined);
   }
 
@@ -108,8 +118,9 @@ export class KeyCopier {
   }
 
   /**
-   * Copies the libraries of functions, or none if the target has one of them: functions run with the permissions of
-   * their callers, so the source must not replace any. Errors: `ReplyError`.
+   * Copies the libraries of Redis functions. If the target already has one of them, the call fails and copies nothing.
+   * This is deliberate: functions run with the permissions of their callers, so the source must not replace the
+   * target's functions. Errors: `ReplyError`.
    */
   async copyFunctions(): Promise<void> {
     const libraries = await this.#source.callBuffer('FUNCTION', 'DUMP');
@@ -126,8 +137,8 @@ export class KeyCopier {
     this.#copied = 0;
     const info = await this.#source.info();
     const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
-    // A node shows neither its databases nor its uptime to a token without the permission `monitor`. That must not be
-    // taken for an empty source.
+    // INFO lists no databases if the source is empty, but also if it is a node and the token lacks the permission
+    // `monitor`. Only in the second case is the uptime missing too.
     if (databases.length === 0 && !/^uptime_in_seconds:/m.test(info))
       throw new MerganserError('NOT_ALLOWED', 'the source does not show its databases: the token lacks monitor');
     this.#total = databases.reduce((sum, [, , keys]) => sum + Number(keys), 0);
@@ -135,7 +146,7 @@ export class KeyCopier {
       await this.#select(Number(database));
       let cursor = '0';
       do {
-        const [next, keys] = await this.#source.scanBuffer(cursor, 'COUNT', BATCH);
+        const [next, keys] = await this.#source.scanBuffer(cursor, 'COUNT', KEYS_PER_BATCH);
         if (this.#isStopping) return false;
         this.#copied += await this.#copy(keys);
         this.#visited += keys.length;
@@ -148,8 +159,8 @@ export class KeyCopier {
   }
 
   /**
-   * Copies changes until `stop` is called, and then the last ones. Returns whether the target has them all: not if
-   * notifications were lost, or if clients still write to the source.
+   * Copies changed keys until `stop` is called, and then makes a final pass. Returns whether the target is up to date.
+   * That is false if notifications were lost, or if clients still write to the source.
    */
   async follow(): Promise<boolean> {
     while (!this.#isStopping) {
@@ -162,8 +173,9 @@ export class KeyCopier {
     if (this.#hasMissedChanges) return false;
     await this.#awaitNotifications();
     await this.#copyChanges();
-    // No notification tells which entries the consumers of a group have received or acknowledged.
-    for (const [database, streams] of this.#streams)
+    // Redis sends no notification when a consumer group reads or acknowledges entries. So check all streams once more,
+    // and copy each one whose DUMP has changed. The inner loop only drives the generator.
+    for (const [database, streams] of this.#streamHashes)
       for await (const _ of this.#copyInBatches(database, streams.keys(), streams)) continue;
     await this.#awaitNotifications();
     return !this.#hasMissedChanges && this.#changed.size === 0;
@@ -179,7 +191,10 @@ export class KeyCopier {
     }
   }
 
-  /** Ends the subscription, and restores the setting of the source. Returns the value that it could not restore. */
+  /**
+   * Ends the subscription, and restores `SETTING` at the source. If that fails or times out, returns the original
+   * value, so that the operator can restore it by hand. Otherwise returns undefined.
+   */
   async close(): Promise<string | undefined> {
     this.#subscriber.disconnect();
     const setting = this.#previousSetting;
@@ -190,6 +205,7 @@ export class KeyCopier {
 
   /** Resolves once the subscriber is connected, and has received the notifications that were sent so far. */
   async #awaitNotifications(): Promise<void> {
+    // The reply to PING arrives after all earlier notifications on this connection.
     await this.#subscriber.ping();
   }
 
@@ -202,10 +218,11 @@ export class KeyCopier {
   }
 
   /** Copies these keys. Yields the number of copied keys after each batch. */
-  async *#copyInBatches(database: number, keys: Iterable<string>, skipped?: Hashes): AsyncGenerator<number> {
+  async *#copyInBatches(database: number, keys: Iterable<string>, lastHashes?: Hashes): AsyncGenerator<number> {
     await this.#select(database);
     const names = Array.from(keys, (key) => Buffer.from(key, KEY_ENCODING));
-    for (let i = 0; i < names.length; i += BATCH) yield await this.#copy(names.slice(i, i + BATCH), skipped);
+    for (let i = 0; i < names.length; i += KEYS_PER_BATCH)
+      yield await this.#copy(names.slice(i, i + KEYS_PER_BATCH), lastHashes);
   }
 
   async #select(database: number): Promise<void> {
@@ -213,32 +230,34 @@ export class KeyCopier {
     await Promise.all([this.#source.select(database), this.#target.select(database)]);
   }
 
-  /** Returns the number of keys that were not refused. */
-  async #copy(keys: readonly Buffer[], skipped?: Hashes): Promise<number> {
-    const results = await Promise.all(keys.map((key) => this.#copyKey(key, skipped)));
+  /** Copies keys of the selected database concurrently. Returns the number of keys that were not refused. */
+  async #copy(keys: readonly Buffer[], lastHashes?: Hashes): Promise<number> {
+    const results = await Promise.all(keys.map((key) => this.#copyKey(key, lastHashes)));
     return results.filter(Boolean).length;
   }
 
   /**
    * Copies a key with its expiry, or deletes it in the target if the source no longer has it. Returns false if a server
    * refuses.
-   * @param skipped the values that need no copy
+   * @param lastHashes only for the final check of streams: a stream is skipped if its hash is still the same
    */
-  async #copyKey(key: Buffer, skipped?: Hashes): Promise<boolean> {
+  async #copyKey(key: Buffer, lastHashes?: Hashes): Promise<boolean> {
     const name = key.toString(KEY_ENCODING);
     const shownName = this.#database === 0 ? key.toString() : `${key.toString()} (database ${this.#database})`;
-    const streams = this.#streams.get(this.#database) ?? new Map<string, string>();
-    this.#streams.set(this.#database, streams);
+    const streams = this.#streamHashes.get(this.#database) ?? new Map<string, string>();
+    this.#streamHashes.set(this.#database, streams);
     try {
-      // PTTL comes second, so that it also reports (with -2) a key that has ended since the DUMP.
+      // Send PTTL after DUMP, so that it reveals a key that has expired or was deleted in between.
       const [dump, ttl] = await Promise.all([this.#source.dumpBuffer(key), this.#source.pttl(key)]);
-      const value = ttl === -2 ? null : (dump as Buffer | null);
-      const hash = STREAM_FORMS.has(value?.[0]) ? createHash('sha256').update(dump).digest('base64') : undefined;
-      // A stream that is gone without a notification has expired, or was flushed.
-      if (skipped !== undefined && (value === null || skipped.get(name) === hash)) return true;
+      const value = ttl === PTTL_NO_KEY ? null : (dump as Buffer | null);
+      const isStream = STREAM_TYPE_BYTES.has(value?.[0]);
+      const hash = isStream ? createHash('sha256').update(dump).digest('base64') : undefined;
+      // The final check skips unchanged streams. It also skips missing ones: they have expired or were flushed, and
+      // neither event is copied for other keys.
+      if (lastHashes !== undefined && (value === null || lastHashes.get(name) === hash)) return true;
       if (value === null) await this.#target.del(key);
-      // For "no expiry", PTTL has -1 and RESTORE 0. PTTL is 0 in the last millisecond of a key.
-      else await this.#target.restore(key, ttl === -1 ? 0 : Math.max(1, ttl), value, 'REPLACE');
+      // RESTORE takes 0 for "no expiry". PTTL returns 0 in the last millisecond of a key, so round that up to 1.
+      else await this.#target.restore(key, ttl === PTTL_NO_EXPIRY ? 0 : Math.max(1, ttl), value, 'REPLACE');
       if (hash === undefined) streams.delete(name);
       else streams.set(name, hash);
       this.refused.delete(shownName);

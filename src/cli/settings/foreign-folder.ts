@@ -16,12 +16,13 @@ const STICKY = 0o1000;
 const MAX_LINKS = 40;
 
 /**
- * Errors: BAD_CONFIG if root runs the command, and the path leads through a foreign folder, also by symbolic links.
- * @param user is trusted besides root
+ * Resolves the path one component at a time, following symbolic links, and checks every folder on the way. Does nothing
+ * unless root runs the command. Errors: BAD_CONFIG if one of the folders is foreign.
+ * @param user the ID of a user that is trusted in addition to root
  */
 export function refuseForeignFolder(path: string, user: number = ROOT): void {
   if (process.getuid?.() !== ROOT) return;
-  // In a user namespace, the root of the machine has another ID.
+  // Trust the owner of `/` too, because in a user namespace the machine's root has an ID other than 0.
   const trusted = [ROOT, lstatSync('/').uid, user];
   const names = (isAbsolute(path) ? path : `${process.cwd()}/${path}`).split('/');
   let [folder, links] = ['/', 0];
@@ -36,6 +37,7 @@ export function refuseForeignFolder(path: string, user: number = ROOT): void {
       );
     if (entry === undefined) return;
     if (entry.isSymbolicLink()) {
+      // Continue with the components of the link's target, followed by the rest of the path.
       const target = readlinkSync(next);
       names.unshift(...target.split('/'));
       if (isAbsolute(target)) folder = '/';
@@ -44,7 +46,7 @@ export function refuseForeignFolder(path: string, user: number = ROOT): void {
   }
 }
 
-/** Undefined for a wrong path too: the command reports that when it uses the path. */
+/** Like `lstat`, but returns undefined after any error. The command reports an invalid path later, when it uses it. */
 function entryAt(path: string): Stats | undefined {
   try {
     return lstatSync(path);
@@ -53,12 +55,19 @@ function entryAt(path: string): Stats | undefined {
   }
 }
 
-/** Whether only trusted users can create or replace an entry of a folder. */
-function isProtected(entry: Stats | undefined, { uid, gid, mode }: Stats, trusted: readonly number[]): boolean {
+/**
+ * Whether only trusted users can create or replace an entry of a folder.
+ * @param entry undefined if the entry does not exist yet
+ */
+function isProtected(entry: Stats | undefined, folder: Stats, trusted: readonly number[]): boolean {
+  const { uid, gid, mode } = folder;
   if (!trusted.includes(uid)) return false;
-  // Many systems give each user a group of their own, which may write to their folders.
-  const isShared = (mode & ALL_MAY_WRITE) !== 0 || ((mode & GROUP_MAY_WRITE) !== 0 && uid === ROOT && gid !== ROOT);
+  // Group write permission counts only for folders of root. Many systems give each ordinary user a private group, so a
+  // group-writable folder of such a user is not considered shared.
+  const isSharedWithGroup = (mode & GROUP_MAY_WRITE) !== 0 && uid === ROOT && gid !== ROOT;
+  const isShared = (mode & ALL_MAY_WRITE) !== 0 || isSharedWithGroup;
   if (!isShared) return true;
-  // Another user can move a link of root here from a folder of their own.
+  // In a shared folder, the sticky bit protects the existing entries of trusted users. Symbolic links are still unsafe:
+  // another user can move a root-owned link here from a folder of their own.
   return (mode & STICKY) !== 0 && entry !== undefined && trusted.includes(entry.uid) && !entry.isSymbolicLink();
 }

@@ -2,7 +2,7 @@
  * Protects against files of another user. In a folder such as /tmp, everyone can create a merganser.toml. It could
  * direct commands to another server, or make `merganser start` run a node that sends its data elsewhere. Such a file is
  * refused unless `--config` names it. A symbolic link could make a command overwrite any file, so commands never write
- * through that of another user.
+ * through a link that another user owns.
  */
 import { statSync } from 'node:fs';
 import { lstat, realpath } from 'node:fs/promises';
@@ -14,31 +14,36 @@ import type { Setting } from './settings.js';
 const GROUP_MAY_WRITE = 0o020;
 const ALL_MAY_WRITE = 0o002;
 
-/** The remedy, for errors. */
+/** The advice that error messages give about another user's merganser.toml. */
 export const TRUST: string = `name it with --config ${DEFAULT_FILE} if you trust this user`;
 
 /**
- * The user ID of the owner of merganser.toml; undefined if that is root or the present user, or if `--config` names the
- * file.
+ * If the settings come from another user's merganser.toml, returns the ID of that user. Returns undefined if the file
+ * belongs to root or the current user, or if `--config` names it, which marks it as trusted.
  */
 export function otherUserIn(settings: readonly Setting[]): number | undefined {
   const owner = settings.find((setting) => setting.owner !== undefined)?.owner;
   return owner !== undefined && isOtherUser(owner) ? owner : undefined;
 }
 
-/** Whether a user ID is neither that of root nor that of the present user. */
+/** Whether the user is neither root nor the current user. */
 export function isOtherUser(uid: number): boolean {
   return uid !== 0 && uid !== process.getuid?.();
 }
 
-/** Errors: BAD_CONFIG if merganser.toml belongs to another user. @param otherwise the second remedy in the error */
+/**
+ * Throws BAD_CONFIG if merganser.toml belongs to another user.
+ * @param otherwise advice that the error message offers as an alternative to `TRUST`
+ */
 export function refuseOtherUser(settings: readonly Setting[], otherwise?: string): void {
   if (otherUserIn(settings) !== undefined) throw otherUserError(otherwise);
 }
 
 /**
- * For the commands that root may use with the merganser.toml of a service. Errors: BAD_CONFIG if the file belongs to
- * another user, and the working directory is shared: the file may then be that of anyone.
+ * A weaker check than `refuseOtherUser`, for commands that root may run with the merganser.toml of a service account.
+ * It refuses another user's file only if further users can write to the working directory, because any of them could
+ * have planted the file. Errors: BAD_CONFIG.
+ * @param owner the user ID of the file's owner
  */
 export function refuseSharedFolder(owner: number): void {
   const { mode, uid } = statSync('.');
@@ -47,9 +52,9 @@ export function refuseSharedFolder(owner: number): void {
 }
 
 /**
- * The path to write in place of `file`: the target if it is a symbolic link. The caller must create that path anew or
- * rename a file to it, because neither follows a link that appears meanwhile. Errors: BAD_ARGUMENT if the link belongs
- * to another user; those of `refuseForeignFolder`.
+ * Returns the target of `file` if it is a symbolic link, and otherwise `file` itself. The caller must write the result
+ * by exclusive creation or by a rename, because neither follows a link that is planted after this check.
+ * Errors: BAD_ARGUMENT if the link belongs to another user; those of `refuseForeignFolder`.
  */
 export async function pathToWrite(file: string): Promise<string> {
   const entry = await lstat(file).catch(() => undefined);

@@ -16,22 +16,26 @@ import { otherUserIn, refuseOtherUser, refuseSharedFolder, TRUST } from './other
 import { DEFAULT_FILE, readOwnedFile } from './settings-file.js';
 import { collectSettings, type Environment, resolveSettings } from './settings.js';
 
-/** Sets the options of a command that sends requests to a node. Errors: BAD_CONFIG. */
+/**
+ * Fills in `--at` and the credentials in `process.env`. main.ts calls it before a command that sends requests to a
+ * node. Errors: BAD_CONFIG.
+ */
 export function useOwnNode(command: Command): void {
   const { env } = process;
   const options = command.opts<Record<string, string | undefined>>();
   const { at, config, ca = env.MERGANSER_CA, secretFile } = options;
   const settings = collectSettings({ config }, env);
-  if (process.getuid?.() !== 0) refuseOtherUser(settings);
+  const isRoot = process.getuid?.() === 0;
+  if (!isRoot) refuseOtherUser(settings);
   const otherUser = otherUserIn(settings);
   if (otherUser !== undefined) refuseSharedFolder(otherUser);
 
-  // The address, unless `--at` names one.
+  // Use the address on which the node listens, unless `--at` names another.
   const { node } = resolveSettings(settings);
   const { host, port } = node.listen;
   const address = urlHost({ host: WILDCARD_HOSTS.has(host) ? DEFAULT_HOST : host, port });
   const url = node.tls === false ? `http://${address}` : address;
-  // Some commands accept several nodes.
+  // Commands that accept several nodes collect `--at` with a parser function, and expect an array.
   const isRepeatable = command.options.find(({ long }) => long === '--at')?.parseArg !== undefined;
   if (ca !== undefined) env.MERGANSER_CA = ca;
   if (secretFile !== undefined) env.MERGANSER_SECRET_FILE = secretFile;
@@ -40,10 +44,11 @@ export function useOwnNode(command: Command): void {
     command.setOptionValue('at', isRepeatable ? [url] : url);
   }
 
-  // The secret in the settings, unless the command has `--secret-file` or an access token.
+  // Use the secret from the settings, unless the command has `--secret-file` or an access token.
   if (secretFile !== undefined || env.MERGANSER_TOKEN !== undefined) return;
   const { owner } = settings.find(({ option }) => option.name === 'secret-file') ?? {};
   if (node.secretFile !== undefined && owner !== undefined && owner === otherUser) {
+    // Another user has chosen the secret file. Read it here, with a check of its owner, and pass on only its content.
     delete env.MERGANSER_SECRET_FILE;
     env.MERGANSER_SECRET = readSecretOf(owner, node.secretFile);
   } else if (node.secretFile !== undefined) env.MERGANSER_SECRET_FILE = node.secretFile;
@@ -52,7 +57,8 @@ export function useOwnNode(command: Command): void {
 
 /** Errors: BAD_CONFIG if the command would send credentials of this user to an address that another user has set. */
 function refuseCredentials(env: Environment, isEncrypted: boolean): void {
-  // With TLS, a proof of the secret is worthless to any server but the receiver.
+  // A token is sent as it is, so it is always at risk. The secret is never sent, only an HMAC that proves it. With TLS,
+  // that proof is bound to the TLS session and cannot be replayed elsewhere, so the secret is safe to use.
   const variables = ['MERGANSER_TOKEN', ...(isEncrypted ? [] : ['MERGANSER_SECRET_FILE', 'MERGANSER_SECRET'])];
   const variable = variables.find((name) => env[name] !== undefined);
   if (variable === undefined) return;
@@ -64,7 +70,8 @@ function refuseCredentials(env: Environment, isEncrypted: boolean): void {
 
 /**
  * Reads the secret that merganser.toml of another user names. Errors: BAD_CONFIG if the secret file has a different
- * owner. Otherwise that user could name a secret that only root can read, and receive a proof made with it.
+ * owner. Without this check, that user could name a secret that only root can read, and receive a request that is
+ * signed with it.
  */
 function readSecretOf(owner: number, file: string): string {
   const secret = readOwnedFile(file);

@@ -36,10 +36,15 @@ import { allowedOrigin } from '../../node/http/origins.js';
 import type { NodeOptions } from '../../node/node-options.js';
 import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
 
-/** Several beginnings of keys, such as `cache:,answer/`. Other commas can be a part of one, as in `geo:52,13:`. */
+/**
+ * Matches a comma-separated list of key prefixes that each end in `:` or `/`, such as `cache:,answer/`. It does not
+ * match a single prefix that contains a comma, such as `geo:52,13:`.
+ */
 const LIST_OF_PREFIXES = /^(?:[^,]+[:/],)+[^,]+[:/]$/;
+/** Matches a comma-separated list of expiry rules, such as `session:=30m,cart:=1d`. */
+const LIST_OF_EXPIRY_RULES = /=[\d.]+(?:ms|[smhd]),/;
 
-/** The options of the node, and two of the process that runs it. */
+/** The options of the node, plus the logging options of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
   readonly listen?: ListenAddress;
   readonly jsonLogs?: boolean;
@@ -68,7 +73,7 @@ export interface ServerOption {
   readonly read: (texts: readonly [string, ...string[]]) => ServerOptions;
 }
 
-/** The value of `data` that names no folder. */
+/** `--data none` keeps the data in memory only. */
 export const NO_DATA_FOLDER = 'none';
 
 export const SERVER_OPTIONS: readonly ServerOption[] = [
@@ -284,7 +289,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'keys that begin like this are a cache: the node may evict their values when its memory is short',
     details: 'See [caches.md](caches.md)',
     withoutValue: 'no values are evicted',
-    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(oneValue(prefix, LIST_OF_PREFIXES))) }),
+    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(checkSingleValue(prefix, LIST_OF_PREFIXES))) }),
   },
   {
     name: 'allow-origin',
@@ -429,15 +434,19 @@ function bytes(text: string, expected: string): number {
   return amount;
 }
 
-/** Refuses a list with commas, which only a variable can contain. @param list matches a text with several values */
-function oneValue(text: string, list: RegExp): string {
+/**
+ * Returns `text`, unless it looks like a comma-separated list. Only environment variables are split at commas, so a
+ * list in a flag or in the file would silently count as one value. Errors: BAD_CONFIG.
+ * @param list matches a text with several values
+ */
+function checkSingleValue(text: string, list: RegExp): string {
   if (!list.test(text)) return text;
   throw wrong(text, 'one value; repeat the option for each, or write an array in merganser.toml');
 }
 
-/** Reads a rule like `session:=30m`: the beginning of keys, and their default expiry. */
+/** Reads a rule like `session:=30m`: a key prefix, and the default time to live of keys with that prefix. */
 function expiryRule(text: string): readonly [prefix: string, ttl: number] {
-  const equals = oneValue(text, /=[\d.]+(?:ms|[smhd]),/).lastIndexOf('=');
+  const equals = checkSingleValue(text, LIST_OF_EXPIRY_RULES).lastIndexOf('=');
   const ttl = parseTime(text.slice(equals + 1));
   if (equals >= 0 && ttl !== undefined) return [checkPrefix(text.slice(0, equals)), ttl];
   throw wrong(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');

@@ -21,9 +21,9 @@ export interface FileSetting {
 }
 
 export interface SettingsFile {
-  /** By name. */
+  /** By option name. */
   readonly settings: ReadonlyMap<string, FileSetting>;
-  /** The ID of the user in control of the settings (`chooserOf`). */
+  /** The ID of the user in control of the settings (`controllingUser`). */
   readonly owner: number;
 }
 
@@ -31,7 +31,7 @@ export interface SettingsFile {
 export function readSettingsFile(name: string): SettingsFile {
   const file = readOwnedFile(name);
   const text = file.text.replaceAll('\r\n', '\n');
-  const owner = chooserOf(name, file.stats);
+  const owner = controllingUser(name, file.stats);
   const settings = new Map(
     Object.entries(parseTable(name, text)).map(([key, value]) => {
       const source = `${name}:${lineOf(key, text)} (${key})`;
@@ -44,29 +44,33 @@ export function readSettingsFile(name: string): SettingsFile {
 }
 
 /**
- * The ID of the user in control of the settings. That is the owner of the file, unless a symbolic link of another user
- * leads to the file. Relative paths in the file begin at the link, so they lead to files of that user, such as a
- * secret.
+ * Returns the ID of the user in control of the settings. Usually that is the owner of the file. If `name` is another
+ * user's symbolic link, it is the owner of the link: relative paths in the settings start at the link's folder, so they
+ * lead to that user's files.
  *
- * Errors: BAD_CONFIG if the name now belongs to another file than the one that was read. Otherwise a user could pass off
- * settings as those of root, by putting a file of root in the place of the link.
+ * Errors: BAD_CONFIG if `name` was replaced after it was read. Without this check, a user could hide their link by
+ * swapping it for a root-owned file, and the settings would count as root's.
+ * @param read the attributes of the file that was read
  */
-function chooserOf(name: string, read: Stats): number {
+function controllingUser(name: string, read: Stats): number {
   const entry = lstatSync(name, { throwIfNoEntry: false });
-  if (entry?.isSymbolicLink() === true)
-    return entry.uid === 0 || entry.uid === process.getuid?.() ? read.uid : entry.uid;
-  if (entry?.dev === read.dev && entry.ino === read.ino) return read.uid;
+  if (entry?.isSymbolicLink() === true) {
+    const isTrustedLink = entry.uid === 0 || entry.uid === process.getuid?.();
+    return isTrustedLink ? read.uid : entry.uid;
+  }
+  const isSameFile = entry?.dev === read.dev && entry.ino === read.ino;
+  if (isSameFile) return read.uid;
   throw new MerganserError('BAD_CONFIG', `another program has replaced ${name} while it was read; check the file`);
 }
 
-/** Reads a file such as a secret. Errors: BAD_CONFIG, with a remedy if only the user of a service may read it. */
+/** Reads a file with restricted access, such as a secret. Errors: BAD_CONFIG, with advice if permission is denied. */
 export function readPrivateFile(name: string): string {
   return readOwnedFile(name).text;
 }
 
 /**
- * Reads a file, and its attributes such as the owner. Both belong to the same file, even if another user replaces it meanwhile.
- * Errors: BAD_CONFIG.
+ * Reads a file and its attributes, such as the owner. Both are read through one file descriptor, so they match even if
+ * another user replaces the file meanwhile. Errors: BAD_CONFIG.
  */
 export function readOwnedFile(name: string): { readonly text: string; readonly stats: Stats } {
   try {
@@ -83,6 +87,7 @@ export function readOwnedFile(name: string): { readonly text: string; readonly s
   }
 }
 
+/** Parses TOML. A syntax error becomes BAD_CONFIG, with its position and, if possible, the corrected line. */
 function parseTable(name: string, text: string): TomlTable {
   try {
     return parse(text);
@@ -93,7 +98,7 @@ function parseTable(name: string, text: string): TomlTable {
     const key = line.split('=')[0]?.trim();
     const place = `${name}:${error.line}`;
     const option = SERVER_OPTIONS.find((one) => one.name === key);
-    // Nothing of another line is shown, because it may contain a password.
+    // If the line does not begin with a known option, quote none of it, because it may contain a password.
     if (option === undefined) throw new MerganserError('BAD_CONFIG', `${place}:${error.column}: ${reason}`);
     const corrected = correctedLine(line);
     if (corrected === undefined) throw new MerganserError('BAD_CONFIG', `${place}:${error.column} (${key}): ${reason}`);
@@ -131,8 +136,8 @@ function correctedValue(text: string): string {
 }
 
 /**
- * The line in which a key begins. The parser does not report it, so this reads longer and longer beginnings of the file
- * until one has the key.
+ * Returns the number of the line on which a key is defined. The parser reports no positions, so this parses the first
+ * line, then the first two lines, and so on, until the result has the key.
  */
 function lineOf(key: string, text: string): number {
   const lines = text.split('\n');
@@ -142,7 +147,7 @@ function lineOf(key: string, text: string): number {
       if (Object.hasOwn(parse(lines.slice(0, end).join('\n')), key)) break;
       linesBefore = end;
     } catch {
-      // This beginning ends within a value of several lines.
+      // The cut is inside a multi-line value. Keep `linesBefore`, because that value may belong to `key`.
     }
   }
   return linesBefore + 1;

@@ -38,17 +38,20 @@ export interface Setting {
   readonly texts: readonly string[] | undefined;
   /** The flag, the variable, the line of the file such as `merganser.toml:3 (region)`, or `default`. */
   readonly source: string;
-  /** The user ID of the owner of the file; undefined if the setting is not from a file, or if `--config` names it. */
+  /**
+   * The user ID of the owner of merganser.toml, by which other-user.ts refuses the files of other users. Undefined if
+   * the setting is not from a file, or if `--config` names the file, which marks it as trusted.
+   */
   readonly owner?: number | undefined;
 }
 
-const PREFIX = 'MERGANSER_';
-const DEFAULT = 'default';
+const VARIABLE_PREFIX = 'MERGANSER_';
+const DEFAULT_SOURCE = 'default';
 /** Replaces the value of a secret. */
 const MASK = '(hidden)';
 /** The option that selects the file. The file itself cannot contain it. */
 const FILE_OPTION = 'config';
-/** The variables of commands that send requests to a node. */
+/** Valid environment variables that are not options of a node. Commands that send requests to a node read them. */
 const COMMAND_VARIABLES = ['token', 'ca', 'timeout'];
 
 /** Collects and checks all settings. Errors: BAD_CONFIG. */
@@ -63,6 +66,7 @@ export function collectSettings(flags: Flags, environment: Environment): Setting
   if (path !== undefined && path !== '')
     return combineSettings(flags, environment, readSettingsFile(String(path)).settings);
   if (!existsSync(DEFAULT_FILE)) return combineSettings(flags, environment, new Map());
+  // The user has not chosen this file explicitly, so record its owner for the checks in other-user.ts.
   const { settings, owner } = readSettingsFile(DEFAULT_FILE);
   const owned = new Map([...settings].map(([name, setting]) => [name, { ...setting, owner }]));
   return combineSettings(flags, environment, owned);
@@ -72,7 +76,7 @@ export function collectSettings(flags: Flags, environment: Environment): Setting
 export function settingsIn(flags: Flags): Readonly<Record<string, readonly string[]>> {
   const settings = combineSettings(flags, {}, new Map());
   resolveSettings(settings); // Throws for an invalid value.
-  const changed = settings.filter(({ source }) => source !== DEFAULT);
+  const changed = settings.filter(({ source }) => source !== DEFAULT_SOURCE);
   return Object.fromEntries(changed.map(({ option, texts = [] }) => [option.name, texts]));
 }
 
@@ -87,7 +91,7 @@ export function shownValue({ option, texts }: Setting): string | readonly string
 export function changedSettings(
   settings: readonly Setting[],
 ): Readonly<Record<string, string | readonly string[] | null>> {
-  const changed = settings.filter(({ source }) => source !== DEFAULT);
+  const changed = settings.filter(({ source }) => source !== DEFAULT_SOURCE);
   return Object.fromEntries(changed.map((setting) => [setting.option.name, shownValue(setting)]));
 }
 
@@ -97,9 +101,10 @@ export function combineSettings(
   environment: Environment,
   file: ReadonlyMap<string, FileSetting>,
 ): Setting[] {
-  // Two options set the secret. A node prefers `secret-file`, which must not let the file win against a variable.
-  const hasSecret = (environment[variable('secret')] ?? '') !== '';
-  const fromFile = new Map([...file].filter(([name]) => !hasSecret || name !== 'secret-file'));
+  // A node prefers `secret-file` to `secret`. But a variable must override merganser.toml, so ignore the file's
+  // `secret-file` if MERGANSER_SECRET is set.
+  const hasSecretVariable = (environment[variable('secret')] ?? '') !== '';
+  const fromFile = new Map([...file].filter(([name]) => !hasSecretVariable || name !== 'secret-file'));
   return SERVER_OPTIONS.map((option) => {
     const setting = findSetting(option, flags, environment, fromFile);
     return { ...setting, option, texts: option.isPath === true ? setting.texts?.map(withHomeFolder) : setting.texts };
@@ -113,10 +118,12 @@ export function resolveSettings(settings: readonly Setting[]): Settings {
   return { node: node as ListeningOptions, jsonLogs, logLevel };
 }
 
+/** Parses one setting, and adds its source to any error. Errors: BAD_CONFIG. */
 function optionsOf({ option, texts, source }: Setting): ServerOptions {
   const [first, ...others] = texts ?? [];
   if (first === undefined) return {};
-  // The parser takes the next flag as the value if that is missing, as after an empty variable of the shell.
+  // Detect a flag without a value. If `$REGION` is empty in `--region $REGION --insecure`, commander takes `--insecure`
+  // as the region.
   const flag = source === `--${option.name}` ? texts?.find((text) => text.startsWith('--')) : undefined;
   if (flag !== undefined)
     throw new MerganserError('BAD_CONFIG', `${source}: the value is missing before ${flag.split('=')[0]}`);
@@ -141,12 +148,12 @@ function findSetting(
   const texts = isRepeatable === true ? text.split(',').map((part) => part.trim()) : [text];
   const values = texts.filter((part) => part !== '');
   if (values.length > 0) return { texts: values, source: variable(name) };
-  return file.get(name) ?? { texts: defaultText === undefined ? undefined : [defaultText], source: DEFAULT };
+  return file.get(name) ?? { texts: defaultText === undefined ? undefined : [defaultText], source: DEFAULT_SOURCE };
 }
 
 /** The environment variable of an option. */
 export function variable(name: string): string {
-  return `${PREFIX}${name.toUpperCase().replaceAll('-', '_')}`;
+  return `${VARIABLE_PREFIX}${name.toUpperCase().replaceAll('-', '_')}`;
 }
 
 /** The name that commander gives to a flag: camel case, without hyphens. */
@@ -155,15 +162,15 @@ function property(name: string): string {
 }
 
 /**
- * Refuses variables that resemble a valid one. All others are ignored: Kubernetes, for example, sets
- * MERGANSER_SERVICE_HOST for a service named merganser.
+ * Refuses MERGANSER_ variables that look like a typo of a valid name. Other unknown variables are ignored: Kubernetes,
+ * for example, sets MERGANSER_SERVICE_HOST for a service named merganser.
  */
 function checkVariables(environment: Environment): void {
   const names = [FILE_OPTION, ...COMMAND_VARIABLES, ...SERVER_OPTIONS.map(({ name }) => name)];
   const variables = names.map(variable);
   for (const name of Object.keys(environment)) {
-    if (!name.startsWith(PREFIX) || variables.includes(name)) continue;
-    const nearest = nearestTo(name.slice(PREFIX.length), names);
+    if (!name.startsWith(VARIABLE_PREFIX) || variables.includes(name)) continue;
+    const nearest = nearestTo(name.slice(VARIABLE_PREFIX.length), names);
     if (nearest !== undefined)
       throw new MerganserError('BAD_CONFIG', `there is no variable ${name}; did you mean ${variable(nearest)}?`);
   }

@@ -37,7 +37,8 @@ export async function writePrivately(
 ): Promise<void> {
   const target = isNew ? file : await pathToWrite(file);
   const existing = isNew ? undefined : await lstat(target).catch(() => undefined);
-  // A pipe or a device is opened only if no other user can have put it there.
+  // The flag applies if the target is missing or is a special file, such as a pipe or a device. 'wx' fails if the path
+  // exists, so the content never goes into a pipe that another user has planted.
   const flag = existing === undefined || isOtherUser(existing.uid) ? 'wx' : 'w';
   try {
     if (existing?.isFile() === true) await replaceFile(target, content, existing);
@@ -73,6 +74,7 @@ function entry(option: ServerOption, texts: readonly string[] | undefined): stri
   return `# ${help} (default: ${withoutValue})\n# ${name} = ${format(option, [value ?? ''])}\n`;
 }
 
+/** Formats the value of an option as TOML. */
 function format({ value, isRepeatable }: ServerOption, texts: readonly string[]): string {
   const [text = ''] = texts;
   if (isRepeatable === true) return `[${texts.map(quote).join(', ')}]`;
