@@ -23,8 +23,9 @@ export class ActionsCard {
   readonly #buttons: HTMLElement = h('div', { class: 'buttons' });
   readonly #evictions: HTMLElement = h('div', { class: 'buttons' });
   readonly #result: HTMLElement = h('p', { class: 'note', role: 'status', 'data-result': '' });
+  /** The last status of the node, set by `show`. */
   #status: Status | undefined;
-  /** The names of the members with a button to evict them. */
+  /** The space-separated names of the members with an Evict button. The buttons are rebuilt only if this changes. */
   #evictable = '';
 
   constructor() {
@@ -92,7 +93,7 @@ export class ActionsCard {
     const consequence = `The clients of ${node} (${clients?.connections ?? 0}) move to other nodes. Then ${node} serves no clients until you restart it. No data is lost.`;
     if (!(await confirm({ title: `Drain ${node}`, consequence, action: 'Drain' }))) return undefined;
     setText(this.#result, 'Waiting until another node has all data …');
-    // `recipient` names this node, because a proxy could pass the request on to another node.
+    // A proxy could route the request to another node. With `recipient`, only the node shown here carries it out.
     await request('./v1/admin/drain', { recipient: { node, incarnation } });
     return `${node} is drained: other nodes have its keys and its clients. Restart it when you like. If it has a data folder, keep that: it can have the only copy of objects.`;
   }

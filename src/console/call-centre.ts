@@ -8,17 +8,19 @@ import { count, money, weekdayAndTime } from './format.js';
 import { Sparkline } from './sparkline.js';
 import { poll } from './status.js';
 
-/** The beginnings of the example's keys. */
+/** The prefixes of the example's keys. */
 const TYPE_PREFIX = 'calls/type/';
 const OUTCOME_PREFIX = 'calls/outcome/';
 const REVENUE_PREFIX = 'cents/day/';
+/** The key and the settings of the window that counts calls per minute. Times are in milliseconds. */
 const MINUTES = { key: 'calls/per_minute', bucket: 60_000, keep: 6 * 3_600_000 } as const;
 /** How many minutes, calls and agents the page shows. */
 const BARS = 60;
 const LAST_CALLS = 9;
 const BUSIEST_AGENTS = 9;
-/** Settings of the example's keys. */
+/** The capacity of the log `calls/last`, as the example sets it. */
 const LAST_CALLS_CAP = 100;
+/** The settings of the bounded counter `trunk`, which counts the telephone circuits in use. */
 const TRUNK = { max: 480 } as const;
 /** The quantiles of the waiting time that are shown. */
 const WAIT_QUANTILES = [0.5, 0.9, 0.99] as const;
@@ -52,7 +54,7 @@ export class CallCentre {
   readonly #money: HTMLElement = h('output', { 'data-figure': 'money', 'aria-live': 'off' }, money(0));
   /** The time of the newest call, in milliseconds since 1970. */
   #newestCallAt = 0;
-  /** The day of that call, whose revenue is shown. */
+  /** The day of the newest call, as YYMMDD. The page subscribes to the revenue of this day. */
   #day = '';
   #unsubscribeFromDay: () => void = () => undefined;
 
@@ -89,6 +91,7 @@ export class CallCentre {
     );
   }
 
+  /** The row of headline figures, each updated by a subscription. */
   #tiles(): HTMLElement {
     const db = this.#db;
     const tile = (name: string, label: string, subscribe: (listener: (n: number) => void) => void): HTMLElement => {
@@ -114,7 +117,10 @@ export class CallCentre {
     );
   }
 
-  /** The time of the newest call in this region serves as the call centre's clock. */
+  /**
+   * Lists the last calls. The time of the newest call serves as the simulated clock, so this also updates the clock
+   * and, on a new day, subscribes to that day's revenue.
+   */
   #showCalls(entries: readonly { readonly at: number; readonly value: string }[]): void {
     this.#newestCallAt = entries.at(-1)?.at ?? this.#newestCallAt;
     this.#rows.replaceChildren(...entries.toReversed().map(({ value }) => callRow(value)));
@@ -171,21 +177,24 @@ function talkersOf(db: Database): HTMLElement {
   return h('table', { class: 'figures', 'data-list': 'talkers' }, rows);
 }
 
-/** Parses a call in the form `YYMMDD HH:MM:SS id`. */
+/** The table row for a log entry of the form `YYMMDD HH:MM:SS id`. */
 function callRow(stamp: string): HTMLElement {
   const [, time = stamp, id = ''] = stamp.split(' ');
   return h('tr', {}, h('td', {}, time), h('td', {}, id === '' ? '' : `call ${id}`));
 }
 
-/** Shows all counters with a common prefix as bars, sorted by value. `words` has the label for the rest of each key. */
+/**
+ * Shows all counters with a common prefix as bars, sorted by value. A counter's name is its key without the prefix, and
+ * `labels` maps names to the texts shown.
+ */
 class Bars {
   readonly element: HTMLElement = h('ul', { class: 'bars' });
   readonly #values = new Map<string, number>();
   readonly #rows = new Map<string, { row: HTMLElement; bar: HTMLElement; value: HTMLElement }>();
-  readonly #words: Readonly<Record<string, string>>;
+  readonly #labels: Readonly<Record<string, string>>;
 
-  constructor(db: Database, prefix: string, words: Readonly<Record<string, string>>) {
-    this.#words = words;
+  constructor(db: Database, prefix: string, labels: Readonly<Record<string, string>>) {
+    this.#labels = labels;
     const readKeys = (): Promise<string[]> => db.keys(prefix);
     poll(KEYS_MS, readKeys, (keys) => {
       for (const key of keys) {
@@ -197,6 +206,7 @@ class Bars {
     });
   }
 
+  /** Stores the new value of a counter, then rescales and reorders all bars. */
   #changed(name: string, n: number): void {
     this.#values.set(name, n);
     const highest = Math.max(1, ...this.#values.values());
@@ -209,12 +219,13 @@ class Bars {
     }
   }
 
+  /** Returns the elements of a counter's bar, and creates them on first use. */
   #row(name: string): { row: HTMLElement; bar: HTMLElement; value: HTMLElement } {
     const existing = this.#rows.get(name);
     if (existing !== undefined) return existing;
     const bar = h('i');
     const value = h('b', {}, '0');
-    const row = h('li', { 'data-name': name }, h('span', {}, this.#words[name] ?? name), bar, value);
+    const row = h('li', { 'data-name': name }, h('span', {}, this.#labels[name] ?? name), bar, value);
     this.#rows.set(name, { row, bar, value });
     this.element.append(row);
     return { row, bar, value };

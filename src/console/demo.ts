@@ -8,6 +8,7 @@ import { CONTROL_KEY, type DemoState, type LinkState } from '../cli/demo/demo-st
 import type { Database } from '../client/index.js';
 import { fetchJson, follow } from './status.js';
 
+/** The interval at which the state of the demo is polled. */
 const STATE_MS = 500;
 
 export class Demo {
@@ -39,7 +40,10 @@ export class Demo {
     await this.#request(`regions/${region}/kill`);
   }
 
-  /** Uses the port in the register. The host is always this machine, whatever the register contains. */
+  /**
+   * Stores the port from the register, and starts polling on the first call. Clients can write anything to the
+   * register, so only an integer is accepted, and the host is always 127.0.0.1.
+   */
   #usePort(port: unknown): void {
     if (!Number.isInteger(port)) return;
     const isFirst = this.#port === undefined;
@@ -47,6 +51,7 @@ export class Demo {
     if (isFirst) follow(STATE_MS, () => this.#url('state'), { show: this.#onState });
   }
 
+  /** Sends a command to the demo, and passes the state in the response to `#onState`. */
   async #request(path: string): Promise<void> {
     const state = await fetchJson<DemoState>(this.#url(path), 'POST');
     if (state !== undefined) this.#onState(state);

@@ -8,7 +8,7 @@ type Child = Node | string | undefined;
 
 const SVG_NAMESPACE = 'http://www.w3.org/2000/svg';
 
-/** Creates an element of HTML. */
+/** Creates an HTML element. */
 export function h<K extends keyof HTMLElementTagNameMap>(
   tag: K,
   attributes: Attributes = {},
@@ -17,7 +17,7 @@ export function h<K extends keyof HTMLElementTagNameMap>(
   return withContent(document.createElement(tag), attributes, children);
 }
 
-/** Creates an element of SVG. */
+/** Creates an SVG element. */
 export function svg<K extends keyof SVGElementTagNameMap>(
   tag: K,
   attributes: Attributes = {},
@@ -70,12 +70,13 @@ export function stackingRow(
   return h('tr', { role: 'row', ...attributes }, ...cells);
 }
 
-/** Explains words that a card uses. It is closed at first. */
+/** A collapsible list of the terms that a card uses, initially collapsed. */
 export function glossary(words: Readonly<Record<string, string>>): HTMLElement {
   const terms = Object.entries(words).flatMap(([word, meaning]) => [h('dt', {}, word), h('dd', {}, meaning)]);
   return h('details', {}, h('summary', {}, 'What these words mean'), h('dl', {}, ...terms));
 }
 
+/** A box with a heading. The page consists of such cards. */
 export function card(title: string, attributes: Attributes, ...children: readonly Child[]): HTMLElement {
   return h('section', { class: 'card', ...attributes }, h('h2', {}, title), ...children);
 }

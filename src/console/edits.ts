@@ -8,7 +8,7 @@ import { scaleOf } from './key-values.js';
 
 export interface Edit {
   readonly label: string;
-  /** Describes the text to enter; undefined if there is none. */
+  /** The placeholder of the input field; undefined if the edit needs no input. */
   readonly input?: string;
   readonly apply: (db: Database, key: string, text: string) => Promise<unknown>;
 }
@@ -56,13 +56,17 @@ export function editsOf(type: string): readonly Edit[] {
   return EDITS[type] ?? [];
 }
 
-/** Errors: BAD_VALUE for an integer that would be rounded; a TypeError for input that is probably a mistake. */
+/**
+ * Parses the input as JSON, or else takes it as a string. Errors: BAD_VALUE for an integer that would be rounded;
+ * TypeError if the input is blank, or is malformed JSON that begins with `{` or `[`.
+ */
 function valueIn(text: string): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
-    if (!/^\s*(?:[{[]|$)/.test(text)) return text;
+    const isBlankOrBrokenJson = /^\s*(?:[{[]|$)/.test(text);
+    if (!isBlankOrBrokenJson) return text;
     throw new TypeError('enter valid JSON, or put a text in double quotes');
   }
   checkIntegers(text);

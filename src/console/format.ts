@@ -6,6 +6,7 @@ export function count(n: number): string {
   return n.toLocaleString('en-US', { maximumFractionDigits: 9 });
 }
 
+/** Formats a size in decimal units: `512 B`, `1.5 kB`, `150 MB`. */
 export function bytes(n: number): string {
   const power = n < 1000 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(n) / 3));
   const scaled = n / 1000 ** power;
@@ -27,6 +28,7 @@ export function ago(ms: number): string {
   return ms < 2_000 ? 'now' : `${duration(Math.round(ms / 1000))} ago`;
 }
 
+/** Formats a long duration: `45 s`, `12 min`, `3 h 5 min`, `2 d 4 h`. */
 export function duration(seconds: number): string {
   if (seconds < 60) return `${seconds} s`;
   if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;

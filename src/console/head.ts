@@ -26,8 +26,8 @@ export class Head {
       `${count(keys)} ${keys === 1 ? 'key' : 'keys'}`,
       ...(expiringKeys > 0 ? [`${count(expiringKeys)} of them expire`] : []),
       `${bytes(memory.usedBytes)} of ${bytes(memory.limitBytes)} memory`,
-      ...largestPurposes(memory),
-      ...cachesOf(memory),
+      ...largestMemoryUses(memory),
+      ...cacheFacts(memory),
     ];
     // Read by the browser tests, to notice that the node has restarted.
     attribute(this.#facts, { 'data-incarnation': incarnation });
@@ -35,14 +35,14 @@ export class Head {
   }
 }
 
-/** The purposes that take a tenth of the memory or more, such as values or clients. */
-function largestPurposes({ parts, rssBytes }: Status['memory']): string[] {
+/** Describes each use of memory, such as values or clients, that takes a tenth of the RSS or more. Largest first. */
+function largestMemoryUses({ parts, rssBytes }: Status['memory']): string[] {
   const large = Object.entries(parts).filter(([purpose, size]) => purpose !== 'other' && size >= rssBytes / 10);
   return large.sort(([, a], [, b]) => b - a).map(([purpose, size]) => `${purpose} ${bytes(size)}`);
 }
 
-/** The share of the caches, and of the reads that found a value there. */
-function cachesOf({ caches, rssBytes }: Status['memory']): string[] {
+/** Describes the keys that serve as caches: their memory, their hit rate and the number of evictions. */
+function cacheFacts({ caches, rssBytes }: Status['memory']): string[] {
   if (caches === undefined) return [];
   const { evicted, hits, misses } = caches;
   const reads = hits + misses;

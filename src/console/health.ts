@@ -13,14 +13,16 @@ interface Verdict {
   readonly text: string;
 }
 
-/** A peer that is further behind makes the cluster `catching up`. */
+/** If a peer lags by more than this, the cluster is shown as catching up. */
 const BEHIND_MS = 1_000;
 
 export class Health {
   readonly element: HTMLElement;
   readonly #sentence: HTMLElement = h('p', {}, 'Connecting to the node …');
   readonly #problems: HTMLElement = h('ul', { 'data-list': 'problems', hidden: true });
+  /** The last status; undefined while the node does not answer. */
   #status: Status | undefined;
+  /** Whether the node is slow to answer status requests. */
   #isSlow = false;
   #demo: DemoState | undefined;
 
@@ -35,7 +37,7 @@ export class Health {
     this.#update();
   }
 
-  /** Shows that the next status is late. */
+  /** Called while a status request is overdue. Keeps the last status, and adds that the node is slow. */
   showDelay(): void {
     this.show(this.#status, true);
   }
@@ -66,6 +68,7 @@ export class Health {
   }
 }
 
+/** Chooses the sentence. Trouble of this node takes precedence over the state of the cluster. */
 function verdictOn(status: Status | undefined, demo: DemoState | undefined): Verdict {
   if (status === undefined)
     return { mood: 'bad', text: 'This node does not answer. The page shows what it last reported.' };

@@ -1,6 +1,6 @@
 /**
  * Shows all regions together: the present lag, memory and traffic of each node in a table, and a chart of the last hour
- * for each of the three. The values are those that this node knows of the others.
+ * for each of the three. All values come from the node that serves the page, including the values of its peers.
  */
 import uPlot from 'uplot';
 import type { HistoryReport, NodeHistory } from '../node/history-report.js';
@@ -10,9 +10,10 @@ import { hueOf } from './hue.js';
 import { Rates } from './rates.js';
 import { fetchJson, poll, type Status } from './status.js';
 
+/** The interval at which the data of the charts is polled. */
 const HISTORY_MS = 10_000;
 const HEIGHT = 130;
-/** The shortest time on the axis, for a node that has just started. */
+/** The time axis spans at least this long, even if the node has just started. */
 const MIN_SPAN_MS = 600_000;
 
 /** Fixed colours that are readable on light and dark backgrounds, because a canvas cannot use the style sheet. */
@@ -86,10 +87,12 @@ export class HistoryCard {
     );
   }
 
+  /** Updates the table. The charts are updated separately, by the polling that the constructor starts. */
   show({ node, region, memory, peers }: Status): void {
     const others = peers.map((peer): NodeFigures => ({
       node: peer.node,
       region: peer.region,
+      // A `remote` peer has no link to this node, so its lag is not measured here.
       lagMs: peer.state === 'remote' ? undefined : peer.lagMs,
       memoryShare: peer.memory?.share,
       bytesPerSecond: this.#rates.of(peer.node, peer.sentBytes + peer.receivedBytes, performance.now()),
@@ -135,6 +138,7 @@ class Chart {
   }
 
   show({ times, nodes }: HistoryReport): void {
+    // uPlot expects one array of x values, followed by one array of y values for each line.
     const data = [[...times], ...nodes.map((node) => [...node[this.#measure.name]])] as uPlot.AlignedData;
     const names = nodes.map(({ node }) => node).join(' ');
     if (this.#plot === undefined || names !== this.#names) {
@@ -150,6 +154,7 @@ class Chart {
     return {
       width: this.#container.clientWidth,
       height: HEIGHT,
+      // Timestamps are in milliseconds.
       ms: 1,
       legend: { show: false },
       cursor: { show: false },
@@ -161,6 +166,7 @@ class Chart {
         { ...axis, size: 24, values: (_plot, ticks) => ticks.map(timeOfDay) },
         { ...axis, size: 62, values: (_plot, ticks) => ticks.map(format) },
       ],
+      // The first series stands for the x values, and needs no options.
       series: [{}, ...nodes.map(({ region }) => ({ stroke: colourOf(region), width: 2, points: { show: false } }))],
     };
   }

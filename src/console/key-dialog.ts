@@ -9,7 +9,7 @@ import { type Edit, editsOf } from './edits.js';
 import { reasonOf } from './format.js';
 import type { KeyValues } from './key-values.js';
 
-/** Opens the dialog for a key. @param values knows the type of the key, because it has read the key before */
+/** Opens the dialog for a key. Does nothing unless an earlier `values.readLine` has found the type of the key. */
 export function showKey(db: Database, values: KeyValues, key: string): void {
   const type = values.typeOf(key);
   if (type !== undefined) new KeyDialog(db, values, key, type).open();
@@ -38,7 +38,7 @@ class KeyDialog {
       this.#value,
       ...editsOf(type).map((edit) => this.#formOf(edit)),
       this.#result,
-      // A node refuses to delete these types, whose content belongs to the sessions of clients.
+      // Gauges and presences get no Delete button: they belong to client sessions, so a node refuses to delete them.
       h('div', { class: 'buttons' }, type === 'gauge' || type === 'presence' ? undefined : remove, close),
     );
     this.#dialog.addEventListener('close', () => this.#dialog.remove());
@@ -75,7 +75,7 @@ class KeyDialog {
     if (await this.#attempt(() => this.#db.delete(this.#key), '')) this.#dialog.close();
   }
 
-  /** Shows the result of `work`. Returns whether it succeeded. */
+  /** Runs `work`, and shows either the message `success` or the error. Returns whether `work` succeeded. */
   async #attempt(work: () => Promise<unknown>, success: string): Promise<boolean> {
     try {
       await work();

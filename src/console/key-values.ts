@@ -16,11 +16,11 @@ const MAX_SCALE = 9;
 type Read<T> = (db: Database, key: string) => Promise<T>;
 
 /**
- * How the value of each type is read and shown on one line. Types without a line of their own below show the value of a
- * subscription. The keys are in the order of `TYPE_NAMES`, in which `readLine` tries them.
+ * For each type, a function that reads a key and formats its value on one line. Every type starts with `defaultReader`,
+ * and the entries below override it. `readLine` tries the types in this object's order, which is that of `TYPE_NAMES`.
  */
 const LINE_READERS: Readonly<Record<string, Read<string>>> = {
-  ...Object.fromEntries(TYPE_NAMES.map((type) => [type, anyValue(type)])),
+  ...Object.fromEntries(TYPE_NAMES.map((type) => [type, defaultReader(type)])),
   counter: async (db, key) => count(await db.counter(key, { scale: await scaleOf(db, key) }).value()),
   register: async (db, key) => brief(await db.register(key).get()),
   set: (db, key) =>
@@ -57,7 +57,7 @@ const LINE_READERS: Readonly<Record<string, Read<string>>> = {
   doc: async (db, key) => brief(await db.doc(key).json()),
 };
 
-/** The whole value, for types of which one line shows only the beginning. */
+/** Functions that read the whole value, for the types whose one-line form can be truncated. */
 const WHOLE_READERS: Readonly<Record<string, Read<unknown>>> = {
   register: (db, key) => db.register(key).get(),
   set: (db, key) => unlessLarge(db.set(key).size(), () => db.set(key).values()),
@@ -72,6 +72,7 @@ const WHOLE_READERS: Readonly<Record<string, Read<unknown>>> = {
 
 export class KeyValues {
   readonly #db: Database;
+  /** The type of each key, as `readLine` has last found it. */
   readonly #types = new Map<string, string>();
 
   constructor(db: Database) {
@@ -83,7 +84,7 @@ export class KeyValues {
     return this.#types.get(key);
   }
 
-  /** The type, and the value on one line. */
+  /** Returns the type of a key and its value on one line, or placeholders if every read fails. */
   async readLine(key: string): Promise<readonly [type: string, value: string]> {
     const knownType = this.#types.get(key);
     const candidates = Object.entries(LINE_READERS).filter(([type]) => knownType === undefined || type === knownType);
@@ -93,14 +94,14 @@ export class KeyValues {
         this.#types.set(key, type);
         return [type, value];
       } catch {
-        // The key has another type, or the read failed. The page tries all types again in a second.
+        // The key has another type, or the read failed. Forget the cached type, so that the next call tries all types.
         this.#types.delete(key);
       }
     }
     return ['', '—'];
   }
 
-  /** The whole value, as JSON on several lines where it has parts. */
+  /** Returns the whole value as indented JSON, or the one-line form for types that are not in `WHOLE_READERS`. */
   async readWhole(key: string): Promise<string> {
     const read = WHOLE_READERS[this.#types.get(key) ?? ''];
     if (read === undefined) return (await this.readLine(key))[1];
@@ -109,8 +110,8 @@ export class KeyValues {
 }
 
 /**
- * The number of decimal places of a counter. The page reads the counter with every scale from 1 on. A counter with a
- * scale accepts only that one, and a counter without decimal places accepts all.
+ * Finds the scale (the number of decimal places) of a counter, by reading it with every scale from 1 to `MAX_SCALE`. If
+ * exactly one read succeeds, that is the scale. A counter without decimal places accepts all of these reads.
  */
 export async function scaleOf(db: Database, key: string): Promise<number> {
   const scales = Array.from({ length: MAX_SCALE }, (_, at) => at + 1);
@@ -128,8 +129,8 @@ function someOf(size: number, shown: readonly unknown[]): string {
   return size > shown.length ? `${count(size)} elements: ${joinOnOneLine([...shown, '…'])}` : joinOnOneLine(shown);
 }
 
-/** Reads the value with which a subscription to the type begins. */
-function anyValue(type: BuiltIn): Read<string> {
+/** Returns a reader that calls the type's main read method: the one that `SCHEMA` names for `subscribe`. */
+function defaultReader(type: BuiltIn): Read<string> {
   return async (db, key) => brief(await db.open(type, key)[SCHEMA[type].live.subscribe]?.());
 }
 
@@ -147,7 +148,7 @@ function presenceText(members: readonly Member[], all: number): string {
 
 /** The value, and how far this region can decrease and increase it now. */
 function boundedText(value: number, [down, up]: readonly [number, number]): string {
-  // A direction without a bound has the largest safe integer, and is not shown.
+  // If the counter has no bound in a direction, the available amount is MAX_SAFE_INTEGER. Omit that direction.
   const rights = [
     down < Number.MAX_SAFE_INTEGER && `${count(down)} less`,
     up < Number.MAX_SAFE_INTEGER && `${count(up)} more`,

@@ -45,7 +45,7 @@ export class KeysCard {
     h('p', {}, 'No keys yet. Write the first one from Node.js or a web page:'),
     h('pre', {}, h('code', {}, firstWrite(location.origin))),
   );
-  /** The last key of each earlier page, so that `Previous` can return to them. */
+  /** A stack of pagination cursors: the last key of each earlier page. The current page begins after the top one. */
   #earlierPages: readonly string[] = [];
   /** The last key of the present page. */
   #lastKey = '';
@@ -79,12 +79,12 @@ export class KeysCard {
   async #refresh(): Promise<void> {
     const [prefix, earlierPages] = [this.#prefix.value, this.#earlierPages];
     try {
-      // One key more than a page shows whether there is a next page.
+      // Request one extra key, to learn whether there is a next page.
       const keys = await this.#db.keys(prefix, { limit: PAGE_KEYS + 1, after: earlierPages.at(-1) ?? '' });
       const rows = await Promise.all(keys.slice(0, PAGE_KEYS).map((key) => this.#row(key)));
-      // The user has chosen another page or prefix meanwhile.
+      // Discard the result if the user has chosen another page or prefix meanwhile.
       if (earlierPages !== this.#earlierPages || prefix !== this.#prefix.value) return;
-      // All keys of this page were deleted.
+      // Go back one page if all keys of this page were deleted.
       if (keys.length === 0 && earlierPages.length > 0) return await this.#turnTo(earlierPages.slice(0, -1));
       this.#lastKey = keys[PAGE_KEYS - 1] ?? '';
       this.#showRows(rows);
@@ -137,6 +137,7 @@ function firstWrite(origin: string): string {
   ].join('\n');
 }
 
+/** Advice to append to the error message if the access token may not list these keys. */
 function hintFor(error: unknown): string {
   const isRefused = error instanceof MerganserError && error.code === 'NOT_ALLOWED';
   return isRefused ? '. Enter the beginning of keys that it may read.' : '';

@@ -1,4 +1,4 @@
-/** Places the regions in the picture on an ellipse. With three regions, the first two are at the bottom. */
+/** Positions the regions in the demo's picture (regions-card.ts): three form a triangle, other numbers an ellipse. */
 
 export interface Place {
   readonly x: number;
@@ -27,10 +27,12 @@ const RADIUS_Y = 150;
 
 export function layoutOf(count: number): Layout {
   if (count === TRIANGLE.places.length) return TRIANGLE;
-  // With an odd number of regions, the first is at the top. With an even number, the first is half a step above the
-  // leftmost point, so that the upper and lower halves are alike.
+  // The regions are evenly spaced, clockwise. The y axis points down, so the angle π is left and 1.5π is the top. An
+  // odd number of regions starts at the top. An even number starts half a spacing above the leftmost point, so that the
+  // upper and lower halves mirror each other.
+  const firstAngle = Math.PI * (count % 2 === 0 ? 1 + 1 / count : 1.5);
   const places = Array.from({ length: count }, (_, at) => {
-    const angle = Math.PI * (count % 2 === 0 ? 1 + 1 / count : 1.5) + (2 * Math.PI * at) / count;
+    const angle = firstAngle + (2 * Math.PI * at) / count;
     return { x: MARGIN + RADIUS_X * (1 + Math.cos(angle)), y: MARGIN + RADIUS_Y * (1 + Math.sin(angle)) };
   });
   return { width: 2 * (RADIUS_X + MARGIN), height: 2 * (RADIUS_Y + MARGIN), places };

@@ -60,7 +60,7 @@ async function readPermission(): Promise<Permitted | undefined> {
     if (status === 401) return undefined;
     return status === 403 ? 'keys' : 'cluster';
   } catch {
-    // The node is unreachable. The view of the cluster reports that.
+    // The node is unreachable. Open the cluster view, because it reports that to the user.
     return 'cluster';
   }
 }

@@ -22,10 +22,10 @@ import { RegionsCard } from './regions-card.js';
 import { SlowCard } from './slow-card.js';
 import { accessToken, follow, forgetToken, type Status } from './status.js';
 
-const STATUS_MS = 500;
+const STATUS_INTERVAL_MS = 500;
 /** Interval at which the page looks for keys of the call-centre example. */
 const CALLS_MS = 1_000;
-const CONNECT_MS = 60_000;
+const CONNECT_TIMEOUT_MS = 60_000;
 
 class Page {
   readonly #health = new Health();
@@ -36,8 +36,10 @@ class Page {
   readonly #slow = new SlowCard();
   readonly #objects = new ObjectsCard();
   readonly #body: HTMLElement = h('div', { class: 'body' });
+  /** This card and `#heal` exist only during the demo. `#showDemo` creates them. */
   #regions: RegionsCard | undefined;
   #heal: HealCard | undefined;
+  /** Created by `fill`, once the client is connected. */
   #keys: KeysCard | undefined;
   /** The region of the node; undefined until the node has answered once. */
   #region: string | undefined;
@@ -46,7 +48,7 @@ class Page {
     const cards = [this.#history, this.#peers, this.#actions, this.#objects, this.#slow];
     this.#body.append(...cards.map(({ element }) => element));
     root.append(this.#health.element, this.#head.element, this.#body);
-    follow<Status>(STATUS_MS, () => './status', {
+    follow<Status>(STATUS_INTERVAL_MS, () => './status', {
       show: (status, isSlow) => this.#showStatus(status, isSlow),
       showDelay: () => this.#health.showDelay(),
     });
@@ -54,7 +56,7 @@ class Page {
 
   /** Connects to the node, and adds the cards that show data. */
   async fill(): Promise<void> {
-    const db = await connect(location.origin, { connectTimeout: CONNECT_MS, token: accessToken() });
+    const db = await connect(location.origin, { connectTimeout: CONNECT_TIMEOUT_MS, token: accessToken() });
     db.on('error', (error) => console.warn(error.message));
     const demo: Demo = new Demo(db, (state) => this.#showDemo(demo, state));
     this.#keys = new KeysCard(db);
@@ -72,6 +74,7 @@ class Page {
     look().catch(() => undefined);
   }
 
+  /** Updates the cards. `status` is undefined if the node does not answer, which marks the old content as stale. */
   #showStatus(status: Status | undefined, isSlow: boolean): void {
     this.#health.show(status, isSlow);
     attribute(this.#body, { 'data-stale': status === undefined });
@@ -86,6 +89,7 @@ class Page {
     this.#keys?.show(status);
   }
 
+  /** Creates or updates the demo's cards. `state` is undefined if the demo does not answer. */
   #showDemo(demo: Demo, state: DemoState | undefined): void {
     this.#health.showDemo(state);
     for (const card of [this.#regions, this.#heal])
@@ -101,7 +105,7 @@ class Page {
   }
 }
 
-/** The page for an access token that may not read the status: the keys that it may read. */
+/** Shows a reduced page with only the list of keys, for an access token that may not read the status. */
 async function showKeys(root: Element): Promise<void> {
   const change = h('button', {}, 'Use another token');
   change.addEventListener('click', () => {
@@ -111,7 +115,7 @@ async function showKeys(root: Element): Promise<void> {
   const note = 'This access token shows keys only. The state of the cluster needs the permission admin or monitor. ';
   const body = h('div', { class: 'body' });
   root.append(h('p', { class: 'note' }, note, change), body);
-  const db = await connect(location.origin, { connectTimeout: CONNECT_MS, token: accessToken() });
+  const db = await connect(location.origin, { connectTimeout: CONNECT_TIMEOUT_MS, token: accessToken() });
   body.append(new KeysCard(db).element);
 }
 

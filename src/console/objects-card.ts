@@ -1,4 +1,7 @@
-/** The objects on the node, and the changes that backing stores lack. The card is hidden until there are any. */
+/**
+ * Shows the node's object storage: its size, its hit rate, and for each bucket the changes that still wait for their
+ * upload to the backing store (S3 or a folder). The card is hidden while object storage is unused.
+ */
 import { attribute, card, h, setText, stackingRow, stackingTable } from './dom.js';
 import { bytes, count } from './format.js';
 import type { Status } from './status.js';
@@ -27,7 +30,7 @@ export class ObjectsCard {
       }),
     );
     const reads = hits + misses;
-    const share = reads === 0 ? '' : `; ${Math.round((100 * hits) / reads)} % of reads found their bytes here`;
-    setText(this.#note, `${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${share}.`);
+    const hitRate = reads === 0 ? '' : `; ${Math.round((100 * hits) / reads)} % of reads found their bytes here`;
+    setText(this.#note, `${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${hitRate}.`);
   }
 }

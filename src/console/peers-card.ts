@@ -17,7 +17,7 @@ const TITLES = [
   'sent',
   'received',
 ] as const;
-/** A peer that is further behind is highlighted. Heartbeats report the position every second. */
+/** A lag above this is highlighted. Small lags are normal, because heartbeats report progress only once a second. */
 const LATE_MS = 5_000;
 
 /** Tooltips of the states. */
@@ -45,7 +45,9 @@ export class PeersCard {
     { class: 'figures', 'data-list': 'peers', hidden: true },
     this.#rows,
   );
+  /** Lists the members that have no row in the table (see `memberText`). */
   readonly #others: HTMLElement = h('p', { class: 'note', 'data-list': 'others' });
+  /** Shown instead of the table while the cluster has no other node. */
   readonly #alone: HTMLElement = h(
     'div',
     { hidden: true },
@@ -97,6 +99,7 @@ export class PeersCard {
     );
   }
 
+  /** A table cell with a byte total and its current rate. `name` identifies the total's samples in `#rates`. */
   #traffic(name: string, total: number): HTMLElement {
     const rate = this.#rates.of(name, total, performance.now());
     const perSecond = rate === undefined || rate < 1 ? undefined : h('small', {}, `${bytes(Math.round(rate))}/s`);
@@ -111,8 +114,9 @@ export function commandForPeer({
   port,
   protocol,
 }: Pick<Location, 'host' | 'hostname' | 'port' | 'protocol'>): string {
-  const isHere = ['127.0.0.1', 'localhost', '[::1]'].includes(hostname);
-  const listen = isHere ? ` --listen 127.0.0.1:${Number(port) + 1}` : '';
+  const isLoopback = ['127.0.0.1', 'localhost', '[::1]'].includes(hostname);
+  // A second node on the same machine needs a port of its own.
+  const listen = isLoopback ? ` --listen 127.0.0.1:${Number(port) + 1}` : '';
   return `npx merganser start --region other${listen} --join ${protocol.replace('http', 'ws')}//${host}`;
 }
 

@@ -11,8 +11,9 @@ export class Rates {
   readonly #samples = new Map<string, Sample[]>();
 
   /**
-   * Adds a sample. Returns the growth per second, or undefined for the first sample. If the total has become smaller,
-   * it was restarted, and the earlier samples are dropped.
+   * Adds a sample of the total called `name`. Returns the growth per second, or undefined for the first sample. A total
+   * that has decreased must have been reset, so its earlier samples are dropped.
+   * @param now the time in milliseconds
    */
   of(name: string, total: number, now: number): number | undefined {
     let samples = this.#samples.get(name) ?? [];

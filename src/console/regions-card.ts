@@ -17,9 +17,11 @@ const RADIUS = 30;
 interface DrawnLink {
   readonly group: SVGGElement;
   readonly button: HTMLButtonElement;
+  /** The latest state, set by `#showLink`. A click uses it to choose between cutting and healing. */
   link: LinkState;
 }
 
+/** The elements of a region: its circle in the picture (`group`), its table row, and three cells of that row. */
 interface DrawnRegion {
   readonly group: SVGGElement;
   readonly calls: Element;
@@ -81,13 +83,14 @@ export class RegionsCard {
     return [...this.#links.values()].map(({ link }) => link).filter(({ ends }) => ends.includes(this.#ownRegion));
   }
 
-  /** Cuts all links of this region that are up, or heals all if none is. */
-  async #isolate(): Promise<void> {
+  /** Cuts all remaining links of this page's region. If all are already cut, heals them instead. */
+  async #toggleIsolation(): Promise<void> {
     const links = this.#ownLinks();
     const up = links.filter(({ cut }) => !cut);
     await Promise.all((up.length > 0 ? up : links).map((link) => this.#demo.toggle(link)));
   }
 
+  /** Creates the picture, the table rows and the buttons. Called once, with the first state. */
   #draw({ links, regions }: DemoState): void {
     const { width, height, places } = layoutOf(regions.length);
     attribute(this.#picture, { viewBox: `0 0 ${width} ${height}` });
@@ -96,7 +99,7 @@ export class RegionsCard {
       this.#drawLink(link, at + 1, placeOf(link.ends[0]), placeOf(link.ends[1]));
     for (const region of regions) this.#drawRegion(region, placeOf(region.region));
     const isolate = h('button', { 'data-isolate': this.#ownRegion }, this.#isolateLabel, ` ${this.#ownRegion}`);
-    isolate.addEventListener('click', () => void this.#isolate());
+    isolate.addEventListener('click', () => void this.#toggleIsolation());
     const kill = h(
       'button',
       { class: 'danger', 'data-kill': this.#ownRegion },
@@ -107,7 +110,10 @@ export class RegionsCard {
     this.#buttons.append(isolate, kill);
   }
 
-  /** @param shortcut the number of the key that toggles the link, from 1; the tenth link has the key 0 */
+  /**
+   * Draws a link, and adds its button.
+   * @param shortcut the digit that toggles the link on the keyboard, from 1; 10 stands for the digit 0
+   */
   #drawLink(link: LinkState, shortcut: number, from: Place, to: Place): void {
     const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
     const line = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
@@ -136,9 +142,10 @@ export class RegionsCard {
     const group = svg('g', { class: 'region' }, svg('circle', { cx: x, cy: y, r: RADIUS }), inPicture);
     colour(group, region);
     const cells = { calls: h('td'), lacks: h('td'), digest: h('td', { class: 'digest' }) };
-    // The address is not trusted: any client that may write the register of the demo can choose its source.
-    const isLinked = region !== this.#ownRegion && /^http:\/\/127\.0\.0\.1:\d+\/?$/.test(url);
-    const name = isLinked ? h('a', { href: url, target: region }, region) : h('b', {}, region);
+    // Create a hyperlink only for a local URL. The URL is untrusted: it comes from the server at the port in the demo's
+    // register, and any client with write permission can change that port.
+    const hasHyperlink = region !== this.#ownRegion && /^http:\/\/127\.0\.0\.1:\d+\/?$/.test(url);
+    const name = hasHyperlink ? h('a', { href: url, target: region }, region) : h('b', {}, region);
     const row = h('tr', { 'data-region': region }, h('td', {}, name), cells.calls, cells.lacks, cells.digest);
     this.#picture.append(group);
     this.#rows.append(row);
@@ -174,8 +181,11 @@ export class RegionsCard {
     if (event.key === 'p') void this.#demo.play();
     if (event.key === 'b') void this.#demo.burst();
     if (event.key === 'k') void this.#demo.kill(this.#ownRegion);
-    // The keys 1 to 9, then 0. `Number` would read the space bar as 0.
-    const drawn = /^\d$/.test(event.key) ? [...this.#links.values()][(Number(event.key) + 9) % 10] : undefined;
+    // The digits 1 to 9 toggle the first nine links, and 0 the tenth. Test for a digit first, because `Number` would
+    // read the space bar as 0.
+    if (!/^\d$/.test(event.key)) return;
+    const shortcut = event.key === '0' ? 10 : Number(event.key);
+    const drawn = [...this.#links.values()][shortcut - 1];
     if (drawn !== undefined) void this.#demo.toggle(drawn.link);
   }
 }

@@ -28,6 +28,10 @@ const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
   [/^the node is still joining/, 'planned-restarts'],
 ];
 
+/**
+ * Returns the URL of the remedy: a section of the runbook if one matches, or else the description of the error code.
+ * @param problem an entry of `problems` in the node's status. It may begin with an error code: "DISK_FAILED: …"
+ */
 export function remedyOf(problem: string): string {
   const [, code] = /^([A-Z]+(?:_[A-Z]+)*): /.exec(problem) ?? [];
   const section = code === undefined ? BY_TEXT.find(([text]) => text.test(problem))?.[1] : BY_CODE[code];

@@ -19,6 +19,7 @@ export class SlowCard {
     this.element = card('Slow commands', { class: 'card wide', hidden: true }, table, this.#note);
   }
 
+  /** Called with each polled status. The status only counts the slow commands, so a new count triggers a fetch. */
   show({ clients: { slowCommands } }: Status): void {
     if (slowCommands === this.#count) return;
     this.#count = slowCommands;
@@ -27,7 +28,7 @@ export class SlowCard {
 
   async #refresh(): Promise<void> {
     const slow = await fetchJson<SlowCommands>('./v1/admin/slowlog');
-    // Undefined without the permission `admin`.
+    // The node is unreachable, or the access token lacks the permission `admin`.
     if (slow === undefined) return;
     attribute(this.element, { hidden: slow.count === 0 });
     this.#rows.replaceChildren(...slow.commands.slice(0, MAX_ROWS).map(rowOf));

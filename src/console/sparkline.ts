@@ -9,7 +9,10 @@ export class Sparkline {
   readonly element: SVGSVGElement;
   readonly #bars: SVGRectElement[];
 
-  /** @param bars number of bars @param label describes the chart for screen readers */
+  /**
+   * @param bars number of bars
+   * @param label describes the chart for screen readers
+   */
   constructor(bars: number, label: string) {
     const barWidth = WIDTH / bars;
     this.#bars = Array.from({ length: bars }, (_, at) =>
@@ -28,6 +31,7 @@ export class Sparkline {
     );
   }
 
+  /** Draws one bar per value, scaled to the highest value. The last bar is highlighted as the current one. */
   show(values: readonly number[]): void {
     const highest = Math.max(1, ...values);
     for (const [at, bar] of this.#bars.entries()) {

@@ -4,7 +4,7 @@ import type { PeerStatus } from '../sync/peer-status.js';
 
 /** A peer's row in the status. */
 export interface Peer extends PeerStatus {
-  /** Why the node cannot connect to it. */
+  /** Why the node cannot connect to this peer. */
   readonly dialFailure?: { readonly url: string; readonly trouble: string };
 }
 
@@ -13,6 +13,7 @@ export interface Member {
   readonly node: string;
   readonly region: string;
   readonly state: string;
+  /** Milliseconds since the member's last message; 0 while it is connected. */
   readonly silentMs: number;
 }
 
@@ -26,17 +27,18 @@ export interface Status {
   readonly ready: boolean;
   /** The reason why the node does not serve yet, while it is not ready. */
   readonly joining?: string;
-  /** The reason why the cluster refuses the process, which then is not ready. */
+  /** Why the cluster refuses to admit this process. A refused process is not ready. */
   readonly refused?: string;
-  /** The reason why the stopping node still runs. */
+  /** During a shutdown: why the node has not exited yet. */
   readonly stopping?: string;
   readonly keys: number;
   readonly expiringKeys: number;
   readonly keysByType: Readonly<Record<string, number>>;
   readonly memory: {
     readonly rssBytes: number;
-    /** Memory in use, without garbage where possible, and the limit that is closest. */
+    /** Memory in use, excluding garbage where possible. */
     readonly usedBytes: number;
+    /** Of the node's memory limits, the one that is closest to being reached. */
     readonly limitBytes: number;
     /** The resident memory by purpose. */
     readonly parts: Readonly<Record<string, number>>;
@@ -55,7 +57,7 @@ export interface Status {
     /** Reads that found their bytes at the node, and reads that did not. */
     readonly hits: number;
     readonly misses: number;
-    /** The changes that backing stores lack, by bucket. `oldest` is in milliseconds since 1970. */
+    /** By bucket: the changes not yet uploaded to its backing store. `oldest` is in milliseconds since 1970. */
     readonly uploads: Readonly<Record<string, { waiting: number; oldest?: number; problem?: string }>>;
   };
   readonly peers: readonly Peer[];
@@ -87,7 +89,7 @@ export function forgetToken(): void {
   sessionStorage.removeItem(TOKEN_ITEM);
 }
 
-/** Fetches JSON; undefined if the server does not answer. */
+/** Fetches JSON. Returns undefined on a network error, a timeout or an error status. */
 export async function fetchJson<T>(url: string, method: 'GET' | 'POST' = 'GET'): Promise<T | undefined> {
   try {
     const token = accessToken();
@@ -104,7 +106,7 @@ export async function fetchJson<T>(url: string, method: 'GET' | 'POST' = 'GET'):
 export interface Follower<T> {
   /** @param answer undefined if the server is unreachable */
   show(answer: T | undefined, isSlow: boolean): void;
-  /** The server has answered the previous request, but is late with the present one. */
+  /** Called when the server was reachable so far, but the request in flight has taken longer than `SLOW_MS`. */
   showDelay?(): void;
 }
 
@@ -139,7 +141,8 @@ export function poll<T>(ms: number, read: () => Promise<T>, show: (result: T) =>
     try {
       show(await read());
     } catch (error) {
-      // The node is unreachable or refuses, which the head of the page shows.
+      // A MerganserError means that the node is unreachable or has refused the read. Ignore it, because the page header
+      // already shows that.
       if (!(error instanceof MerganserError)) throw error;
     } finally {
       setTimeout(() => void repeat(), ms);
