@@ -22,7 +22,10 @@ export function checkedSetting(
   throw new Error(`a setting of ${wanted} was taken where ${existing} stands`);
 }
 
-/** The code of a store's error. It does not use `instanceof`, because another release has an error class of its own. */
+/**
+ * The code of a MerganserError; undefined for other errors. Avoids `instanceof`, because a simulated node may run
+ * another release, which has its own copy of the class.
+ */
 export function errorCode(error: unknown): string | undefined {
   return error instanceof Error && error.name === 'MerganserError' && 'code' in error ? String(error.code) : undefined;
 }

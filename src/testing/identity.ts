@@ -4,7 +4,7 @@
  */
 import type { Identity } from '../sync/wire/identity.js';
 
-/** @param name of the process, unique in the test */
+/** @param name the name of the process, which must be unique in the test */
 export function testIdentity(name: string): Identity {
   const key = `key of ${name}`;
   let challenges = 0;

@@ -15,7 +15,15 @@ import { LawBroken, must } from './law-broken.js';
 import { canonical, type Packet, Replicas, type State } from './replicas.js';
 import type { Random } from './random.js';
 import type { Subject } from './subject.js';
+import { NO_SLOT } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
+
+const REPLICA_COUNT = 3;
+/** In its own version vector, each replica is actor 0. */
+const OWN_ACTOR = 0;
+/** Arguments of `Replicas.perform`: whether the model takes the operation into account. */
+const RECORDED = true;
+const UNRECORDED = false;
 
 export interface LawRun {
   /** Number of random operations, merges and deliveries. */
@@ -36,8 +44,8 @@ export function checkLaws<Op>(subject: Subject<Op>, random: Random, run: LawRun)
 }
 
 /**
- * Runs a scenario in which replicas drop their ghosts at any time, without waiting for each other. The algebraic laws
- * are left out, because they send deltas regardless of the ghost floor.
+ * Runs a scenario in which replicas drop their tombstones (*ghosts*) at any time, without waiting for each other. The
+ * algebraic laws are not checked here, because their checks do not allow for dropped tombstones.
  */
 function checkDroppedGhosts<Op>(subject: Subject<Op>, random: Random, run: LawRun): void {
   const world = new World(subject, random);
@@ -57,13 +65,15 @@ class World<Op> {
   readonly #inTransit: Packet[] = [];
   /** All earlier version vectors of each replica. */
   readonly #history: VersionVector[][];
-  /** The operations of each replica as consecutive deltas. */
+  /**
+   * For each replica, its history as a chain of deltas. Each delta begins at the version vector where the last ended.
+   */
   readonly #deltaChains: Packet[][];
 
   constructor(subject: Subject<Op>, random: Random) {
     this.#subject = subject;
     this.#random = random;
-    this.#replicas = new Replicas(subject, 3);
+    this.#replicas = new Replicas(subject, REPLICA_COUNT);
     this.#history = this.#replicas.states.map(() => [new VersionVector()]);
     this.#deltaChains = this.#replicas.states.map(() => []);
   }
@@ -73,9 +83,9 @@ class World<Op> {
     const random = this.#random;
     const state = this.#randomReplica();
     const dice = random.below(100);
-    if (dice < 45) this.#replicas.perform(state, this.#subject.draw(random), true);
-    // An operation on another cell, which only raises the replica's own entry, 0, in its version vector.
-    else if (dice < 50) state.vv.raise(0, state.vv.get(0) + 1);
+    if (dice < 45) this.#replicas.perform(state, this.#subject.draw(random), RECORDED);
+    // Simulate an operation on another cell: it uses up a dot, but leaves this cell unchanged.
+    else if (dice < 50) state.vv.raise(OWN_ACTOR, state.vv.get(OWN_ACTOR) + 1);
     else if (dice < 70) this.#inTransit.push(this.#replicas.pack(state, this.#randomBase(state)));
     else if (this.#inTransit.length > 0) this.#deliver(state);
     (this.#history[state.replica] as VersionVector[]).push(state.vv.clone());
@@ -89,13 +99,13 @@ class World<Op> {
   }
 
   /**
-   * Checks that merging is commutative, associative, idempotent and monotone, that it leaves the merged state
-   * unchanged, and that deltas and the codec lose nothing.
+   * Checks that merging is commutative, associative, idempotent and monotone, that it does not modify the received
+   * state, and that deltas and the codec lose nothing.
    */
   checkAlgebra(): void {
     const [a, b, c] = this.#replicas.states as [State, State, State];
     const pairs = [[a, b] as const, [b, c] as const, [c, a] as const];
-    // Must come first, because the other checks rely on copies.
+    // Check independence first, because the other checks assume that changing a copy leaves the original intact.
     for (const [left, right] of pairs) this.#checkIndependence(left, right);
     this.#checkEqual('merge is commutative', this.#merged(a, b), this.#merged(b, a));
     const bc = this.#merged(b, c);
@@ -128,7 +138,7 @@ class World<Op> {
   /** Sends everything to all replicas and checks that they are equal. */
   converge(): void {
     const { states } = this.#replicas;
-    // The second time, the states contain nothing new, and must change nothing.
+    // Every replica sends twice. The second round brings nothing new, and so must change nothing.
     for (const from of [...states, ...states])
       for (const to of states) if (from !== to) this.#replicas.receive(to, this.#replicas.pack(from));
     for (const state of states) {
@@ -161,6 +171,7 @@ class World<Op> {
     if (this.#random.chance(60)) this.#inTransit.splice(at, 1);
   }
 
+  /** Appends a delta with all changes of the replica since the previous delta in its chain. */
   #extendDeltaChain(state: State): void {
     const chain = this.#deltaChains[state.replica] as Packet[];
     chain.push(this.#replicas.pack(state, chain.at(-1)?.top ?? new VersionVector()));
@@ -170,7 +181,7 @@ class World<Op> {
     return {
       replica: state.replica,
       slots: state.slots,
-      head: 0,
+      head: NO_SLOT,
       vv: new VersionVector(),
       ghostFloor: new VersionVector(),
     };
@@ -183,7 +194,10 @@ class World<Op> {
     return copy;
   }
 
-  /** Checks deltas of `right` for `left`, from its present version vector and from an older one. */
+  /**
+   * Checks that merging a delta of `right` into `left` equals merging all of `right`. Tries two bases for the delta:
+   * the present version vector of `left`, and an older one.
+   */
   #checkDelta(left: State, right: State): void {
     const covered = this.#replicas.translate(left.vv, left.replica, right.replica);
     const older = this.#random.pick(this.#history[left.replica] as VersionVector[]);
@@ -199,14 +213,14 @@ class World<Op> {
     }
   }
 
-  /** Checks that two merged states do not share anything that later changes. */
+  /** Checks for aliasing: operations on a merged copy must change neither the received state nor the original. */
   #checkIndependence(left: State, right: State): void {
     const copy = this.#replicas.copy(left);
     const arrival = this.#replicas.unpack(this.#replicas.pack(right), copy);
     const before = this.#canonical({ ...copy, slots: arrival.staging, head: arrival.head });
     const original = this.#canonical(left);
     this.#replicas.merge(copy, arrival);
-    for (let i = 0; i < 3; i++) this.#replicas.perform(copy, this.#subject.draw(this.#random), false);
+    for (let i = 0; i < 3; i++) this.#replicas.perform(copy, this.#subject.draw(this.#random), UNRECORDED);
     const after = this.#canonical({ ...copy, slots: arrival.staging, head: arrival.head });
     must(before === after, 'merge does not change its right side, and later operations do not either');
     this.#subject.crdt.free(copy.slots, copy.head);
@@ -223,7 +237,10 @@ class World<Op> {
     this.#checkEqual('forgetting equals merging with an empty state', forgot, merged);
   }
 
-  /** Checks `slots.hasNewDots`, by which a merge tells the store that it must forward the cell. */
+  /**
+   * Checks that a merge sets `slots.hasNewDots` if and only if it brings an operation that the receiver had not seen.
+   * The store relies on this flag to forward the cell to other peers.
+   */
   #checkNewDots(left: State, right: State): void {
     const copy = this.#replicas.copy(left);
     const had = this.#replicas.seen(left);

@@ -7,7 +7,7 @@
  */
 import type { ActorOrder } from './models/event.js';
 
-/** For each process, the last dot that is covered. */
+/** A version vector: for each process, the number of its last operation that a replica has seen. */
 export type Seen = readonly number[];
 
 /** Identifies an operation: dot `n` of a process. */
@@ -19,10 +19,13 @@ export interface OpId {
 export interface ReferenceType<Op, State = unknown> {
   /** The initial state. */
   readonly nothing: State;
-  /** Executes an operation whose author had seen the whole state. */
+  /** Returns the state after a local operation. The operation causally follows everything in `state`. */
   perform(state: State, op: Op, id: OpId, order: ActorOrder): State;
   merge(one: State, two: State, seenByOne: Seen, seenByTwo: Seen, order: ActorOrder): State;
-  /** @param hidden whether the entries of a process are hidden, for types that depend on which nodes are up */
+  /**
+   * Returns the value that readers see.
+   * @param hidden whether the entries of a process are hidden, for types that depend on which nodes are up
+   */
   shown(state: State, order: ActorOrder, hidden: (process: number) => boolean): unknown;
 }
 
@@ -44,7 +47,10 @@ export function observedRemoveReference<Op, Value>(
   return { nothing: [], perform: change, merge: mergeDotted, shown };
 }
 
-/** Keeps the entries that both sides have, and those that the other side has not seen. */
+/**
+ * An observed-remove merge. An entry that only one side has is kept if the other side has never seen it. If the other
+ * side has seen the entry but no longer has it, the entry was removed there, and is dropped.
+ */
 export function mergeDotted<Value>(
   one: readonly Dotted<Value>[],
   two: readonly Dotted<Value>[],

@@ -8,7 +8,7 @@ import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
-import { Slots } from '../crdt/slots.js';
+import { NO_SLOT, Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { LawBroken, must } from './law-broken.js';
 import type { Event } from './models/event.js';
@@ -20,24 +20,26 @@ import type { Subject } from './subject.js';
  */
 const NODES = ['mu', 'alpha', 'zeta', 'beta'];
 
-/** The law with which errors of the codec begin. */
+/** The law that a decoding failure violates; the prefix of its error message. */
 const READABLE = 'other replicas can decode an encoded state';
-/** Maximum number of arguments of one function call. */
+/** `canonical` converts this many bytes per call, because the number of arguments of a call is limited. */
 const CHUNK = 4096;
+/** In its own version vector, each replica is actor 0. */
+const OWN_ACTOR = 0;
 
 /** The current state of a replica, or a copy for experiments. */
 export interface State {
   /** Index in `Replicas.states`. In its own version vector, each replica is actor 0. */
   readonly replica: number;
   readonly slots: Slots;
-  /** The first slot of the cell's state; 0 for the empty state. */
+  /** The first slot of the cell's state; NO_SLOT for the empty state. */
   head: number;
   readonly vv: VersionVector;
-  /** Covers the dots of dropped ghosts. A replica that may lack them receives the whole state. */
+  /** Covers the dots of all tombstones (*ghosts*) that were dropped. */
   readonly ghostFloor: VersionVector;
 }
 
-/** An encoded state, or the part of it that a replica covering `since` lacks. */
+/** An encoded state. If `since` is set, it is a delta with only the changes after that version vector. */
 export interface Packet {
   readonly from: number;
   readonly bytes: Uint8Array;
@@ -49,6 +51,7 @@ export interface Packet {
 
 /** A decoded packet. */
 interface Arrival {
+  /** Holds the decoded state, which begins at `head`, apart from the receiver's own slots. */
   readonly staging: Slots;
   readonly head: number;
   /** In the receiver's actor numbers. */
@@ -69,7 +72,7 @@ export class Replicas<Op> {
       return {
         replica,
         slots: new Slots(actors),
-        head: 0,
+        head: NO_SLOT,
         vv: new VersionVector([0]),
         ghostFloor: new VersionVector(),
       };
@@ -88,7 +91,7 @@ export class Replicas<Op> {
     return translated;
   }
 
-  /** Returns the version vector of a state by replica number. */
+  /** Returns the version vector of a state, indexed by replica number instead of by its own actor numbers. */
   seen(state: State): number[] {
     const seen = NODES.map(() => 0);
     state.vv.dots.forEach((n, i) => {
@@ -97,27 +100,33 @@ export class Replicas<Op> {
     return seen;
   }
 
-  /** Executes a local operation. @param isRecorded whether the model takes it into account */
+  /**
+   * Executes a local operation. Returns false, and uses no dot, if the operation changes nothing.
+   * @param isRecorded whether to add the operation to `events`, from which the model computes the expected value
+   */
   perform(state: State, op: Op, isRecorded: boolean): boolean {
-    const dot = state.vv.get(0) + 1;
-    const head = this.subject.perform(state.slots, state.head, 0, dot, op);
+    const dot = state.vv.get(OWN_ACTOR) + 1;
+    const head = this.subject.perform(state.slots, state.head, OWN_ACTOR, dot, op);
     if (head === undefined) return false;
     if (isRecorded) this.events.push({ actor: state.replica, dot, context: this.seen(state), op });
     state.head = head;
-    state.vv.set(0, dot);
+    state.vv.set(OWN_ACTOR, dot);
     return true;
   }
 
-  /** Frees the state if it is a ghost. */
+  /** If the state is only a tombstone, frees it and adds its dots to `ghostFloor`. */
   dropGhost(state: State): void {
     const { crdt } = this.subject;
     if (!crdt.isGhost(state.slots, state.head)) return;
     joinDotsInto(state.slots, state.head, state.ghostFloor);
     crdt.free(state.slots, state.head);
-    state.head = 0;
+    state.head = NO_SLOT;
   }
 
-  /** Encodes a state, or with `base` the delta from this version vector on. */
+  /**
+   * Encodes the delta since `base`, or the whole state if there is no `base`. Also encodes the whole state if `base`
+   * does not cover the dropped tombstones, because a delta can no longer convey those removals.
+   */
   pack(state: State, base?: VersionVector): Packet {
     const w = new Writer();
     const top = state.vv.clone();
@@ -130,11 +139,11 @@ export class Replicas<Op> {
   packNothing(state: State): Packet {
     const w = new Writer();
     const top = state.vv.clone();
-    this.subject.crdt.write(state.slots, 0, w, top, undefined);
+    this.subject.crdt.write(state.slots, NO_SLOT, w, top, undefined);
     return { from: state.replica, bytes: w.finish(), top, since: undefined, ghostFloor: new VersionVector() };
   }
 
-  /** Throws LawBroken if the bytes cannot be decoded. */
+  /** Decodes a packet into the actor numbers of `to`, without merging it. Throws LawBroken if decoding fails. */
   unpack(packet: Packet, to: State): Arrival {
     const { actors } = (this.states[packet.from] as State).slots;
     const ours = to.slots.actors;
@@ -161,8 +170,11 @@ export class Replicas<Op> {
     vv.join(arrival.top);
   }
 
+  /** Decodes and merges a packet. */
   receive(into: State, packet: Packet): void {
     const ghostFloor = this.translate(packet.ghostFloor, packet.from, into.replica);
+    // If the receiver learns of removals without their tombstones, it cannot pass them on in a delta either. So it
+    // adopts the sender's ghost floor.
     if (!into.vv.covers(ghostFloor)) into.ghostFloor.join(ghostFloor);
     this.merge(into, this.unpack(packet, into));
   }
@@ -185,7 +197,7 @@ export class Replicas<Op> {
   }
 }
 
-/** Returns the canonical bytes as text, one character per byte. */
+/** Returns a text that is the same for equal states on any replica: `Crdt.canonical`, with one character per byte. */
 export function canonical(type: Crdt, slots: Slots, head: number): string {
   const w = new Writer();
   type.canonical(slots, head, w);

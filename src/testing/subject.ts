@@ -15,7 +15,8 @@
  */
 import type { Crdt } from '../crdt/crdt.js';
 import type { ExpiryLimits } from '../crdt/window.js';
-import type { Slots } from '../crdt/slots.js';
+import { NO_SLOT, type Slots } from '../crdt/slots.js';
+import { NO_PARENT } from '../store/cells.js';
 import type { Engine } from '../store/engine.js';
 import type { ActorOrder, Event } from './models/event.js';
 import type { Random } from './random.js';
@@ -25,7 +26,10 @@ export interface Subject<Op> {
   readonly crdt: Crdt;
   /** Returns a random operation. */
   draw(random: Random): Op;
-  /** Performs a local operation with a new dot. Returns the new head, or undefined if the operation changes nothing. */
+  /**
+   * Performs a local operation as the actor `self`, with the new dot `dot`, on the state that begins at the slot
+   * `head`. Returns the new head, or undefined if the operation changes nothing.
+   */
   perform(slots: Slots, head: number, self: number, dot: number, op: Op): number | undefined;
   /** Returns the visible value as plain data. */
   value(slots: Slots, head: number): unknown;
@@ -59,9 +63,9 @@ export interface Scene {
   readonly store: Engine;
   readonly random: Random;
   readonly inspector: Inspector;
-  /** The correct time in milliseconds since 1970. */
+  /** The true simulated time, without the skew of the node's clock, in milliseconds since 1970. */
   readonly now: number;
-  /** Number of distinct elements. */
+  /** Number of distinct elements among which an operation on a container chooses. */
   readonly elements: number;
   /** Whether the world contains operations of this kind. See `OnStore.kinds`. */
   allows(this: void, kind: string): boolean;
@@ -74,20 +78,20 @@ export interface Scene {
 /** An operation with one dot, as recorded for the model. */
 export interface RecordedOp<Op> {
   readonly op: Op;
-  /** The element of a container. */
+  /** For a container: the name of the element that the operation changes. */
   readonly element?: string;
 }
 
 export interface OnStore<Op> {
   /** Performs an operation through a handle. */
   perform(store: Engine, key: string, op: Op): void;
-  /** Returns the visible value, read through a handle, in the form of the model's value `expected`. */
+  /** Reads the visible value through a handle, and returns it in the same shape as `expected`, the model's value. */
   value(store: Engine, key: string, expected: unknown): unknown;
   /** Returns the operations that deleting the key consists of. */
   deletionOps(store: Engine, key: string): readonly RecordedOp<Op>[];
-  /** Whether a key with this value of the model exists. */
+  /** Whether the key should exist, given the model's `value` and the events that led to it. */
   exists(this: void, value: unknown, events: readonly Event<Op>[]): boolean;
-  /** When a key with these events expires, in milliseconds since 1970, or NEVER; keys of other types do not expire. */
+  /** When a key with these events expires, in milliseconds since 1970, or NEVER. If omitted, keys never expire. */
   expiresAt?(this: void, events: readonly Event<Op>[]): number;
   /** Names of the kinds of operations. Each world omits some kinds. */
   readonly kinds: readonly string[];
@@ -102,11 +106,11 @@ export interface OnStore<Op> {
    */
   describeBackgroundOp?(store: Engine, key: string): (dot: number) => RecordedOp<Op> | undefined;
   /**
-   * Checks all operations that were ever acknowledged, in order, including lost ones. Returns a description of the
-   * violation.
+   * Checks all operations that were ever acknowledged, in order, including lost ones. Returns a description of a
+   * violation, or undefined if there is none.
    */
   checkAcknowledged?(this: void, key: string, events: readonly Event<Op>[]): string | undefined;
-  /** Checks the key at the end of the world. Returns a description of the violation. */
+  /** Checks the key at the end of the simulation. Returns a description of a violation, or undefined. */
   checkFinalState?(store: Engine, key: string): string | undefined;
   /** For containers, instead of `exists`: whether an element exists, visible or hidden, after its events. */
   elementExists?(this: void, events: readonly Event<Op>[], actorOf: (process: number) => number): boolean;
@@ -116,15 +120,16 @@ export interface OnStore<Op> {
   subjectOfElement?(element: string): Subject<unknown>;
 }
 
-/** The cell of a container's key, after all received changes below it have been merged; 0 if there is none. */
+/** Returns the cell of a container's key, or NO_CELL. First merges the pending received changes of its elements. */
 export function containerCell({ replica }: Engine, tag: number, key: string): number {
-  const cell = replica.cells.find(tag, replica.cells.encode(key, 0), 0);
+  const cell = replica.cells.find(tag, replica.cells.encode(key, NO_PARENT), NO_PARENT);
   replica.resolveTree(cell);
   return cell;
 }
 
 /** The last dot with which a store has changed a key; 0 if it never has. */
 export function lastOwnDot({ replica: { cells, slots, self } }: Engine, tag: number, key: string): number {
-  const own = slots.find(cells.head(cells.find(tag, cells.encode(key, 0), 0)), self);
-  return own === 0 ? 0 : slots.dot(own);
+  const cell = cells.find(tag, cells.encode(key, NO_PARENT), NO_PARENT);
+  const ownSlot = slots.find(cells.head(cell), self);
+  return ownSlot === NO_SLOT ? 0 : slots.dot(ownSlot);
 }

@@ -37,7 +37,7 @@ function gaugeShares(events: readonly Event<GaugeOp>[]): Map<number, number> {
   return new Map([...last].map(([actor, { op }]) => [actor, op.share]));
 }
 
-/** The sum of the shares, each set by the last visible operation of its actor. */
+/** A gauge is the sum of one *share* per actor. The last visible operation of an actor determines its share. */
 const gaugeSubject: Subject<GaugeOp> = {
   crdt: gauges.gauge,
   draw: (random) => ({ share: random.chance(40) ? 0 : random.between(-2, 9) }),
@@ -52,7 +52,7 @@ const gaugeSubject: Subject<GaugeOp> = {
     perform: (store, key, op) => store.gauge(key).set(op.share),
     value: (store, key) => store.gauge(key).value(),
     deletionOps: () => [{ op: { share: 0 } }],
-    // The key exists while any share is not zero, even a hidden one.
+    // The key exists while any share is not zero, even if that share is hidden because its node is down.
     exists: (_value, events) => [...gaugeShares(events).values()].some((share) => share !== 0),
     kinds: ['share'],
     performRandom({ store, random, allows }, key) {
@@ -60,7 +60,8 @@ const gaugeSubject: Subject<GaugeOp> = {
       const gauge = store.gauge(key);
       const n = random.between(-3, 9);
       const sets = random.chance(50);
-      // A share of zero may free the name for another type; the gauge cannot be read afterwards.
+      // Compute the new share before writing. If it becomes zero, a key of another type may take over the name, and the
+      // gauge can no longer be read.
       const share = sets ? n : gauge.share() + n;
       if (sets) gauge.set(n);
       else gauge.add(n);
@@ -79,13 +80,14 @@ interface PeakOp {
   readonly n: number;
 }
 
-/** The highest report that no other visible operation has seen. */
+/** A peak is the highest reported number. Each operation replaces the reports that its author had seen. */
 const peakSubject: Subject<PeakOp> = {
   crdt: peaks.peak,
   draw: (random) => ({ n: random.chance(20) ? 0 : random.between(1, 9) }),
   perform(slots, head, self, dot, { n }) {
     const highest = peaks.highest(slots, head);
-    return n > highest || (n === 0 && highest > 0) ? peaks.report(slots, head, self, dot, n) : undefined;
+    const changesPeak = n > highest || (n === 0 && highest > 0);
+    return changesPeak ? peaks.report(slots, head, self, dot, n) : undefined;
   },
   value: peaks.highest,
   model: (events) => Math.max(0, ...unobserved(events, events).map(({ op }) => op.n)),
@@ -125,7 +127,7 @@ export const SUBJECTS: Readonly<Record<BuiltIn, Subject<unknown>>> = {
 
 const BY_NAME = new Map<string, Subject<unknown>>([...Object.entries(SUBJECTS), ['expiry', expirySubject]]);
 
-/** Adds a registered type of the application. It takes part in worlds that name it (`SimulationOptions.types`). */
+/** Adds the subject of an application's own data type. Simulations use it if `SimulationOptions.types` names it. */
 export function addSubject(subject: Subject<unknown>): void {
   BY_NAME.set(subject.crdt.name, subject);
 }

@@ -21,13 +21,14 @@ interface Bounds extends BoundedOptions {
 
 const TRUNK: Bounds = { min: 0, max: 480 };
 const ACCOUNT: Bounds = { min: 0 };
-/** Maximum amounts, chosen so that both bounds are reached. */
+/** The largest amount of one operation on the trunk and on the account. They are large enough to reach the bounds. */
 const SEIZED_MAX = 30;
 const PAID_MAX = 10_000;
 
 /** The result of one read. */
 interface Shown {
   readonly value: number;
+  /** The region's rights: by how much it may decrement (`available`) and increment (`availableUp`) the counter. */
   readonly available: number;
   readonly availableUp: number;
 }
@@ -37,7 +38,7 @@ export class Bounded implements Workload {
   readonly #bounds: Bounds;
   readonly #max: number;
   readonly #largestAmount: number;
-  /** The direction in which clients take; they return what they took. */
+  /** The direction in which taking moves the counter: up to seize circuits, down to pay. Giving back reverses it. */
   readonly #taken: Side;
   /** Amount taken and not yet returned, per session. */
   readonly #holds = new Map<string, number>();
@@ -66,12 +67,13 @@ export class Bounded implements Workload {
 
   write(client: WorkloadClient): void {
     const { name, db, random, track } = client;
-    const has = this.#holds.get(name) ?? 0;
-    const gives = has > 4 * this.#largestAmount || (has > 0 && random.chance(45));
-    const n = random.between(1, gives ? Math.min(this.#largestAmount, has) : this.#largestAmount);
-    // The account needs deposits first.
+    const held = this.#holds.get(name) ?? 0;
+    const holdsTooMuch = held > 4 * this.#largestAmount;
+    const givesBack = holdsTooMuch || (held > 0 && random.chance(45));
+    const n = random.between(1, givesBack ? Math.min(this.#largestAmount, held) : this.#largestAmount);
+    // The account starts at its lower bound, so payments can succeed only after deposits.
     if (this.#taken === 'down' && random.chance(20)) track(this.#key, this.#payIn(db, n));
-    else track(this.#key, gives ? this.#giveBack(client, n) : this.#take(client, n));
+    else track(this.#key, givesBack ? this.#giveBack(client, n) : this.#take(client, n));
   }
 
   async check(db: Database): Promise<string[]> {
@@ -89,7 +91,10 @@ export class Bounded implements Workload {
     ];
   }
 
-  /** The remaining rights of all regions, including those possibly spent in crashes, fit into the remaining range. */
+  /**
+   * Checks that the counter would stay within its bounds if all regions spent all their rights. This includes the
+   * `lost` rights, which crashed nodes may have spent.
+   */
   async judgeTogether(regions: readonly Database[]): Promise<string[]> {
     const remaining = { down: 0, up: 0 };
     let value = 0;
@@ -112,14 +117,14 @@ export class Bounded implements Workload {
     if (await this.#change(db, this.#taken, n)) this.#holds.set(name, (this.#holds.get(name) ?? 0) + n);
   }
 
-  /** An amount that is being returned no longer counts as taken. */
+  /** Deducts `n` from `#holds` before sending, so that it is not given back twice. Restores it after a refusal. */
   async #giveBack({ name, db }: WorkloadClient, n: number): Promise<void> {
     this.#holds.set(name, (this.#holds.get(name) ?? 0) - n);
     if (!(await this.#change(db, this.#taken === 'up' ? 'down' : 'up', n)))
       this.#holds.set(name, (this.#holds.get(name) ?? 0) + n);
   }
 
-  /** Returns whether the operation succeeded. */
+  /** Changes the counter by `n`. Returns false if the region refuses for lack of rights. */
   async #change(db: Database, side: Side, n: number): Promise<boolean> {
     const counter = db.bounded(this.#key, this.#bounds);
     this.#unanswered[side] += n;
@@ -136,7 +141,10 @@ export class Bounded implements Workload {
     }
   }
 
-  /** Checks the value that the counter has at most and at least, whichever of the open operations were executed. */
+  /**
+   * Records a violation if the acknowledged operations exceed a bound, and the operations in flight could not bring the
+   * value back within it.
+   */
   #checkBounds(): void {
     const { up, down } = this.#unanswered;
     if (this.#expected - down <= this.#max && this.#expected + up >= this.#bounds.min) return;
@@ -153,7 +161,10 @@ export class Bounded implements Workload {
     ];
   }
 
-  /** Reads value and rights of one state. A busy node can execute writes between two reads of one message. */
+  /**
+   * Reads the value and the rights. A busy node can execute writes between these reads, so the value is read before and
+   * after the rights, and everything is retried if it has changed.
+   */
   async #read(db: Database): Promise<Shown> {
     const counter = db.bounded(this.#key, this.#bounds);
     const [value, available, availableUp, valueAfter] = await Promise.all([

@@ -23,7 +23,7 @@ export class Checker {
   readonly #region: string;
   readonly #db: Database;
   readonly #ledger: Ledger;
-  /** Writers whose pairs of registers are compared, one at a time. */
+  /** The names of all writers. Each comparison checks the twin registers (`twinsOf`) of the next writer in turn. */
   readonly #writers: readonly string[];
   #reported = 0;
   #stopped = false;
@@ -49,7 +49,7 @@ export class Checker {
       } catch (error) {
         const code = error instanceof MerganserError ? error.code : undefined;
         if (this.#stopped && code === 'DISCONNECTED') return;
-        // The region was killed after the snapshot was taken.
+        // SNAPSHOT_CLOSED is expected if the region was killed after the snapshot was taken, so just retry.
         if (code !== 'SNAPSHOT_CLOSED') throw error;
       }
       await sleep(PAUSE_MS);
@@ -61,8 +61,9 @@ export class Checker {
     await this.#db.close(0);
   }
 
+  /** Checks all invariants once. */
   async #compare(): Promise<void> {
-    // Before the snapshot, which must contain all writes that were acknowledged until now.
+    // Read the acknowledged sums before taking the snapshot, so that the snapshot must contain at least these sums.
     const atLeast = PAIRS.map((pair) => this.#ledger.leastOfPair(this.#region, pair));
     const halves = PAIRS.flatMap((pair) => [`${pair}/a`, `${pair}/b`]);
     const twins = twinsOf(this.#writers[this.comparisons % this.#writers.length] ?? 'nobody');

@@ -14,7 +14,7 @@ import type { WorkloadClient, Workload } from './workload.js';
 
 /** Number of documents that all sessions edit. */
 const SHARED = 3;
-/** Kinds of edits, by frequency. */
+/** The kinds of edits. Each is repeated according to its weight in a random pick. */
 const EDITS = [
   ...Array<'set a field'>(5).fill('set a field'),
   ...Array<'delete a token'>(3).fill('delete a token'),
@@ -29,7 +29,7 @@ interface Content {
   readonly fields: Map<string, number>;
 }
 
-/** The content shown by a region, without empty parts. */
+/** The content that a region shows. An empty text or an empty map is absent. */
 interface Shown {
   readonly body?: string;
   readonly fields?: Readonly<Record<string, number>>;
@@ -37,9 +37,9 @@ interface Shown {
 
 export class Docs implements Workload {
   readonly #expected = new Map<string, Content>();
-  /** By session and key. */
+  /** The clients' local copies of the docs, by "<session> <key>". */
   readonly #copies = new Map<string, Y.Doc>();
-  /** The content shown by each checked node, by key. */
+  /** Node → key → the content that `judge` has read there. Each later node is compared with these contents. */
   readonly #shown = new Map<string, ReadonlyMap<string, Shown>>();
   readonly #problems: string[] = [];
   #serial = 0;
@@ -55,7 +55,8 @@ export class Docs implements Workload {
       return;
     }
     const copy = this.#copyOf(name, key, random);
-    // Private docs are not read: an answer could contain content from before a deletion, and edits of it would be lost.
+    // Only copies of shared docs catch up. For a private doc, the answer could contain content from before a deletion,
+    // and edits of that content would be lost.
     if (!isPrivate && random.chance(30)) void this.#catchUp(db, key, copy);
     const update = updateOf(copy, () => this.#edit(copy, this.#contentOf(key), client));
     if (update !== undefined) track(key, db.doc(key).apply(update));
@@ -97,6 +98,7 @@ export class Docs implements Workload {
     return copy;
   }
 
+  /** Fetches the changes that the local copy lacks, and applies them to it. */
   async #catchUp(db: Database, key: string, copy: Y.Doc): Promise<void> {
     try {
       Y.applyUpdate(copy, await db.doc(key).update(Y.encodeStateVector(copy)));
@@ -105,6 +107,7 @@ export class Docs implements Workload {
     }
   }
 
+  /** Makes one random edit, both in the local copy and in the expected content. */
   #edit(copy: Y.Doc, { tokens, fields }: Content, { name, random }: WorkloadClient): void {
     const choice = random.pick(EDITS);
     if (choice === 'set a field') {
@@ -129,7 +132,9 @@ export class Docs implements Workload {
       body.delete(text.indexOf(token), token.length);
       return;
     }
-    const token = `<${name} ${(this.#serial += 1)}>`;
+    // Insert a token. A client that has no token to delete also ends up here.
+    this.#serial += 1;
+    const token = `<${name} ${this.#serial}>`;
     tokens.add(token);
     body.insert(random.pick(placesBetweenTokens(text)), token);
   }

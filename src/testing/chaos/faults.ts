@@ -2,8 +2,9 @@
  * Applies a plan of faults to a running cluster. The following rules make the final verdict exact:
  * - A region is only killed after the previously killed one is ready again. Everything acknowledged as held by another
  *   region is therefore in a running process at every moment.
- * - Before a killed region restarts, its own links are healed, and they stay so until it is ready: it receives its
- *   earlier writes, so clients' unanswered writes are counted once. Other links may be cut meanwhile.
+ * - Before a killed region restarts, its links are healed, and they stay healthy until it is ready. The region thus
+ *   recovers its earlier writes from its peers, and does not count a write twice when a client retries it. Other links
+ *   may be cut meanwhile.
  * - No region is paused while another one starts.
  * - In the end every link is healed and every region runs.
  */
@@ -18,10 +19,11 @@ export class Faults {
   readonly #log: (event: string) => void;
   readonly #unansweredWrites: (region: string) => number;
   readonly #stop: AbortSignal;
-  /** Links that no further fault may affect: they have one already, or must stay healthy. With the responsible step. */
+  /** Link → the step that has reserved it, for a fault or to keep it healthy. New link faults skip reserved links. */
   readonly #reservedLinks = new Map<string, LinkStep | ProcessStep>();
   /** Link → its delay without a fault, in milliseconds. */
   readonly #configuredMs = new Map<string, number>();
+  /** One promise per link fault, which resolves when the time of that fault is over. */
   #healing: Promise<void>[] = [];
   /** Time after which no new faults begin. */
   #end = 0;
@@ -91,6 +93,7 @@ export class Faults {
 
   async #healLater(step: LinkStep): Promise<void> {
     await this.#waitUntil(Math.min(performance.now() + step.ms, this.#end));
+    // If a kill has taken over the link meanwhile, `#kill` heals it.
     if (this.#reservedLinks.get(step.link) !== step) return;
     this.#heal(step.link);
     this.#reservedLinks.delete(step.link);
@@ -123,6 +126,7 @@ export class Faults {
     this.#log(`CONTINUE ${victim}`);
   }
 
+  /** Kills the victims, restarts them after `step.ms`, and resolves when they are ready. */
   async #kill(step: ProcessStep): Promise<void> {
     const { kind, victims, ms, cut, cutMs } = step;
     const { mesh } = this.#cluster;

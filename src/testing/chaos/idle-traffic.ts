@@ -1,7 +1,8 @@
 /**
  * Checks that regions with equal content are quiet: only heartbeats are sent, and no node writes by itself. A heartbeat
  * per second and direction takes about forty bytes. One additional frame with its acknowledgement would exceed the
- * limit, and so would a background comparison, which is not due within a minute of the previous one.
+ * limit. A background comparison of replicas (scrub) would too, but run.ts measures just after a comparison, and the
+ * next one is not due for a minute.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../real/cluster.js';
@@ -9,7 +10,7 @@ import { QUIET_AFTER_MS } from '../../store/escrow/rights-policy.js';
 import { statusOf } from '../real/status.js';
 
 const LISTEN_MS = 2_500;
-/** The wait before the measurement, until rights of bounded counters and the last acknowledgements have arrived. */
+/** The delay before measuring, in which bounded counters finish moving rights and the last ACKs arrive. */
 const SETTLE_MS = QUIET_AFTER_MS + 500;
 export const QUIET_BYTES_PER_SECOND = 64;
 

@@ -1,14 +1,16 @@
 /** The keys of a chaos run: few enough for conflicts between regions, many enough for frames of realistic size. */
 
-/** Each names two counters, `/a` and `/b`, that every writer changes together. */
+/**
+ * Key prefixes. Writers increment the counters `<prefix>/a` and `<prefix>/b` in one transaction, so they must match.
+ */
 export const PAIRS: readonly string[] = ['pair/1', 'pair/2', 'pair/3', 'pair/4'];
 /** A set, and a counter that is incremented whenever an element is added: size and count must always match. */
 export const CROWD = { set: 'crowd/members', count: 'crowd/count' } as const;
-/** Numbers of the keys that all sessions write. */
+/** How many counters, sets and gauges all sessions share. */
 export const COUNTERS = 400;
 export const SETS = 5;
 export const GAUGES = 3;
-/** Numbers of the keys that each session has for itself. */
+/** How many counters and registers each session has for itself. */
 export const OWN_COUNTERS = 6;
 export const OWN_REGISTERS = 8;
 

@@ -9,6 +9,7 @@ import type { Workload } from './workload.js';
 import { allWorkloads } from './workloads.js';
 
 export class Ledger {
+  /** `counters`, `registers` and `sets` map each key to its expected final value. */
   readonly counters: Map<string, number> = new Map();
   readonly registers: Map<string, unknown> = new Map();
   readonly sets: Map<string, Set<string>> = new Map();
@@ -18,13 +19,13 @@ export class Ledger {
   readonly workloads: readonly Workload[] = allWorkloads();
   /** One line per violation. */
   readonly problems: string[] = [];
-  /** Numbers of the writes that were sent, and that were answered. */
+  /** How many writes were sent, and how many were answered, with success or with an error. */
   issued = 0;
   answered = 0;
   /** The sum of the acknowledged increments, by region and pair of counters (keys.ts). */
   readonly #pairs = new Map<string, number>();
 
-  /** Tracks a write that must be acknowledged without an error. Resolves in either case. */
+  /** Awaits the answer to a write. Calls `done` on success, and records an error in `problems`. Never rejects. */
   async track(label: string, answer: Promise<void>, done?: () => void): Promise<void> {
     this.issued += 1;
     try {
@@ -36,6 +37,7 @@ export class Ledger {
     this.answered += 1;
   }
 
+  /** Adds `n` to the expected value of a counter. */
   add(key: string, n: number): void {
     this.counters.set(key, (this.counters.get(key) ?? 0) + n);
   }
@@ -65,7 +67,7 @@ export class Ledger {
     this.#pairs.set(key, (this.#pairs.get(key) ?? 0) + n);
   }
 
-  /** The minimum that a reader in this region must see from now on. */
+  /** The minimum that both counters of the pair must show in this region: the increments acknowledged there. */
   leastOfPair(region: string, pair: string): number {
     return this.#pairs.get(`${region} ${pair}`) ?? 0;
   }

@@ -33,8 +33,9 @@ export interface LinkStep {
 export interface ProcessStep {
   readonly at: number;
   readonly kind: ProcessFaultKind;
+  /** The regions that are paused or killed. */
   readonly victims: readonly string[];
-  /** Duration of the pause or absence. */
+  /** How long the victims stay paused, or stay down before their restart. */
   readonly ms: number;
   /** For `kill while cut off`: how the links are cut, and how long before the kill. */
   readonly cut: CutMode;
@@ -50,13 +51,16 @@ export interface Plan {
   readonly without: readonly string[];
 }
 
-/** Nodes give up a connection after five seconds of silence; some silences exceed that, most do not. */
+/** Ranges for the duration of a fault. Only a long fault exceeds the five seconds after which a silent link closes. */
 const LONG_MS: readonly [number, number] = [5_500, 7_000];
 const SHORT_MS: readonly [number, number] = [100, 2_500];
 /** The first faults occur after the writers have started. */
 const WARM_UP_MS = 300;
 
-/** @param links names of all links */
+/**
+ * @param ms the length of the period in which faults begin
+ * @param links the names of all links
+ */
 export function makePlan(random: Random, ms: number, regions: readonly string[], links: readonly string[]): Plan {
   const durable = regions.length > 3 && random.chance(35) ? 2 : 1;
   const linkKinds = randomSubset(random, LINK_FAULTS, 2);
@@ -114,12 +118,12 @@ function processSteps(
     const first = random.pick(regions);
     const second = random.pick(regions);
     // Writes held by two other regions survive two simultaneous kills.
-    const both = kind !== 'pause' && durable === 2 && first !== second && random.chance(50);
+    const killsTwo = kind !== 'pause' && durable === 2 && first !== second && random.chance(50);
     const [low, high] = kind === 'pause' && random.chance(25) ? LONG_MS : [200, 1_500];
     steps.push({
       at,
       kind,
-      victims: both ? [first, second] : [first],
+      victims: killsTwo ? [first, second] : [first],
       ms: random.between(low, high),
       cut: random.pick(['reset', 'silence']),
       cutMs: random.between(50, 900),

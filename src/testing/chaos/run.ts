@@ -54,12 +54,12 @@ export interface ChaosOutcome {
   readonly violations: readonly string[];
 }
 
-/** Clients wait as long as a killed region is away, which can exceed half a minute on a busy machine. */
+/** Client options that outlast the restart of a killed region, which can take over half a minute on a busy machine. */
 const PATIENT = { connectTimeout: 120_000, timeout: Infinity, durableTimeout: Infinity };
 /** After the last fault, all writes must be acknowledged within this time. */
 const ANSWERS_MS = 40_000;
 const CONVERGE_MS = 40_000;
-/** How long the gauge share of a lost client remains. */
+/** How long a node keeps the gauge share of a client that has disconnected without closing its session. */
 const GRACE_MS = 1_000;
 const FLAGS = ['--grace', String(GRACE_MS), '--join-timeout', '20000'];
 /** Largest one-way latency between two regions. */
@@ -92,6 +92,7 @@ export async function chaos(options: ChaosOptions): Promise<ChaosOutcome> {
 class Run {
   readonly #cluster: Cluster;
   readonly #options: ChaosOptions;
+  /** Ends the run with an error if a region dies unexpectedly, or if a client's loop throws. */
   readonly #backgroundErrors: BackgroundErrors;
   /** Aborted at the end of the run. */
   readonly #over: AbortController;
@@ -103,6 +104,7 @@ class Run {
   readonly #writing = new AbortController();
   #writers: Writer[] = [];
   #checkers: Checker[] = [];
+  /** The loops of the writers, checkers and visitors, as started by `#runInBackground`. */
   #work: Promise<void>[] = [];
 
   constructor(cluster: Cluster, options: ChaosOptions, backgroundErrors: BackgroundErrors, over: AbortController) {
@@ -142,7 +144,7 @@ class Run {
     await Promise.all(this.#work);
     await this.#checkContents();
     await Promise.all(this.#writers.map((writer) => writer.close()));
-    // The gauge shares of the writers end with their sessions, which all regions must learn.
+    // Closing the writers removes their gauge shares. Wait until these removals have replicated.
     await this.#waitForConvergence();
     await this.#compareReplicas();
     const quiet = await measureIdleTraffic(this.#cluster);
@@ -182,11 +184,11 @@ class Run {
     const { durable } = this.#plan;
     const { signal } = this.#writing;
     const { regions } = this.#cluster;
-    const nths = Array.from({ length: writersPerRegion }, (_, at) => at + 1);
-    const names = regions.flatMap((region) => nths.map((nth) => `${region}w${nth}`));
+    const writerNumbers = Array.from({ length: writersPerRegion }, (_, at) => at + 1);
+    const names = regions.flatMap((region) => writerNumbers.map((nth) => `${region}w${nth}`));
     for (const [at, region] of regions.entries()) {
       const url = this.#cluster.region(region).clientUrl;
-      for (const nth of nths) {
+      for (const nth of writerNumbers) {
         const db = await connect(url, { durable, ...PATIENT });
         const random = Random.seeded(seed * 1000 + at * 10 + nth);
         const writer = new Writer(`${region}w${nth}`, region, db, random, this.#ledger);
@@ -231,7 +233,7 @@ class Run {
     this.#ledger.problems.push(error instanceof Error ? error.message : String(error));
   }
 
-  /** Checks that the regions' own comparison finds no difference. */
+  /** Checks that the nodes' built-in comparison of their replicas (scrub) finds no difference. */
   async #compareReplicas(): Promise<void> {
     try {
       await waitForComparisons(this.#cluster, CONVERGE_MS);
@@ -240,8 +242,9 @@ class Run {
     }
   }
 
+  /** Compares the content of each region with the ledger of all writes, and then the regions with each other. */
   async #checkContents(): Promise<void> {
-    // The share of a visitor that could not close its session remains for the grace period.
+    // Wait out the grace period, because the gauge share of a visitor that could not close its session lasts that long.
     await sleep(GRACE_MS);
     await this.#waitForConvergence();
     for (const region of this.#cluster.regions) {

@@ -9,7 +9,7 @@ import { brief } from './workloads.js';
 
 /** Maximum number of differences per kind that are reported individually. */
 const MAX_REPORTED = 5;
-/** Rights of bounded counters stop moving within seconds after the last write. */
+/** The timeout for the regions to stop changing. Rights of bounded counters normally settle within seconds. */
 const REST_LIMIT_MS = 40_000;
 
 /** Compares the content of one region with the ledger. */
@@ -33,7 +33,7 @@ export async function judge(region: string, url: string, ledger: Ledger): Promis
  * Compares all regions with each other. Rights of bounded counters move between regions in the background, and a right
  * that moves while the regions are read one by one could count twice. Therefore the regions are read again until their
  * state is the same before and after.
- * @param state the version vectors and digests of all regions
+ * @param state returns the version vectors and digests of all regions as a text, which changes with every write
  */
 export async function judgeTogether(
   regions: readonly Database[],

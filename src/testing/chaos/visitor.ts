@@ -39,6 +39,7 @@ export async function receiveVisitors(
         ledger.track(`${name}: ${gauge}`, db.gauge(gauge).add(share)),
         ledger.track(`${name}: ${counter}`, db.counter(counter).increment()),
         ledger.track(`${name}: ${keys.ROOM}`, db.presence(keys.ROOM).join(name)),
+        // The writers join the member `all/0` too (workloads.ts). Their presence must survive the end of this visitor.
         ledger.track(`${name}: ${keys.ROOM}`, db.presence(keys.ROOM).join('all/0', name)),
         ledger.track(`${name}: ${set}`, db.set(set).add(name)),
       ]);

@@ -16,6 +16,7 @@ export interface WorkloadClient {
 
 /** One kind of data in one run. Records its own writes. */
 export interface Workload {
+  /** Issues a random write without awaiting it, and records the expected result. */
   write(client: WorkloadClient): void;
   /** Checks a region during the run. Returns one line per violation. */
   check?(db: Database): Promise<string[]>;

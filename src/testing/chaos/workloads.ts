@@ -16,6 +16,7 @@ import type { Workload } from './workload.js';
 /** Number of keys, fields or members among which a write chooses. */
 const CHOICES = 4;
 const LOG_CAP = 40;
+/** The key of the log in `followedLog`. */
 const FOLLOWED = 'log/followed';
 /** A cap that is never reached. */
 const UNCAPPED = { cap: 1_000_000 };
@@ -39,8 +40,8 @@ function flags(): Workload {
 
 /** Keys that expire during the run, and a counter that expires long after it. */
 function expiries(): Workload {
-  const ended: string[] = [];
-  let latest = 0;
+  const expiringKeys: string[] = [];
+  let lastExpireAt = 0;
   let calls = 0;
   return {
     write({ name, db, random, track }) {
@@ -50,17 +51,18 @@ function expiries(): Workload {
         track('expiry/calls', db.counter('expiry/calls').increment(n, { ttl: HOUR_MS }));
         return;
       }
-      const key = `expiry/${name}/${ended.length}`;
-      // A write that waits for a region can arrive after this time. Its key then never exists.
+      const key = `expiry/${name}/${expiringKeys.length}`;
+      // If the region is down, the write may arrive after `expireAt`. Its key never exists then, which is correct too.
       const expireAt = Date.now() + random.below(1000);
-      ended.push(key);
-      latest = Math.max(latest, expireAt);
+      expiringKeys.push(key);
+      lastExpireAt = Math.max(lastExpireAt, expireAt);
       if (random.chance(50)) track(key, db.register(key).set(name, { expireAt }));
       else track(key, db.set(key).add(name, { expireAt }));
     },
     async judge(db) {
-      await sleep(Math.max(0, latest - Date.now()));
-      const wrong = await differences(new Map(ended.map((key) => [key, undefined])), (key) => db.ttl(key));
+      await sleep(Math.max(0, lastExpireAt - Date.now()));
+      // `ttl` returns undefined for a key that does not exist.
+      const wrong = await differences(new Map(expiringKeys.map((key) => [key, undefined])), (key) => db.ttl(key));
       const sum = await differences(new Map([['expiry/calls', calls]]), (key) => db.counter(key).value());
       return [...wrong, ...sum];
     },
@@ -98,7 +100,7 @@ function maps(): Workload {
   };
 }
 
-/** Scores that all sessions add to, and some that one session sets and adds to. */
+/** A sorted set. All sessions increment the shared members, and each session also sets and increments its own. */
 function scores(): Workload {
   const expected = new Map<string, number>();
   return {
@@ -125,7 +127,10 @@ function scores(): Workload {
   };
 }
 
-/** Sketches that all sessions write to. Their results are exact here: integers, and fewer items than are tracked. */
+/**
+ * Sketches that all sessions write to. Although sketches approximate, these results can be compared exactly: the values
+ * are integers, `top` gets fewer items than it tracks, and `unique` is compared with a local HyperLogLog.
+ */
 function sketches(): Workload {
   const callers = new Registers();
   const waits = { count: 0, sum: 0, min: Infinity, max: -Infinity };
@@ -159,7 +164,8 @@ function sketches(): Workload {
 }
 
 /**
- * Presence members of single sessions, and some that all sessions join and leave. Visitors come and go (visitor.ts).
+ * A presence in which each session joins and leaves both its own members and shared ones. Short-lived clients
+ * (visitor.ts) join it too, and must be gone in the end.
  */
 function presences(): Workload {
   /** Member → session → last metadata. */
@@ -185,7 +191,8 @@ function presences(): Workload {
       );
       const present = [...expected].filter(([, sessions]) => sessions.size > 0);
       const missing = present.filter(([member]) => !shown.has(member)).map(([member]) => `${ROOM} lost ${member}`);
-      const ghosts = [...shown.keys()].filter((member) => (expected.get(member)?.size ?? 0) === 0);
+      const departed = [...shown.keys()].filter((member) => (expected.get(member)?.size ?? 0) === 0);
+      // If several sessions have joined as one member, the metadata of any of them is correct.
       const wrong = present
         .filter(
           ([member, sessions]) => shown.has(member) && ![...sessions.values()].includes(shown.get(member) as number),
@@ -193,7 +200,7 @@ function presences(): Workload {
         .map(([member]) => `${ROOM} says ${shown.get(member)} of ${member}`);
       const count = await db.presence(ROOM).count();
       const counted = count === shown.size ? [] : [`${ROOM} counts ${count}, and shows ${shown.size}`];
-      return [...missing, ...ghosts.map((member) => `${ROOM} shows ${member}, who has gone`), ...wrong, ...counted];
+      return [...missing, ...departed.map((member) => `${ROOM} shows ${member}, who has gone`), ...wrong, ...counted];
     },
   };
 }
@@ -225,8 +232,8 @@ function logs(): Workload {
 }
 
 /**
- * An uncapped log and a reader that moves between regions with its cursor and must not miss any entry. (An entry lost
- * in a crash may have been received, and is received again after its writer has repeated it.)
+ * An uncapped log, and a reader that takes its cursor from region to region and must not miss any entry. Duplicates are
+ * allowed: the reader may see an entry that is then lost in a crash, and see it again after the writer's retry.
  */
 function followedLog(): Workload {
   const received = new Set<string>();

@@ -23,6 +23,7 @@ export class Writer {
   readonly #db: Database;
   readonly #random: Random;
   readonly #ledger: Ledger;
+  /** All set elements that `#changeSet` has ever added, including those that it has removed since. */
   readonly #elements: string[] = [];
   #serial = 0;
   #unanswered = 0;
@@ -83,11 +84,12 @@ export class Writer {
     }
   }
 
-  /** The writes become visible together. */
+  /** Runs `work` as one transaction, and tracks it like a single write. */
   #transact(label: string, work: (tx: Transaction) => void, done?: () => void): void {
     this.#track(label, this.#db.transaction(work), done);
   }
 
+  /** Counts a write as unanswered until `answer` settles. The ledger calls `done` on success, and records an error. */
   #track(label: string, answer: Promise<void>, done?: () => void): void {
     this.#unanswered += 1;
     void this.#ledger.track(`${this.name}: ${label}`, answer, () => done?.()).finally(() => (this.#unanswered -= 1));
@@ -100,6 +102,7 @@ export class Writer {
     this.#track(key, this.#db.counter(key).increment(n));
   }
 
+  /** Increments two counters by the same amount in one transaction. checker.ts verifies that they never differ. */
   #incrementPair(): void {
     const pair = this.#random.pick(keys.PAIRS);
     const n = this.#random.between(1, 5);
@@ -126,7 +129,7 @@ export class Writer {
     });
   }
 
-  /** A counter of this session that is reset from time to time. */
+  /** Increments or resets a counter that only this session writes. */
   #changeOwnCounter(): void {
     const key = `own/${this.name}/${this.#random.below(keys.OWN_COUNTERS)}`;
     const counter = this.#db.counter(key);
@@ -153,7 +156,7 @@ export class Writer {
     this.#track(key, register.set(value));
   }
 
-  /** Adds an element of this session, or removes or adds again an earlier one. */
+  /** Adds a new element to a shared set, or picks an earlier element of this session and removes or re-adds it. */
   #changeSet(): void {
     const old = this.#elements.length > 0 && this.#random.chance(55) ? this.#random.pick(this.#elements) : undefined;
     const element = old ?? `${this.#random.below(keys.SETS)} ${this.#nextId()}`;
@@ -180,6 +183,7 @@ export class Writer {
   }
 
   #nextId(): string {
-    return `${this.name}.${(this.#serial += 1)}`;
+    this.#serial += 1;
+    return `${this.name}.${this.#serial}`;
   }
 }

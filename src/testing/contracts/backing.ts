@@ -1,4 +1,7 @@
-/** The contract of a backing store (objects/backing/backing-store.ts), which has all objects of a bucket. */
+/**
+ * Conformance tests for implementations of `BackingStore`: the external storage, such as S3, that holds all objects of
+ * a bucket. `backingContract` returns the tests as *clauses*, pairs of a requirement and a function that checks it.
+ */
 import { createCipheriv, createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { BackedContent, BackedPart, BackingStore } from '../../objects/backing/backing-store.js';
@@ -10,11 +13,13 @@ import type { Clause } from './contract.js';
 const MIB = 1 << 20;
 const CHUNK_BYTES = 1 << 16;
 /** How far the clock of a store may be from that of the program. */
-const CLOCK_MS = 60_000;
+const MAX_CLOCK_SKEW_MS = 60_000;
+/** The store's methods require an abort signal. This one never fires. */
 const signal = new AbortController().signal;
-const PLAIN = { headers: {}, signal };
+/** The options for a write without headers or conditions. */
+const PLAIN_WRITE = { headers: {}, signal };
 
-/** @param open returns an empty store, for each clause */
+/** Returns the clauses. @param open called once per clause; must return an empty store */
 export function backingContract(open: () => BackingStore | Promise<BackingStore>): Clause[] {
   return Object.entries({
     'the store returns the bytes, headers and ETag that were written': returnsWritten,
@@ -28,7 +33,7 @@ export function backingContract(open: () => BackingStore | Promise<BackingStore>
 }
 
 async function returnsWritten(store: BackingStore): Promise<void> {
-  const bytes = bytesOf(3 * MIB);
+  const bytes = seededBytes(3 * MIB);
   const part = partOf(bytes);
   const headers = { 'content-type': 'text/plain', 'cache-control': 'no-cache', 'x-amz-meta-author': 'Ann' };
   for (const key of ['a', 'folder/b c+d%2F&', 'é\u{1f986}', 'x'.repeat(200)]) {
@@ -39,12 +44,13 @@ async function returnsWritten(store: BackingStore): Promise<void> {
     must(info !== undefined, `${key} is missing after it was written`);
     const expected = { key, size: bytes.length, etag: part.md5, md5: part.md5, headers };
     mustEqual({ ...info, modified: 0 }, { ...expected, modified: 0 }, 'the description');
-    must(Math.abs(Date.now() - info.modified) < CLOCK_MS, 'modified is not the time of the write');
+    must(Math.abs(Date.now() - info.modified) < MAX_CLOCK_SKEW_MS, 'modified is not the time of the write');
     for (const start of [0, 12_345]) {
       const content = await store.read(key, start, start === 0 ? undefined : info.etag, signal);
       mustEqual(content?.info, info, 'the description with the bytes');
-      must((await bytesIn(content)).equals(bytes.subarray(start)), `the bytes from ${start} on differ`);
+      must((await readBody(content)).equals(bytes.subarray(start)), `the bytes from ${start} on differ`);
     }
+    // Delete twice, because deletion must be idempotent.
     await store.delete(key, signal);
     await store.delete(key, signal);
     mustEqual(await store.info(key, signal), undefined, 'the description of a deleted object');
@@ -52,49 +58,54 @@ async function returnsWritten(store: BackingStore): Promise<void> {
 }
 
 async function joinsParts(store: BackingStore): Promise<void> {
-  const bytes = [bytesOf(5 * MIB, 1), bytesOf(5 * MIB, 2), bytesOf(7, 3)];
+  const bytes = [seededBytes(5 * MIB, 1), seededBytes(5 * MIB, 2), seededBytes(7, 3)];
   const parts = bytes.map(partOf);
   const etag = etagOfParts(parts.map(({ md5 }) => md5));
-  mustEqual(await store.write('a', parts, PLAIN), etag, 'the ETag');
-  must((await bytesIn(await store.read('a', 0, etag, signal))).equals(Buffer.concat(bytes)), 'the bytes differ');
+  mustEqual(await store.write('a', parts, PLAIN_WRITE), etag, 'the ETag');
+  must((await readBody(await store.read('a', 0, etag, signal))).equals(Buffer.concat(bytes)), 'the bytes differ');
 }
 
 async function keepsEmpty(store: BackingStore): Promise<void> {
-  await store.write('a', [partOf(bytesOf(0))], PLAIN);
+  await store.write('a', [partOf(seededBytes(0))], PLAIN_WRITE);
   mustEqual((await store.info('a', signal))?.size, 0, 'the size');
-  mustEqual((await bytesIn(await store.read('a', 0, undefined, signal))).length, 0, 'the number of bytes');
+  mustEqual((await readBody(await store.read('a', 0, undefined, signal))).length, 0, 'the number of bytes');
 }
 
 async function checksConditions(store: BackingStore): Promise<void> {
-  const [first, second] = [partOf(bytesOf(10, 1)), partOf(bytesOf(10, 2))];
+  const [first, second] = [partOf(seededBytes(10, 1)), partOf(seededBytes(10, 2))];
   const mustRefuse = async (request: Promise<unknown>, condition: string): Promise<void> =>
     mustEqual((await errorOf(request))?.code, 'VERSION_CHANGED', `the error if ${condition} does not hold`);
-  await store.write('a', [first], { ...PLAIN, ifNoneMatch: ['*'] });
-  await mustRefuse(store.write('a', [second], { ...PLAIN, ifNoneMatch: ['*'] }), 'ifNoneMatch');
-  await mustRefuse(store.write('a', [second], { ...PLAIN, ifMatch: [second.md5] }), 'ifMatch');
-  await store.write('a', [second], { ...PLAIN, ifMatch: [first.md5] });
+  await store.write('a', [first], { ...PLAIN_WRITE, ifNoneMatch: ['*'] });
+  await mustRefuse(store.write('a', [second], { ...PLAIN_WRITE, ifNoneMatch: ['*'] }), 'ifNoneMatch');
+  await mustRefuse(store.write('a', [second], { ...PLAIN_WRITE, ifMatch: [second.md5] }), 'ifMatch');
+  await store.write('a', [second], { ...PLAIN_WRITE, ifMatch: [first.md5] });
   await mustRefuse(store.read('a', 0, first.md5, signal), 'the ETag of a read');
 }
 
 async function keepsVersion(store: BackingStore): Promise<void> {
-  await store.write('a', [partOf(bytesOf(10, 1))], PLAIN);
+  await store.write('a', [partOf(seededBytes(10, 1))], PLAIN_WRITE);
   const content = await store.read('a', 0, undefined, signal);
-  await store.write('a', [partOf(bytesOf(10, 2))], PLAIN);
-  // The read may fail.
-  const bytes = await bytesIn(content).catch(() => undefined);
-  must(bytes === undefined || bytes.equals(bytesOf(10, 1)), 'the bytes are not those of their description');
+  await store.write('a', [partOf(seededBytes(10, 2))], PLAIN_WRITE);
+  // The object was overwritten during the read. The store may fail the read or return the old bytes, but no new bytes.
+  const bytes = await readBody(content).catch(() => undefined);
+  must(bytes === undefined || bytes.equals(seededBytes(10, 1)), 'the bytes are not those of their description');
 }
 
 async function refusesDamage(store: BackingStore): Promise<void> {
-  const wrong = { ...partOf(bytesOf(100, 1)), read: partOf(bytesOf(100, 2)).read };
-  const short = [100, 5 * MIB].map((size) => ({ ...partOf(bytesOf(size)), read: partOf(bytesOf(size - 1)).read }));
+  // These parts declare the size and MD5 of one content, but deliver other bytes, or one byte too few.
+  const wrong = { ...partOf(seededBytes(100, 1)), read: partOf(seededBytes(100, 2)).read };
+  const short = [100, 5 * MIB].map((size) => ({
+    ...partOf(seededBytes(size)),
+    read: partOf(seededBytes(size - 1)).read,
+  }));
   for (const part of [wrong, ...short])
-    must((await errorOf(store.write('a', [part], PLAIN))) instanceof Error, 'the store has accepted wrong bytes');
+    must((await errorOf(store.write('a', [part], PLAIN_WRITE))) instanceof Error, 'the store has accepted wrong bytes');
   mustEqual(await store.info('a', signal), undefined, 'the description of a refused object');
 }
 
 async function listsKeys(store: BackingStore): Promise<void> {
   const keys = ['a', 'a.1', 'b/x/y', 'b/z', 'c&<d>', 'd/1', 'd0', 'é'];
+  // Collects the names of all pages. The check of `names.length` ends the loop if a faulty store pages for ever.
   const list = async (prefix: string, delimiter: string, limit: number): Promise<string[]> => {
     const names: string[] = [];
     for (let after: string | undefined = ''; after !== undefined && names.length <= keys.length;) {
@@ -107,7 +118,7 @@ async function listsKeys(store: BackingStore): Promise<void> {
     return names;
   };
   mustEqual(await list('', '', 1), [], 'the listing of an empty store');
-  for (const key of keys.toReversed()) await store.write(key, [partOf(bytesOf(1))], PLAIN);
+  for (const key of keys.toReversed()) await store.write(key, [partOf(seededBytes(1))], PLAIN_WRITE);
   for (const limit of [1, 3, 100]) {
     mustEqual(await list('', '', limit), keys, 'the listing of all keys');
     mustEqual(await list('', '/', limit), ['a', 'a.1', 'b/', 'c&<d>', 'd/', 'd0', 'é'], 'the listing with a delimiter');
@@ -119,7 +130,7 @@ function mustEqual(actual: unknown, expected: unknown, what: string): void {
   must(isDeepStrictEqual(actual, expected), `${what} is ${JSON.stringify(actual)}, not ${JSON.stringify(expected)}`);
 }
 
-/** Undefined if the request succeeds. */
+/** Resolves to the error with which `request` rejects, or to undefined if it succeeds. */
 function errorOf(request: Promise<unknown>): Promise<{ readonly code?: string } | undefined> {
   return request.then(
     () => undefined,
@@ -127,8 +138,8 @@ function errorOf(request: Promise<unknown>): Promise<{ readonly code?: string } 
   );
 }
 
-/** Bytes that do not repeat, others for each seed. */
-function bytesOf(length: number, seed = 0): Buffer {
+/** Returns deterministic pseudo-random bytes (an AES key stream), which differ for each seed. */
+function seededBytes(length: number, seed = 0): Buffer {
   return createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16)).update(Buffer.alloc(length));
 }
 
@@ -142,7 +153,7 @@ function partOf(bytes: Buffer): BackedPart {
   };
 }
 
-async function bytesIn(content: BackedContent | undefined): Promise<Buffer> {
+async function readBody(content: BackedContent | undefined): Promise<Buffer> {
   must(content !== undefined, 'an object is missing after it was written');
   const chunks: Uint8Array[] = [];
   for await (const chunk of content.body) chunks.push(chunk);

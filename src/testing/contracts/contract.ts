@@ -1,12 +1,13 @@
 /**
- * Contracts: lists of checks for implementations of an interface. They work with any test framework:
+ * A *contract* is a conformance test suite for the implementations of an interface, and a *clause* is one of its tests.
+ * Contracts work with any test framework:
  *
  *   for (const { law, check } of transportContract(make)) it(law, check);
  */
 export interface Clause {
   /** The requirement, as a sentence. */
   readonly law: string;
-  /** Rejects with LawBroken, or with an error of the implementation. */
+  /** Runs the test. Rejects with `LawBroken` if the requirement is violated; errors of the implementation propagate. */
   readonly check: () => Promise<void>;
 }
 
@@ -15,20 +16,20 @@ interface Disposable {
   dispose(): Promise<void>;
 }
 
-/** Creates a check that runs on a new resource. */
+/** Creates a clause that makes a new resource, runs `check` with it, and always disposes of it afterwards. */
 export function clause<T extends Disposable>(
   law: string,
   make: () => Promise<T>,
-  check: (on: T) => Promise<void>,
+  check: (resource: T) => Promise<void>,
 ): Clause {
   return {
     law,
     check: async () => {
-      const on = await make();
+      const resource = await make();
       try {
-        await check(on);
+        await check(resource);
       } finally {
-        await on.dispose();
+        await resource.dispose();
       }
     },
   };

@@ -1,10 +1,10 @@
 /**
- * The contract of a transport (node/peers/transport.ts), which connects two nodes by links. Messages of a link arrive
- * completely, once and in order, up to some point. Both ends are notified when a link opens and closes. TCP provides
- * this. The replicator also tolerates repeated, reordered and lost messages, provided that the link then breaks.
+ * Conformance tests for implementations of `Transport` (node/peers/transport.ts), which connects two nodes by *links*.
+ * A link must behave like TCP: messages arrive intact, once and in order, and a broken link delivers a prefix of them.
+ * Both ends are notified when a link opens and closes.
  *
- * The ends may be in different processes, provided that both report their events here. The checks do not depend on
- * timing, apart from a generous limit.
+ * The two ends may run in different processes, provided that both report their events to this process. The tests do not
+ * depend on timing, apart from a generous timeout.
  */
 import type { Transport, TransportEvents } from '../../node/peers/transport.js';
 import { must } from '../law-broken.js';
@@ -24,7 +24,7 @@ export interface TransportPair {
   dispose(): Promise<void>;
 }
 
-/** @param events receivers for the first and the second end */
+/** Creates the two transports under test. @param events the listeners for the first and the second transport */
 export type TransportMaker = (events: readonly [TransportEvents, TransportEvents]) => Promise<TransportPair>;
 
 export interface ContractOptions {
@@ -32,13 +32,13 @@ export interface ContractOptions {
   readonly limitMs?: number;
 }
 
-const LIMIT_MS = 60_000;
+const DEFAULT_TIMEOUT_MS = 60_000;
 const LARGE_BYTES = 3 << 20;
-/** More data than any end should buffer without applying backpressure, and the size of its messages. */
+/** The volume of the backpressure test: more than a transport should buffer without applying backpressure. */
 const FLOOD_BYTES = 8 << 20;
 const FLOOD_MESSAGE_BYTES = 1 << 16;
 /** A link number that is never used. */
-const UNUSED = 2 ** 40;
+const UNUSED_LINK = 2 ** 40;
 
 /** The events of one link at one end. */
 interface Observed {
@@ -51,10 +51,13 @@ interface Observed {
 /** Records the events of one end and checks that they are allowed. */
 class TestedEnd implements TransportEvents {
   readonly links = new Map<number, Observed>();
-  /** Whether a method of the transport is currently being called. */
+  /**
+   * Set by `TestedPair` while it calls `send` or `close`. A transport must not emit events re-entrantly from within
+   * these calls, except for `writable`.
+   */
   isInCall = false;
-  /** The first violation. */
-  wrong: string | undefined;
+  /** The first violation of the contract. `TestedPair.checkEvents` throws it later, outside of the transport's code. */
+  violation: string | undefined;
 
   opened(link: number, dialled: boolean): void {
     this.#expect(!this.isInCall, '`opened` is called from within a call of the transport');
@@ -64,39 +67,41 @@ class TestedEnd implements TransportEvents {
 
   received(link: number, bytes: Uint8Array): void {
     this.#expect(!this.isInCall, '`received` is called from within a call of the transport');
-    this.#open(link, 'received')?.received.push(bytes);
+    this.#expectOpen(link, 'received')?.received.push(bytes);
   }
 
-  writable(link: number, yes: boolean): void {
-    const observed = this.#open(link, 'writable');
+  writable(link: number, isWritable: boolean): void {
+    const observed = this.#expectOpen(link, 'writable');
     this.#expect(
-      observed === undefined || observed.writable !== yes,
-      `\`writable\` is called twice with ${String(yes)}`,
+      observed === undefined || observed.writable !== isWritable,
+      `\`writable\` is called twice with ${String(isWritable)}`,
     );
-    if (observed !== undefined) observed.writable = yes;
+    if (observed !== undefined) observed.writable = isWritable;
   }
 
   closed(link: number): void {
     this.#expect(!this.isInCall, '`closed` is called from within a call of the transport');
-    const observed = this.#open(link, 'closed');
+    const observed = this.#expectOpen(link, 'closed');
     if (observed !== undefined) observed.closed = true;
   }
 
-  #open(link: number, event: string): Observed | undefined {
+  #expectOpen(link: number, event: string): Observed | undefined {
     const observed = this.links.get(link);
     this.#expect(observed !== undefined && !observed.closed, `\`${event}\` is called for a link that is not open`);
     return observed;
   }
 
   #expect(holds: boolean, violation: string): void {
-    if (!holds) this.wrong ??= violation;
+    if (!holds) this.violation ??= violation;
   }
 }
 
-/** The numbers of one link at both ends. */
+/** A link, as the number that each side uses for it. Indexed by `Side`. */
 type Link = readonly [number, number];
+/** Side 0 dials, and side 1 accepts. */
 type Side = 0 | 1;
 
+/** The fixture of one test: drives both transports, and waits for their events. */
 class TestedPair {
   readonly #ends: readonly [TestedEnd, TestedEnd];
   readonly #transports: TransportPair;
@@ -108,12 +113,12 @@ class TestedPair {
     this.#limitMs = limitMs;
   }
 
-  static async make(make: TransportMaker, { limitMs = LIMIT_MS }: ContractOptions): Promise<TestedPair> {
+  static async make(make: TransportMaker, { limitMs = DEFAULT_TIMEOUT_MS }: ContractOptions): Promise<TestedPair> {
     const ends = [new TestedEnd(), new TestedEnd()] as const;
     return new TestedPair(ends, await make(ends), limitMs);
   }
 
-  /** Waits until a condition is met. */
+  /** Polls until `holds` is true. Fails on a violation or timeout. `condition` describes the wait in the error. */
   async until(condition: string, holds: () => boolean): Promise<void> {
     const limit = performance.now() + this.#limitMs;
     while (!holds()) {
@@ -126,9 +131,10 @@ class TestedPair {
 
   /** Fails if a violation has occurred. */
   checkEvents(): void {
-    for (const { wrong } of this.#ends) must(wrong === undefined, wrong ?? '');
+    for (const { violation } of this.#ends) must(violation === undefined, violation ?? '');
   }
 
+  /** Dials a new link, and waits until both sides have reported it. */
   async link(): Promise<Link> {
     const before = this.#ends.map(({ links }) => links.size) as [number, number];
     this.#transports.dial();
@@ -199,11 +205,14 @@ class TestedPair {
   }
 }
 
-/** Messages of various sizes, ending with a large one, with recognisable content. */
-function messages(seed: number, many: number): Uint8Array[] {
+/**
+ * Returns `count` messages with deterministic content. The last message is large. The other sizes include the
+ * boundaries at which the length field of a WebSocket frame grows (126 and 65,536).
+ */
+function messages(seed: number, count: number): Uint8Array[] {
   const random = Random.seeded(seed);
-  return Array.from({ length: many }, (_, i) => {
-    const size = i === many - 1 ? LARGE_BYTES : random.pick([1, 10, 125, 126, 1000, 65_535, 65_536, 70_000]);
+  return Array.from({ length: count }, (_, i) => {
+    const size = i === count - 1 ? LARGE_BYTES : random.pick([1, 10, 125, 126, 1000, 65_535, 65_536, 70_000]);
     const bytes = new Uint8Array(size);
     for (let at = 0; at < size; at++) bytes[at] = seed + i * 7 + at * 13 + (at >>> 8);
     return bytes;
@@ -221,6 +230,7 @@ async function checkMessages(pair: TestedPair): Promise<void> {
   await pair.expectMessages(0, link, incoming);
 }
 
+/** Sends on three links and closes the middle one. The other two must stay open and deliver all messages. */
 async function checkIndependence(pair: TestedPair): Promise<void> {
   const links = [await pair.link(), await pair.link(), await pair.link()];
   const sent = links.map((_, i) => messages(i, 20));
@@ -231,7 +241,7 @@ async function checkIndependence(pair: TestedPair): Promise<void> {
   for (const at of [0, 2]) must(!pair.observed(0, links[at] as Link).closed, 'closing a link also closes another one');
 }
 
-/** @param by the end that closes */
+/** The side `by` sends messages and closes the link at once. All messages must still arrive. */
 async function checkClose(pair: TestedPair, by: Side): Promise<void> {
   const link = await pair.link();
   const sent = messages(3, 40);
@@ -241,12 +251,13 @@ async function checkClose(pair: TestedPair, by: Side): Promise<void> {
   await pair.expectMessages(by === 0 ? 1 : 0, link, sent);
 }
 
+/** `send` and `close` must be no-ops for a closed link, and for a link number that never existed. */
 async function checkClosedLink(pair: TestedPair): Promise<void> {
   const [other, link] = [await pair.link(), await pair.link()];
   pair.close(0, link);
   await pair.waitForEnd(link);
   for (const side of [0, 1] as const) {
-    for (const ended of [link, [UNUSED, UNUSED] as const]) {
+    for (const ended of [link, [UNUSED_LINK, UNUSED_LINK] as const]) {
       pair.send(side, ended, Uint8Array.of(1));
       pair.close(side, ended);
     }
@@ -278,10 +289,10 @@ async function checkBackpressure(pair: TestedPair): Promise<void> {
   await pair.until('the sender was notified that it may continue', () => pair.observed(0, link).writable);
 }
 
-/** The checks. `make` is called for each. */
+/** Returns the tests. Each test calls `make` for a new pair of transports. */
 export function transportContract(make: TransportMaker, options: ContractOptions = {}): Clause[] {
-  const fresh = (): Promise<TestedPair> => TestedPair.make(make, options);
-  const opens = async (pair: TestedPair): Promise<void> => {
+  const newPair = (): Promise<TestedPair> => TestedPair.make(make, options);
+  const checkOpen = async (pair: TestedPair): Promise<void> => {
     const link = await pair.link();
     must(
       pair.observed(0, link).dialled && !pair.observed(1, link).dialled,
@@ -290,24 +301,28 @@ export function transportContract(make: TransportMaker, options: ContractOptions
     await pair.exchangeMessages(link);
   };
   return [
-    clause('both ends are notified of a new link, which one of them dialled', fresh, opens),
+    clause('both ends are notified of a new link, which one of them dialled', newPair, checkOpen),
     clause(
       'messages arrive complete, once and in order in both directions, and their bytes do not change later',
-      fresh,
+      newPair,
       checkMessages,
     ),
-    clause('links between the same ends are independent', fresh, checkIndependence),
-    clause('messages sent before the dialler closes a link arrive before the end of the link', fresh, (pair) =>
+    clause('links between the same ends are independent', newPair, checkIndependence),
+    clause('messages sent before the dialler closes a link arrive before the end of the link', newPair, (pair) =>
       checkClose(pair, 0),
     ),
-    clause('messages sent before the other end closes a link arrive before the end of the link', fresh, (pair) =>
+    clause('messages sent before the other end closes a link arrive before the end of the link', newPair, (pair) =>
       checkClose(pair, 1),
     ),
-    clause('a closed link delivers nothing, and calls with its number have no effect', fresh, checkClosedLink),
-    clause('both ends notice a lost connection, after receiving a prefix of the messages', fresh, checkLostConnection),
+    clause('a closed link delivers nothing, and calls with its number have no effect', newPair, checkClosedLink),
+    clause(
+      'both ends notice a lost connection, after receiving a prefix of the messages',
+      newPair,
+      checkLostConnection,
+    ),
     clause(
       'a flood of messages arrives, and a sender that had to wait is notified when it may continue',
-      fresh,
+      newPair,
       checkBackpressure,
     ),
   ];

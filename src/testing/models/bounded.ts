@@ -1,5 +1,5 @@
 /**
- * Model of the bounded counter, and the subject with which the tests use it (subject.ts). The value is the initial
+ * Model of the bounded counter, and its adapter for the test harness (a `Subject`). The value is the initial
  * value plus the changes of the last generation; each deletion (`clear`) starts a generation (generation.ts). The key
  * exists once it was changed.
  *
@@ -25,14 +25,14 @@ export type BoundedOp =
   /** Each change also declares the bounds. Where replicas declare different maxima, the lowest one counts. */
   | { readonly kind: 'add'; readonly n: number; readonly max: number | undefined }
   | { readonly kind: 'clear' }
-  // The others concern only rights.
+  // The remaining operations only manage rights, and leave the value unchanged.
   | { readonly kind: 'give'; readonly side: escrow.Side; readonly n: number }
   /** Takes rights of an actor that has ended. */
   | { readonly kind: 'take over'; readonly side: escrow.Side; readonly n: number }
-  /** Announces how far this actor may go. */
+  /** Publishes a limit for the rights that this actor may spend. */
   | { readonly kind: 'publish'; readonly side: escrow.Side; readonly limit: number }
   | { readonly kind: 'request'; readonly side: escrow.Side; readonly n: number }
-  /** Takes parts of the rights with which the counter begins; one bit for each part. */
+  /** Claims parts of the counter's initial rights. `parts` is a bit mask with one bit per part. */
   | { readonly kind: 'take parts'; readonly parts: number }
   /** Any operation on rights that a store performs by itself. */
   | { readonly kind: 'background' };
@@ -49,12 +49,14 @@ function boundedModel(events: readonly Event<BoundedOp>[]): BoundedValue {
   return { value: changes.reduce((sum, n) => sum + n, INITIAL), live: changes.length > 0 };
 }
 
-// Operations on a bare state, for the laws. They are applied whether their actor has the rights or not.
+// Operations on the CRDT state without a store, for the property tests in laws.ts. They do not check for rights.
 
-/** The maximum that most changes declare. The others declare a lower one, or none, so that bounds must be merged. */
+/**
+ * Most changes declare USUAL_MAX as the upper bound. The rest use OTHER_MAXIMA, to test the merge of differing bounds.
+ */
 const USUAL_MAX = 100;
 const OTHER_MAXIMA = [undefined, 90];
-/** The rights that a giver claims to have: more than it ever gives. */
+/** The balance of rights that `withGift` assumes for the giver. It exceeds any amount that the tests give away. */
 const RIGHTS_OF_GIVER = 100;
 
 function draw(random: Random): BoundedOp {
@@ -77,7 +79,7 @@ function draw(random: Random): BoundedOp {
 
 function perform(slots: Slots, head: number, self: number, dot: number, op: BoundedOp): number | undefined {
   if (op.kind === 'clear') return head === NO_SLOT ? undefined : type.clear(slots, head, self, dot);
-  // The other side of a transfer is arbitrary, but must be the same when a test is repeated.
+  // Any actor will do as the partner of a transfer. Derive it from `dot`, so that the test is deterministic.
   const actors = [...type.rowsOf(slots, head).keys()];
   const other = actors.length === 0 ? self : (actors[dot % actors.length] as number);
   const bounds = { min: 0, max: op.kind === 'add' ? op.max : undefined, initial: INITIAL };
@@ -104,7 +106,7 @@ function rowAfter(row: escrow.Row, op: Exclude<BoundedOp, { kind: 'clear' }>, ot
   }
 }
 
-// Operations through the handles of a store, for simulated clusters.
+// Operations through the public API of a store, for simulated clusters.
 
 const BACKGROUND: RecordedOp<BoundedOp> = { op: { kind: 'background' } };
 
@@ -127,7 +129,10 @@ function performOnStore(store: Engine, key: string, op: BoundedOp): void {
   else if (op.kind === 'add') counter.increment(op.n);
 }
 
-/** Tries a change. Returns one operation for each dot that the store has used. */
+/**
+ * Attempts a random change, which the store may refuse for lack of rights. Returns one operation for each sequence
+ * number (dot) that the store has used.
+ */
 function performRandom({ store, random, allows }: Scene, key: string): RecordedOp<BoundedOp>[] {
   if (!allows('add')) return [];
   const op: BoundedOp = { kind: 'add', n: drawChange(random, boundsOf(key)), max: undefined };
@@ -139,12 +144,12 @@ function performRandom({ store, random, allows }: Scene, key: string): RecordedO
   } catch (error) {
     if (errorCode(error) !== 'INSUFFICIENT_RIGHTS') throw error;
   }
-  // All further dots belong to operations on rights, which the store has made before the change.
+  // The store may have managed rights before the change. Record each extra dot as a `background` operation.
   const operationsOnRights = store.dot - dotBefore - accepted.length;
   return [...Array.from({ length: operationsOnRights }, () => BACKGROUND), ...accepted];
 }
 
-/** A counter with only one bound moves towards it more often than away from it. */
+/** Draws the amount of a change. If the counter has only one bound, 80 % of the changes move towards that bound. */
 function drawChange(random: Random, { min, max }: BoundedOptions): number {
   let percentUp = 50;
   if (min === undefined) percentUp = 80;
@@ -177,9 +182,9 @@ const onStore: OnStore<BoundedOp> = {
   exists: (value) => (value as BoundedValue).live,
   kinds: ['add'],
   performRandom,
-  /** The background work of a store moves rights. */
+  /** If the store's background work has written to this key at `dot`, the write was an operation on rights. */
   describeBackgroundOp: (store, key) => (dot) => {
-    // Merges received changes of the key first.
+    // Called only for its side effect: it merges received changes that are still pending into the key.
     containerCell(store, type.bounded.tag, key);
     return lastOwnDot(store, type.bounded.tag, key) === dot ? BACKGROUND : undefined;
   },

@@ -5,18 +5,20 @@ import type { Engine } from '../../store/engine.js';
 import { containerCell } from '../subject.js';
 
 /**
- * A subject returns this in place of a value if two ways to read a key disagree, such as `size` and `values`. It equals
- * no value of a model, so the comparison fails and shows this text.
+ * The test adapter of a type returns this in place of a value if two ways to read a key disagree, such as `size` and
+ * `values`. No model ever expects this text, so the comparison with the model fails and prints it.
  */
 export const INCONSISTENT_READS = 'inconsistent reads';
 
 /**
- * A simulated list or stream stops growing beyond this many cells. Each insertion creates a cell, and a simulated disk
- * that writes only one cell in each step would never catch up.
+ * The size limit for simulated lists and streams. Each insertion creates a cell. Without a limit, a simulated disk that
+ * writes only one cell per step would never catch up.
  */
 const MAX_CELLS = 12;
 
-/** Whether a container must not get further cells. Those of removed elements count as well. */
+/**
+ * Whether the workload must stop inserting into a container. Tombstones of removed elements count towards the limit.
+ */
 export function isFull(store: Engine, { tag }: Crdt, key: string): boolean {
   return store.replica.containers.size(containerCell(store, tag, key)) > MAX_CELLS;
 }

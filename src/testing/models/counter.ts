@@ -13,18 +13,19 @@ export type CounterOp = { readonly kind: 'increment'; readonly n: number } | { r
 
 export interface CounterValue {
   readonly value: number;
+  /** Whether the key exists: at least one increment has survived all resets. */
   readonly live: boolean;
 }
 
 export function counterModel(events: readonly Event<CounterOp>[]): CounterValue {
   const resets = events.filter(({ op }) => op.kind === 'reset');
   const increments = events.filter(({ op }) => op.kind === 'increment');
-  const left = unobserved(increments, resets);
-  const value = left.reduce((sum, { op }) => sum + (op.kind === 'increment' ? op.n : 0), 0);
-  return { value, live: left.length > 0 };
+  const surviving = unobserved(increments, resets);
+  const value = surviving.reduce((sum, { op }) => sum + (op.kind === 'increment' ? op.n : 0), 0);
+  return { value, live: surviving.length > 0 };
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<CounterOp> = {
   perform(store, key, op) {
     if (op.kind === 'increment') store.counter(key).increment(op.n);
@@ -41,18 +42,21 @@ const onStore: OnStore<CounterOp> = {
     }
     if (!allows('increment')) return [];
     const n = drawAmount(random);
-    // Half of the increments use a handle that the process keeps for its whole life.
+    // Test both write paths: a long-lived handle, which `handleOnce` caches per process, and the store's direct method.
     const handle = handleOnce(() => store.counter(key));
     if (random.chance(50)) handle.increment(n);
     else store.increment(key, n);
     return [{ op: { kind: 'increment', n } }];
   },
-  /** The background work of a store removes expired keys. */
+  /** If the store's background work has written to this key at `dot`, it has reset the counter because it expired. */
   describeBackgroundOp: (store, key) => (dot) =>
     lastOwnDot(store, type.counter.tag, key) === dot ? { op: { kind: 'reset' } } : undefined,
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const counterSubject: Subject<CounterOp> = {
   crdt: type.counter,
   draw: (random) => (random.chance(25) ? { kind: 'reset' } : { kind: 'increment', n: drawAmount(random) }),
@@ -63,13 +67,14 @@ export const counterSubject: Subject<CounterOp> = {
   value: (slots, head) => ({ value: type.value(slots, head), live: type.counter.isLive(slots, head) }),
   model: counterModel,
   onStore,
+  // The reference implementation keeps a list of all increments, which a reset empties.
   reference: observedRemoveReference<CounterOp, number>(
     (dots, op, id) => (op.kind === 'reset' ? [] : [...dots, { ...id, value: op.n }]),
     (dots) => ({ value: total(dots), live: dots.length > 0 }),
   ),
 };
 
-/** Sometimes 0, which changes no sum but creates the key. */
+/** Draws the amount of an increment. 0 is an edge case: it leaves the sum unchanged, but creates the key. */
 function drawAmount(random: Random): number {
   return random.chance(5) ? 0 : random.between(-3, 9);
 }

@@ -1,6 +1,7 @@
 /**
- * Model of the type `doc`: Yjs applies all updates that no deletion has removed. A deletion removes whole runs of
- * updates, as in a sketch (sketch.ts).
+ * Model of the type `doc`, a shared Yjs document. The expected content is the result of applying all updates that no
+ * deletion has removed. A deletion removes each *run* that it has seen: an update that created the document, and all
+ * updates that build on it, even concurrent ones. `remainingWrites` in sketch.ts computes the surviving updates.
  */
 import * as Y from 'yjs';
 import * as type from '../../crdt/doc.js';
@@ -11,7 +12,7 @@ import { remainingWrites } from './sketch.js';
 
 interface Edit {
   readonly kind: 'edit';
-  /** The position in the text; a larger one stands for its end. */
+  /** The position of the edit, clamped to the length of the text. */
   readonly at: number;
   readonly text: string;
   /** Number of deleted characters. */
@@ -60,8 +61,8 @@ function edit(doc: Y.Doc, { at: wanted, text: letters, deleted }: Edit, id: unkn
 }
 
 /**
- * The Yjs client number for an edit: 14 bits of a hash of the node's name, and 16 bits for the dot. Each edit is a
- * client of its own, because Yjs numbers the operations of a client, and two edits must never get the same numbers.
+ * Returns a Yjs client ID for one edit: a 14-bit hash of the node's name, followed by 16 bits for the edit's sequence
+ * number (`dot`). Yjs identifies operations by client ID and a counter, so an ID per edit keeps them from colliding.
  */
 function clientOf(node: string, dot: number): number {
   let hash = 0;
@@ -79,7 +80,11 @@ function drawEdit(random: Random): Edit {
   };
 }
 
-/** Creates the `perform` function of the subject. @param clientOf returns the Yjs client number for an edit */
+/**
+ * Creates `docSubject.perform`. It edits a temporary Yjs copy of the state, saves the resulting update in `op.update`
+ * for the model, and appends the update to the state.
+ * @param clientOf returns the Yjs client ID for an edit; a test injects a bug by passing colliding IDs
+ */
 export function performAs(clientOf: (node: string, dot: number) => number): Subject<DocOp>['perform'] {
   return (slots, head, self, dot, op) => {
     if (op.kind === 'clear') return type.logs(slots, head).size === 0 ? undefined : type.clear(slots, head, self, dot);
@@ -94,7 +99,7 @@ export function performAs(clientOf: (node: string, dot: number) => number): Subj
   };
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<DocOp> = {
   perform(store, key, op) {
     if (op.kind === 'clear') store.doc(key).delete();
@@ -102,7 +107,7 @@ const onStore: OnStore<DocOp> = {
   },
   value: (store, key) => ({ ...store.doc(key).read(readContent), live: store.type(key) === 'doc' }),
   deletionOps: () => [{ op: { kind: 'clear' } }],
-  // The content does not tell, because edits that refer to deleted ones are invisible.
+  // Use `live` rather than the content. An existing doc can look empty, if its edits build on deleted edits.
   exists: (value) => (value as { readonly live: boolean }).live,
   kinds: ['edit', 'remove'],
   performRandom({ store, random, allows, unique }, key) {
@@ -113,6 +118,7 @@ const onStore: OnStore<DocOp> = {
     }
     if (!allows('edit')) return [];
     const op = drawEdit(random);
+    // Any access passes pending updates to the observers. Read first, so that the observer gets only the new edit.
     doc.read(readContent);
     doc.observe((update) => {
       if (update !== undefined) op.update = update;
@@ -122,7 +128,10 @@ const onStore: OnStore<DocOp> = {
   },
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const docSubject: Subject<DocOp> = {
   crdt: type.doc,
   draw: (random) => (random.chance(10) ? { kind: 'clear' } : drawEdit(random)),

@@ -6,7 +6,7 @@
  * five operations of actor 0, and its own two earlier ones.
  */
 
-/** One operation: dot `dot` of actor number `actor`. */
+/** One operation. `actor` identifies its author, and `dot` is its sequence number among that author's operations. */
 export interface Event<Op> {
   readonly actor: number;
   readonly dot: number;
@@ -15,7 +15,7 @@ export interface Event<Op> {
   readonly op: Op;
 }
 
-/** The order of actors that all replicas use. */
+/** Compares two actors, to break ties between concurrent writes. All replicas use the same order. */
 export type ActorOrder = (a: number, b: number) => number;
 
 /** Whether the author of `later` had seen `earlier`. */
@@ -28,7 +28,7 @@ export function seenBy<Op>(later: Event<Op>, events: readonly Event<Op>[]): Even
   return events.filter((earlier) => sees(later, earlier));
 }
 
-/** For each actor, the last dot that any of these events had seen. */
+/** The maximum of the events' contexts: for each actor, the last dot that the author of any event had seen. */
 export function observed(events: readonly Event<unknown>[]): number[] {
   const last: number[] = [];
   for (const { context } of events) {
@@ -40,7 +40,10 @@ export function observed(events: readonly Event<unknown>[]): number[] {
   return last;
 }
 
-/** The events that none of `others` had seen. `unobserved(events, events)` are those that nothing has followed. */
+/**
+ * Returns the `events` that no author of `others` had seen. For example, `unobserved(adds, removals)` returns the adds
+ * that survive, and `unobserved(events, events)` returns the latest events, which are concurrent with each other.
+ */
 export function unobserved<Op>(events: readonly Event<Op>[], others: readonly Event<unknown>[]): Event<Op>[] {
   const last = observed(others);
   return events.filter(({ actor, dot }) => dot > (last[actor] ?? 0));

@@ -16,20 +16,21 @@ export interface ExpiryOp {
   readonly time: number;
 }
 
-/** In place of a time: removes the expiry, because the key was deleted or written as a whole. */
+/** A special `time` that removes the expiry, as deleting or overwriting the key does. */
 const REMOVED = 0;
 export const REMOVE_EXPIRY: RecordedOp<ExpiryOp> = { op: { time: REMOVED } };
 
+/** The expected expiry: the latest time among the changes that no later change has replaced. */
 function expiryModel(events: readonly Event<ExpiryOp>[]): number {
   return latest(unobserved(events, events).map(({ op }) => op.time));
 }
 
-/** The longest expiry in a simulated world, which lasts for a second or two. */
+/** The longest time to live that the workload sets. A simulation lasts a second or two, so keys expire during it. */
 export const LONGEST_MS = 400;
 
 /**
- * Operations through the handles of a store, for simulated clusters. In the simulator, the expiry of a key is a key of
- * its own with the same name.
+ * Sets expiries through the public API of a store, in simulated clusters. The simulator treats an expiry as a second
+ * key with the same name. Readers never see that key, so it has no `value` and never `exists`.
  */
 const onStore: OnStore<ExpiryOp> = {
   perform: (store, key, { time }) => void store.expireAt(key, time),
@@ -40,14 +41,20 @@ const onStore: OnStore<ExpiryOp> = {
   kinds: ['expire'],
   performRandom({ store, random }, key) {
     const time = random.chance(10) ? Infinity : store.replica.expiryIndex.clock.now() + random.between(1, LONGEST_MS);
+    // The API takes Infinity for "never", which the state stores as the finite number NEVER.
     return store.expireAt(key, time) ? [{ op: { time: Math.min(time, NEVER) } }] : [];
   },
-  /** The background work of a store removes expired keys, and their expiry with them. */
+  /**
+   * If the store's background work has written to the expiry at `dot`, it has removed it along with the expired key.
+   */
   describeBackgroundOp: (store, key) => (dot) =>
     lastOwnDot(store, type.expiry.tag, key) === dot ? REMOVE_EXPIRY : undefined,
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const expirySubject: Subject<ExpiryOp> = {
   crdt: type.expiry,
   draw: (random) => ({ time: random.pick([REMOVED, 1, 2, 3, NEVER]) }),

@@ -19,13 +19,13 @@ interface Cleared {
 /** The generation of each event, in the order of the events. A clear belongs to the generation that it starts. */
 export function generationsOf<O extends Op>(events: readonly Event<O>[]): Map<Event<O>, number> {
   const clears = events.filter(({ op }) => op.kind === 'clear');
-  const known = new Map<Event<O>, number>();
+  const cache = new Map<Event<O>, number>();
   const generationOf = (event: Event<O>): number => {
-    if (!known.has(event)) {
-      const seen = Math.max(0, ...seenBy(event, clears).map(generationOf));
-      known.set(event, event.op.kind === 'clear' ? seen + 1 : seen);
+    if (!cache.has(event)) {
+      const seenGeneration = Math.max(0, ...seenBy(event, clears).map(generationOf));
+      cache.set(event, event.op.kind === 'clear' ? seenGeneration + 1 : seenGeneration);
     }
-    return known.get(event) as number;
+    return cache.get(event) as number;
   };
   return new Map(events.map((event) => [event, generationOf(event)]));
 }
@@ -39,7 +39,10 @@ export function lastGeneration<O extends Op>(events: readonly Event<O>[]): Event
   );
 }
 
-/** Groups events by actor, sorted; incarnations that use the same actor form one group. */
+/**
+ * Groups events by actor (author). The groups are sorted by `order`, and each group by sequence number (`dot`). A node
+ * that continues its actor after a restart has a new `event.actor`, but compares as equal, and so stays in one group.
+ */
 export function byActor<O>(events: readonly Event<O>[], order: ActorOrder): Event<O>[][] {
   const groups: Event<O>[][] = [];
   for (const event of events.toSorted((a, b) => order(a.actor, b.actor) || a.dot - b.dot)) {
@@ -57,8 +60,9 @@ interface State<O> {
 }
 
 /**
- * Creates the reference implementation (reference-type.ts) of such a type. Its state keeps every operation of the last
- * generation, from which the model computes the value. These contain no clear, so the model needs no contexts.
+ * Creates a simple state-based CRDT with generations, with which the simulator compares the real type. Its state keeps
+ * every operation of the last generation, and `model` computes the value from them. The model needs an event's
+ * `context` only to relate it to clears. The state contains no clears, so the contexts can be empty.
  */
 export function generationalReference<O extends Op>(
   model: (events: readonly Event<O>[], order: ActorOrder) => unknown,

@@ -1,5 +1,5 @@
 /**
- * Model of a list, and the subject with which the tests use it (subject.ts). Each element is a cell that behaves as a
+ * Model of a list, and its adapter for the test harness (a `Subject`). Each element is a cell that behaves as a
  * register (register.ts): it keeps the writes that nothing has overwritten or removed. The list shows the elements that
  * have such a write, in the order of their identifiers.
  *
@@ -18,7 +18,7 @@ type Elements = (readonly [id: string, value: Value])[];
 
 export const REMOVAL: RegisterOp = { kind: 'delete' };
 
-/** One element of a list or stream: a register without increments and expiry. */
+/** The test adapter for one element of a list or stream: a register without increments and expiry. */
 export const elementSubject: Subject<RegisterOp> = {
   ...registerSubject,
   draw(random) {
@@ -27,7 +27,10 @@ export const elementSubject: Subject<RegisterOp> = {
   },
 };
 
-/** The elements that readers see, sorted. @param cells the concurrent values of each element, the shown one first */
+/**
+ * Computes the expected elements, sorted by id.
+ * @param cells by element id: its concurrent values with the winner first; empty if the element was removed
+ */
 export function shownElements(cells: ReadonlyMap<string, unknown>): Elements {
   const shown = [...cells].flatMap(([id, values]): Elements => {
     const [winner] = values as Value[];
@@ -36,7 +39,7 @@ export function shownElements(cells: ReadonlyMap<string, unknown>): Elements {
   return shown.sort(byName);
 }
 
-/** The elements that a reader of the store sees. */
+/** Reads the actual elements from the store, and checks that `range`, `values`, `get` and `size` agree. */
 function readElements(store: Engine, key: string): Elements | typeof INCONSISTENT_READS {
   const list = store.list<Value>(key);
   const all = list.range(0, Number.MAX_SAFE_INTEGER);
@@ -46,7 +49,10 @@ function readElements(store: Engine, key: string): Elements | typeof INCONSISTEN
   return haveSameValues && haveSameLength ? all.map(({ id, value }) => [id, value]) : INCONSISTENT_READS;
 }
 
-/** Calls a random method of the list. If the drawn one is not possible, it tries the following ones. */
+/**
+ * Calls a random method of the list, and returns its operations for the model. `dice` selects the method. If that
+ * method is impossible or disabled in this simulation, control falls through to the next method.
+ */
 function performRandom({ store, random, allows, unique }: Scene, key: string): readonly RecordedOp<RegisterOp>[] {
   const list = store.list<Value>(key);
   const all = list.range(0, Number.MAX_SAFE_INTEGER);
@@ -57,6 +63,7 @@ function performRandom({ store, random, allows, unique }: Scene, key: string): r
     return removed;
   }
   const value = unique();
+  // Call this after the write, when `clock.last` is the timestamp of that write.
   const writeOf = (element: string): RecordedOp<RegisterOp>[] => [
     { op: { kind: 'set', time: store.replica.clock.last, value }, element },
   ];
@@ -81,6 +88,7 @@ function performRandom({ store, random, allows, unique }: Scene, key: string): r
   return writeOf(inserted?.id ?? 'none');
 }
 
+/** The operations that a clear will perform: one removal per element. Call it before the clear. */
 function removalsOfClear(store: Engine, key: string): RecordedOp<RegisterOp>[] {
   return liveElements(store, type.list, key).map((element) => ({ op: REMOVAL, element }));
 }

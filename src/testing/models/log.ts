@@ -1,12 +1,14 @@
 /**
- * Model of the capped log, and the subject with which the tests use it (subject.ts). Entries are sorted by their id:
- * (time, actor, dot). A clear removes the entries that its author has seen. An append removes those of them that are
- * beyond its cap, which can include its own entry. The log shows the N remaining entries with the largest
- * ids. N is the smallest cap among the last appends of the actors, except those that a clear has seen. An
- * append to a log without entries also counts as a clear.
+ * Model of the capped log, and its adapter for the test harness (`logSubject`). The model computes the correct value
+ * from the operations (*events*) that a replica has received, by these rules:
+ *
+ * - Entries are sorted by time, then by author (`actor`), then by the author's sequence number (`dot`).
+ * - A clear removes the entries that its author has seen.
+ * - Each append declares a cap. Of the entries that its author has, including the new one, it keeps the newest `cap`.
+ * - Concurrent appends can leave more entries than the cap. Readers see only the newest, up to `effectiveCap`.
  *
  * Example: with the cap 1, `us` appends at the times 5 and 9, and `eu` at 7. The log shows the entry with the time 9.
- * After a clear by `us` that has not seen the entry of `eu`, it shows that one.
+ * If `us` then clears the log without having seen the entry of `eu`, the log shows the entry with the time 7.
  */
 import { toMilliseconds } from '../../base/hlc.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
@@ -23,7 +25,9 @@ export type LogOp =
       readonly kind: 'append';
       /** The time by which the entry is sorted. Readers see `time - lift`. */
       readonly time: number;
-      /** How far the store has moved the entry, to place it after entries from a clock that is ahead (crdt/log.ts). */
+      /**
+       * Milliseconds that the store has added to `time`, to sort the entry after entries from a clock that is ahead.
+       */
       readonly lift: number;
       readonly value: Value;
       readonly cap: number;
@@ -47,54 +51,65 @@ function shownEntries<V>(sorted: readonly Content<V>[], cap: number): [number, V
 type Append = Event<Extract<LogOp, { kind: 'append' }>>;
 type Events = readonly Event<LogOp>[];
 
-/** Caches the results of `foundBy` and `keptBy`. */
-const FOUND = new WeakMap<Event<LogOp>, readonly Append[]>();
-const KEPT = new WeakMap<Event<LogOp>, readonly Append[]>();
+/** Caches the results of `entriesBefore` and `entriesAfter`. */
+const ENTRIES_BEFORE = new WeakMap<Event<LogOp>, readonly Append[]>();
+const ENTRIES_AFTER = new WeakMap<Event<LogOp>, readonly Append[]>();
 
 export function logModel(events: Events, order: ActorOrder): [number, Value][] {
   const sorted = inOrder(remaining(events, order), order).map(({ op }) => op);
-  return shownEntries(sorted, capAfter(events, order));
+  return shownEntries(sorted, effectiveCap(events, order));
 }
 
 function appendsIn(events: Events): Append[] {
   return events.filter((event): event is Append => event.op.kind === 'append');
 }
 
-function capAfter(events: Events, order: ActorOrder): number {
-  const clears = events.filter((event) => event.op.kind === 'clear' || foundBy(event, events, order).length === 0);
+/** The smallest cap among the last appends of all actors. Appends that a clear has seen do not count. */
+function effectiveCap(events: Events, order: ActorOrder): number {
+  // An append to an empty log discards the earlier caps too, so it counts as a clear.
+  const clears = events.filter(
+    (event) => event.op.kind === 'clear' || entriesBefore(event, events, order).length === 0,
+  );
   const uncleared = unobserved(appendsIn(events), clears).toSorted((a, b) => a.dot - b.dot);
-  return Math.min(...new Map(uncleared.map(({ actor, op }) => [actor, op.cap])).values());
+  const lastCapByActor = new Map(uncleared.map(({ actor, op }) => [actor, op.cap]));
+  return Math.min(...lastCapByActor.values());
 }
 
-/** The appends whose entries no operation has removed. The latest operations include the removals of earlier ones. */
+/**
+ * Returns the entries that no operation has removed. An entry survives an operation that either did not know it or kept
+ * it. Only the latest operations need to be checked, because `entriesAfter` includes all earlier removals.
+ */
 function remaining(events: Events, order: ActorOrder): Append[] {
   const latest = unobserved(events, events);
   return appendsIn(events).filter((append) =>
     latest.every(
-      (event) => (event !== append && !sees(event, append)) || keptBy(event, events, order).includes(append),
+      (event) => (event !== append && !sees(event, append)) || entriesAfter(event, events, order).includes(append),
     ),
   );
 }
 
-/** The appends whose entries the author of an operation had before it. */
-function foundBy(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
-  if (!FOUND.has(event)) FOUND.set(event, remaining(seenBy(event, events), order));
-  return FOUND.get(event) as readonly Append[];
+/** The entries in the author's replica just before `event`. */
+function entriesBefore(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
+  if (!ENTRIES_BEFORE.has(event)) ENTRIES_BEFORE.set(event, remaining(seenBy(event, events), order));
+  return ENTRIES_BEFORE.get(event) as readonly Append[];
 }
 
-/** The appends whose entries the author of an operation had after it. */
-function keptBy(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
+/** The entries in the author's replica just after `event`. */
+function entriesAfter(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
   if (event.op.kind === 'clear') return [];
-  if (!KEPT.has(event))
-    KEPT.set(event, inOrder([...foundBy(event, events, order), event as Append], order).slice(-event.op.cap));
-  return KEPT.get(event) as readonly Append[];
+  if (!ENTRIES_AFTER.has(event))
+    ENTRIES_AFTER.set(
+      event,
+      inOrder([...entriesBefore(event, events, order), event as Append], order).slice(-event.op.cap),
+    );
+  return ENTRIES_AFTER.get(event) as readonly Append[];
 }
 
 function inOrder(appends: readonly Append[], order: ActorOrder): Append[] {
   return appends.toSorted((a, b) => a.op.time - b.op.time || order(a.actor, b.actor) || a.dot - b.dot);
 }
 
-// The reference implementation (reference-type.ts).
+// The reference implementation: a simple state-based CRDT, with which the simulator also compares the real log.
 
 interface LogState {
   readonly entries: readonly Dotted<Content>[];
@@ -128,7 +143,7 @@ const reference: ReferenceType<LogOp, LogState> = {
     ),
 };
 
-// Operations through the handles of a store, for simulated clusters.
+// Operations through the public API of a store, for simulated clusters.
 
 /** The cap that most appends declare. */
 const USUAL_CAP = 3;
@@ -146,14 +161,16 @@ function performRandom(scene: Scene, key: string): RecordedOp<LogOp>[] {
   return allows('append') ? [{ op: appendAtRandom(scene, key) }] : [];
 }
 
+/** Appends an entry with a random time and cap. Returns the operation with the values that the store really used. */
 function appendAtRandom({ store, random, inspector, now, unique }: Scene, key: string): LogOp {
   const value = unique();
-  // The store's clock can be wrong, and it refuses times that are far ahead of it.
+  // Limit the entry's time by the store's own clock, which may be wrong: the store refuses times far in its future.
   const latest = inspector.wall(store) + 20;
   const at = random.chance(40) ? undefined : Math.min(now + random.between(-60, 20), latest);
   const wantedCap = random.chance(85) ? USUAL_CAP : random.pick([2, 5, undefined]);
   const existingCap = inspector.cap(store, key);
   const append = (cap: number | undefined): void => store.log(key, logOptions(cap)).append(value, { at });
+  // If the log already has another cap, this checks that `wantedCap` is refused, and returns undefined.
   const declaredCap = checkedSetting(wantedCap, existingCap, append);
   append(declaredCap);
   const lift = inspector.lift(store, key);
@@ -177,7 +194,7 @@ const onStore: OnStore<LogOp> = {
   performRandom,
 };
 
-// Operations on a bare state, for the laws.
+// Operations on the CRDT state without a store, for the property tests in laws.ts.
 
 function draw(random: Random): LogOp {
   if (random.chance(20)) return { kind: 'clear' };

@@ -18,16 +18,17 @@ import { flagSubject } from './flag.js';
 import { registerSubject } from './register.js';
 import { setSubject } from './set.js';
 
+/** The model and test adapter (`Subject`) for each type that a field can have. */
 const FIELD_SUBJECTS: Readonly<Record<string, Subject<unknown>>> = {
   counter: counterSubject,
   register: registerSubject,
   set: setSubject,
   flag: flagSubject,
 };
-/** The types of fields, in the order in which a live one is shown. */
+/** If a field exists with several types, readers see the type that comes first in this list. */
 const PRECEDENCE = ['register', 'counter', 'set', 'flag'];
 
-/** The model's operations for removing a field. */
+/** By the type of a cell: the operation that removes it. */
 const REMOVALS: Readonly<Record<string, unknown>> = {
   counter: { kind: 'reset' },
   register: { kind: 'delete' },
@@ -48,6 +49,7 @@ function valueOf(cells: ReadonlyMap<string, unknown>): Record<string, unknown> {
     const { kind, field, element } = parseCellName(cell);
     const types = fields.get(field) ?? new Map<string, unknown>();
     fields.set(field, types);
+    // A register's value is the list of its concurrent writes, winner first. A set has a boolean cell per element.
     if (kind === 'counter' && (value as CounterValue).live) types.set(kind, (value as CounterValue).value);
     else if (kind === 'register' && (value as unknown[]).length > 0) types.set(kind, (value as unknown[])[0]);
     else if (kind === 'flag' && value === true) types.set(kind, true);
@@ -61,7 +63,7 @@ function valueOf(cells: ReadonlyMap<string, unknown>): Record<string, unknown> {
   return Object.fromEntries(shown.sort(byName));
 }
 
-/** The live cells of a map, in the order in which they are cleared. */
+/** The names of a map's cells that are not tombstones, in the order in which a clear removes them. */
 function liveCells(store: Engine, key: string): string[] {
   const { replica } = store;
   const { cells, containers } = replica;
@@ -76,19 +78,19 @@ function liveCells(store: Engine, key: string): string[] {
   return namesBelow(root);
 }
 
-/** The operations that a clear performs, in order. Must be called before it, because it reads the live cells. */
+/** The operations that a clear will perform, in order. Call it before the clear, while the cells are still live. */
 function removalsOfClear(store: Engine, key: string): RecordedOp<unknown>[] {
   return liveCells(store, key).map((element) => ({ element, op: REMOVALS[parseCellName(element).kind] }));
 }
 
-/** The same for the removal of one field. The store removes its types in the order of their precedence. */
+/** The operations that deleting one field will perform. The store removes the field's types in PRECEDENCE order. */
 function removalsOfField(store: Engine, key: string, field: string): RecordedOp<unknown>[] {
   const rankOf = ({ element }: RecordedOp<unknown>): number => PRECEDENCE.indexOf(parseCellName(element).kind);
   const removals = removalsOfClear(store, key).filter(({ element }) => parseCellName(element).field === field);
   return removals.sort((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** Checks that operations of another type than the field's are refused. */
+/** Checks that `work`, which writes to the field as the wrong type, fails with TYPE_CONFLICT. */
 function checkRefused(map: MapHandle, field: string, work: () => void): void {
   const own = map.type(field);
   try {
@@ -100,6 +102,7 @@ function checkRefused(map: MapHandle, field: string, work: () => void): void {
   throw new CheckFailed(`type: ${map.key}[${field}] is a ${own} and was written as another type`);
 }
 
+/** Clears the map, deletes a field or changes a field, at random. Returns the operations for the model. */
 function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[] {
   const { store, random, elements, allows } = scene;
   const map = store.map(key);
@@ -118,7 +121,7 @@ function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[
   return changeField(scene, map, field);
 }
 
-/** Changes a field. Sometimes it tries another type than that of the field, which must be refused. */
+/** Makes a random change to a field. Sometimes uses the wrong type on purpose, to check that the store refuses it. */
 function changeField(scene: Scene, map: MapHandle, field: string): RecordedOp<unknown>[] {
   const { random, allows } = scene;
   const existingType = map.type(field);
@@ -137,8 +140,9 @@ function changeField(scene: Scene, map: MapHandle, field: string): RecordedOp<un
 
 /** A change of a field that was drawn, but not performed yet. */
 interface Change {
-  /** One of the subject's `kinds`. */
+  /** The kind of operation, from `onStore.kinds`. A simulation can disable each kind. */
   readonly kind: string;
+  /** The name of the changed cell, such as "counter age". */
   readonly cell: string;
   /** Performs the operation. */
   readonly work: () => void;
@@ -168,8 +172,9 @@ const CHANGES: Readonly<Record<string, (scene: Scene, map: MapHandle, field: str
   },
 };
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<unknown> = {
+  // Empty, because the simulator uses `performRandom` instead.
   perform() {},
   value(store, key) {
     const map = store.map(key);
@@ -189,7 +194,7 @@ const onStore: OnStore<unknown> = {
 /** Describes the type to the tests (subject.ts). */
 export const mapSubject: Subject<unknown> = {
   crdt: type.map,
-  // A map has no state of its own.
+  // These are stubs, because a map has no CRDT state of its own. Maps are tested through `onStore`.
   draw: () => undefined,
   perform: () => undefined,
   value: () => undefined,

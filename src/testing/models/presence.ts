@@ -1,7 +1,9 @@
 /**
- * Model of one member of a presence. Each incarnation (one run of a node) has the sessions that it has added and not
- * removed. A *sweep* cleans up after ended incarnations: it removes their sessions, as far as its author had seen them.
- * Readers see the sessions of all incarnations that are not hidden because their node is down.
+ * Model of one member of a presence, the data type that tracks which users (*members*) are online. A member is online
+ * through *sessions*. Each session belongs to the *incarnation* (one run of a node) at which it joined; `event.actor`
+ * identifies that incarnation. Readers do not see the sessions of an incarnation that is down.
+ *
+ * A *sweep* cleans up after ended incarnations. It removes their sessions, as far as its author had seen them.
  *
  * Example: the member "ann" has a session at `us` and one at `eu`. `eu` crashes and restarts, and `us` sweeps. Only the
  * session at `us` is left.
@@ -17,9 +19,9 @@ import { type ActorOrder, type Event, sees } from './event.js';
 export type PresenceOp =
   | { readonly kind: 'join'; readonly session: string; readonly meta: number }
   | { readonly kind: 'leave'; readonly session: string }
-  /** All sessions of the incarnation. */
+  /** Removes all sessions of the author's incarnation. */
   | { readonly kind: 'leave all' }
-  /** Removes all sessions of the incarnations that have a session in `gone`; without it, those of all others. */
+  /** Sweeps each incarnation that owns a session named in `gone`. Without `gone`, sweeps all but the author. */
   | { readonly kind: 'sweep'; readonly gone?: readonly string[] };
 
 type Session = readonly [name: string, meta: unknown];
@@ -45,7 +47,11 @@ function sessionsAfter(sessions: readonly Session[], op: PresenceOp): readonly S
   return op.kind === 'leave' ? others : [...others, [op.session, op.meta] as const].sort(byName);
 }
 
-/** The sessions that remain after the operations of one incarnation. */
+/**
+ * Replays the operations of one incarnation, and returns its remaining sessions.
+ * @param own the operations of that incarnation, oldest first
+ * @param events the operations of all incarnations, which include the sweeps
+ */
 function remainingSessions(
   own: readonly Event<PresenceOp>[],
   events: readonly Event<PresenceOp>[],
@@ -55,7 +61,7 @@ function remainingSessions(
   if (sweeps.some((sweep) => sees(sweep, last))) return [];
   let sessions: readonly Session[] = [];
   for (const [i, event] of own.entries()) {
-    // The incarnation has learnt of a sweep between two of its operations, and continues without its sessions.
+    // If a sweep happened causally between `previous` and `event`, then `event` started from an empty list of sessions.
     const previous = own[i - 1];
     if (previous !== undefined && sweeps.some((sweep) => sees(sweep, previous) && sees(event, sweep))) sessions = [];
     sessions = sessionsAfter(sessions, event.op);
@@ -70,7 +76,9 @@ function byIncarnation(events: readonly Event<PresenceOp>[]): Map<number, Event<
   return processes;
 }
 
-/** For each incarnation with sessions, sorted, its sessions and their metadata. */
+/**
+ * The expected value of a member: one list of sessions for each visible incarnation that has any, sorted by `order`.
+ */
 function presenceModel(
   events: readonly Event<PresenceOp>[],
   order: ActorOrder,
@@ -84,8 +92,8 @@ function presenceModel(
 }
 
 /**
- * Whether the member has a session, even a hidden one. If several incarnations have written as one actor, only the
- * sessions of the last one count.
+ * Whether the member has a session, even a hidden one. A restarted node can keep its identity as a writer (its actor,
+ * see `actorOf`), and then overwrites its earlier sessions. So only the last incarnation of each actor counts.
  */
 function elementExists(events: readonly Event<PresenceOp>[], actorOf: (process: number) => number): boolean {
   const last = new Map<number, Event<PresenceOp>>();
@@ -97,7 +105,7 @@ function elementExists(events: readonly Event<PresenceOp>[], actorOf: (process: 
   return [...last.values()].some(({ actor }) => remainingSessions(processes.get(actor) ?? [], events).length > 0);
 }
 
-/** The value of a real state, in the form of `presenceModel`. */
+/** Reads the real CRDT state, a linked list with one slot per actor, into the format of `presenceModel`. */
 function visibleSessions(slots: Slots, head: number): (readonly Session[])[] {
   const found: number[] = [];
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
@@ -113,9 +121,9 @@ function sessionsAt(slots: Slots, slot: number): Session[] {
   return sessions;
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<PresenceOp> = {
-  // `perform` always uses the same member.
+  // An operation does not name a member, so apply it to the fixed member "m".
   perform(store, key, op) {
     if (op.kind === 'join') store.presence(key).join('m', op.meta, op.session);
     else if (op.kind === 'leave') store.presence(key).leave('m', op.session);
@@ -123,6 +131,7 @@ const onStore: OnStore<PresenceOp> = {
   },
   value: (store, key, expected) => readMembers(store, key, (expected as readonly unknown[]).length),
   deletionOps: removalsOfClear,
+  // Not used: the simulator calls `elementExists` instead.
   exists: () => false,
   elementExists,
   combineElements: shownMembers,
@@ -137,7 +146,10 @@ const onStore: OnStore<PresenceOp> = {
   },
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const presenceSubject: Subject<PresenceOp> = {
   crdt: type.presence,
   draw(random) {
@@ -156,6 +168,7 @@ export const presenceSubject: Subject<PresenceOp> = {
   value: visibleSessions,
   model: presenceModel,
   onStore,
+  // The reference implementation keeps one entry per incarnation, with all sessions of that incarnation.
   reference: observedRemoveReference<PresenceOp, readonly Session[]>(
     (dots, op, id) => {
       const own = dots.find(({ process }) => process === id.process);
@@ -176,7 +189,7 @@ function namesOf(sessions: readonly Session[]): string[] {
   return sessions.map(([name]) => name);
 }
 
-/** Each member with its metadata, according to the model: that of the last session of the last incarnation. */
+/** The expected members, sorted by name. Each shows the metadata of the last session of its last incarnation. */
 function shownMembers(members: ReadonlyMap<string, unknown>): [member: string, meta: unknown][] {
   const shown = [...members].flatMap(([member, incarnations]): [string, unknown][] => {
     const [, meta] = (incarnations as Session[][]).at(-1)?.at(-1) ?? [];
@@ -185,10 +198,10 @@ function shownMembers(members: ReadonlyMap<string, unknown>): [member: string, m
   return shown.sort(byName);
 }
 
-/** The same as a reader of the store sees it, or a text that describes a fault. */
+/** Reads the actual members in the format of `shownMembers`. Returns an error text if the read methods disagree. */
 function readMembers(store: Engine, key: string, expectedCount: number): unknown {
   const presence = store.presence(key);
-  // Must run before any other read of the members.
+  // Call `count` first. Another read could refresh the cached list of visible members, and so mask a stale count.
   const count = presence.count();
   if (count !== expectedCount) return `${count} members`;
   const all = presence.members({ limit: Number.POSITIVE_INFINITY });
@@ -203,7 +216,7 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
   const presence = store.presence(key);
   const element = `m${random.below(elements)}`;
   const dice = random.below(100);
-  // Sessions belong to one incarnation.
+  // Include the incarnation in the name, so that no two incarnations share a session name.
   const session = `${store.replica.node} ${store.replica.incarnation} ${random.below(2)}`;
   if (dice < 7 && allows('clear')) {
     const removed = removalsOfClear(store, key);
@@ -220,7 +233,7 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
   return [{ op: { kind: 'join', session, meta }, element }];
 }
 
-/** A slot has the sessions of one actor in the cell of one member. */
+/** Locates the sessions that one actor has for one member: `cell` stores the member, and `slot` is the actor's part. */
 interface MemberSlot {
   readonly member: string;
   readonly cell: number;
@@ -240,14 +253,20 @@ function hasSessions(slots: Slots, slot: number): boolean {
   return slots.value(slot) !== 0;
 }
 
-/** A clear removes only the sessions of this incarnation, not those of an earlier one with the same actor. */
+/**
+ * The operations that a clear will perform. It removes only the sessions of this incarnation. A slot with a dot up to
+ * `actors.since(self)` was written by an earlier incarnation of the same actor, and stays.
+ */
 function removalsOfClear(store: Engine, key: string): RecordedOp<PresenceOp>[] {
   const { slots, self, actors } = store.replica;
   const isOwn = ({ slot }: MemberSlot): boolean => slots.actor(slot) === self && slots.dot(slot) > actors.since(self);
   return [...liveSlots(store, key)].filter(isOwn).map(({ member }) => ({ op: { kind: 'leave all' }, element: member }));
 }
 
-/** Describes the sweeps of the store's background work, by comparing the sessions before and after it. */
+/**
+ * Called before the store's background work, to remember the current sessions. The returned function is called
+ * afterwards with the sequence number (`dot`) of each write, and reconstructs the sweep from the missing sessions.
+ */
 function describeBackgroundOp(store: Engine, key: string): (dot: number) => RecordedOp<PresenceOp> | undefined {
   const { slots, self, cells } = store.replica;
   const slotOf = (cell: number, actor: number): number => slots.find(cells.head(cell), actor);
@@ -258,7 +277,7 @@ function describeBackgroundOp(store: Engine, key: string): (dot: number) => Reco
     sessions: namesOf(sessionsAt(slots, slot)),
   }));
   return (dot) => {
-    // A dot changes one cell, so all of these belong to one member.
+    // One write changes only one cell, so all entries of `changed` belong to the same member.
     const changed = before.filter(({ cell }) => slots.dot(slotOf(cell, self)) === dot);
     const [first] = changed;
     if (first === undefined) return undefined;

@@ -1,7 +1,7 @@
 /**
- * Model of the type `quantiles`. It sorts the values that no clear has removed (sketch.ts), and picks
- * the exact quantile. It then rounds that value as the sketch does, to the representative of its bucket
- * (crdt/ddsketch.ts).
+ * Model of the type `quantiles`, a DDSketch. The model sorts all values that no clear has removed, and picks the exact
+ * quantile. The real sketch only counts values per bucket, so the model then rounds its result in the same way: `keyOf`
+ * finds the bucket of a value, and `valueOf` returns the value that represents the bucket.
  */
 import { keyOf, valueOf } from '../../crdt/ddsketch.js';
 import * as type from '../../crdt/quantiles.js';
@@ -15,10 +15,10 @@ export type QuantilesOp =
   { readonly kind: 'measure'; readonly value: number; readonly n: number } | { readonly kind: 'clear' };
 
 /** The quantiles that are compared. */
-const SHARES = [0, 0.25, 0.5, 0.9, 1];
+const QUANTILES = [0, 0.25, 0.5, 0.9, 1];
 
 export interface QuantilesValue extends Partial<type.Summary> {
-  /** The value at each of SHARES; empty if nothing was added. */
+  /** The value at each of QUANTILES; empty if nothing was added. */
   readonly shown: readonly number[];
 }
 
@@ -26,26 +26,26 @@ function quantilesOf(
   writes: readonly Event<Extract<QuantilesOp, { kind: 'measure' }>>[],
   order: ActorOrder,
 ): QuantilesValue {
-  const added = byActor(writes, order);
-  const values = added
+  const writesByActor = byActor(writes, order);
+  const values = writesByActor
     .flat()
     .flatMap(({ op }) => Array.from({ length: op.n }, () => op.value))
     .sort((a, b) => a - b);
   const [min, max] = [values[0], values.at(-1)];
   if (min === undefined || max === undefined) return { shown: [] };
   // Adds in the order of the real type, actor by actor, because floating-point sums depend on the order.
-  const sums = added.map((own) => own.reduce((sum, { op }) => sum + op.value * op.n, 0));
-  const shown = SHARES.map((share) => {
-    const rank = Math.floor(share * (values.length - 1));
+  const sums = writesByActor.map((own) => own.reduce((sum, { op }) => sum + op.value * op.n, 0));
+  const shown = QUANTILES.map((quantile) => {
+    const rank = Math.floor(quantile * (values.length - 1));
     const exact = values[rank] as number;
-    // The sketch knows its minimum and maximum exactly.
+    // Do not round the minimum and the maximum, because the sketch stores them exactly.
     if (rank === 0 || rank === values.length - 1) return exact;
     return Math.min(max, Math.max(min, valueOf(keyOf(exact))));
   });
   return { count: values.length, sum: sums.reduce((sum, own) => sum + own, 0), min, max, shown };
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<QuantilesOp> = {
   perform(store, key, op) {
     if (op.kind === 'clear') store.quantiles(key).clear();
@@ -53,14 +53,17 @@ const onStore: OnStore<QuantilesOp> = {
   },
   value: (store, key): QuantilesValue => ({
     ...store.quantiles(key).summary(),
-    shown: store.quantiles(key).quantiles(SHARES) ?? [],
+    shown: store.quantiles(key).quantiles(QUANTILES) ?? [],
   }),
   deletionOps: () => [{ op: { kind: 'clear' } }],
   exists: (value) => (value as QuantilesValue).shown.length > 0,
   kinds: ['measure', 'clear'],
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const quantilesSubject: Subject<QuantilesOp> = {
   crdt: type.quantiles,
   draw: (random) =>
@@ -77,8 +80,9 @@ export const quantilesSubject: Subject<QuantilesOp> = {
   },
   value: (slots, head): QuantilesValue => ({
     ...type.summary(slots, head),
-    shown: type.valuesAt(slots, head, SHARES) ?? [],
+    shown: type.valuesAt(slots, head, QUANTILES) ?? [],
   }),
+  // 'own': each actor writes to its own part of the sketch. A clear removes the parts that it has seen, as a whole.
   model: (events, order) => quantilesOf(remainingWrites(events, order, 'own'), order),
   onStore,
   reference: sketchReference<QuantilesOp>(quantilesOf, 'own'),

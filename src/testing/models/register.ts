@@ -1,10 +1,11 @@
 /**
- * Model of the register. A write or a delete replaces all writes that its author had seen. Of the remaining ones, the
- * one with the largest (time, actor) is shown.
+ * Model of the register: computes its correct value from the operations (*events*) that a replica has received. A write
+ * or delete replaces all writes that its author (*actor*) had seen. Among the remaining, concurrent writes, the write
+ * with the largest (time, actor) wins.
  *
- * An increment is added to the write that its author saw. For that, each actor that increments keeps a *copy* of the
- * write, with the sum of its own increments. Example: `us` writes 10, and then `eu` adds 2 and `ap` adds 3. The
- * register has the write and two copies, and shows 15.
+ * An increment applies to the winning write that its author saw. The author keeps a *copy* of that write, with the sum
+ * of its own increments. A write and its copies have the same `time`. Example: `us` writes 10, and then `eu` adds 2 and
+ * `ap` adds 3. The register has the write and two copies, and shows 15.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
@@ -29,7 +30,7 @@ export type RegisterOp =
   | { readonly kind: 'delete' }
   | { readonly kind: 'increment'; readonly n: number };
 
-/** A write, or the copy of one that another actor has incremented. */
+/** The state of one actor: its own write, or its copy of another actor's write that it has incremented. */
 interface Entry {
   readonly actor: number;
   readonly time: number;
@@ -40,7 +41,9 @@ interface Entry {
   readonly sum: number;
 }
 
-/** Caches the entry that each increment has made. It depends only on the events that the author had seen. */
+/**
+ * Caches the entry that each increment produced. This is safe because it depends only on the increment's causal past.
+ */
 const INCREMENTED = new WeakMap<Event<RegisterOp>, Entry>();
 
 /** All concurrent values, starting with the shown one. */
@@ -48,17 +51,22 @@ export function registerModel(events: readonly Event<RegisterOp>[], order: Actor
   return shownValues(entriesOf(events, order), order);
 }
 
-/** The entries that are left of these events. An increment replaces only the entry of its own actor. */
+/**
+ * Returns the surviving entries, at most one per actor. An event survives if no write or delete has seen it, and if it
+ * is the last event of its actor.
+ */
 function entriesOf(events: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
   const writesAndDeletes = events.filter(({ op }) => op.kind !== 'increment');
   const isLastOfActor = ({ actor, dot }: Event<RegisterOp>): boolean =>
     !events.some((other) => other.actor === actor && other.dot > dot);
-  const left = unobserved(events, writesAndDeletes).filter(isLastOfActor);
-  return left.flatMap((event) => {
+  const surviving = unobserved(events, writesAndDeletes).filter(isLastOfActor);
+  return surviving.flatMap((event) => {
     const { actor, op } = event;
     if (op.kind === 'delete') return [];
     if (op.kind === 'set') return [{ actor, until: NEVER, ...op, isCopy: false, sum: 0 }];
-    const entry = INCREMENTED.get(event) ?? incremented(entriesOf(seenBy(event, events), order), actor, op.n, order);
+    // An increment: reconstruct the entries that its author saw, and apply it to them.
+    const entry =
+      INCREMENTED.get(event) ?? entryAfterIncrement(entriesOf(seenBy(event, events), order), actor, op.n, order);
     INCREMENTED.set(event, entry);
     return [entry];
   });
@@ -67,8 +75,8 @@ function entriesOf(events: readonly Event<RegisterOp>[], order: ActorOrder): Ent
 /** The imaginary write of 0 to which increments of an empty register are added. */
 const ZERO_WRITE = { time: FIRST_TIMESTAMP, value: 0, until: NEVER };
 
-/** The entry of an actor after an increment. */
-function incremented(before: readonly Entry[], actor: number, n: number, order: ActorOrder): Entry {
+/** Adds `n` to the actor's entry for the winning write in `before`. If the actor has none, it copies that write. */
+function entryAfterIncrement(before: readonly Entry[], actor: number, n: number, order: ActorOrder): Entry {
   const winner = winnerFirst(before, order)[0] ?? ZERO_WRITE;
   const own = before.find((entry) => entry.actor === actor && entry.time === winner.time);
   return own === undefined ? { ...winner, actor, isCopy: true, sum: n } : { ...own, sum: own.sum + n };
@@ -79,7 +87,10 @@ function winnerFirst(entries: readonly Entry[], order: ActorOrder): Entry[] {
   return entries.toSorted((a, b) => b.time - a.time || Number(a.isCopy) - Number(b.isCopy) || order(b.actor, a.actor));
 }
 
-/** One value for each write, with all its increments. A copy stands for its write only if the write was deleted. */
+/**
+ * Returns one value per write, winner first, with the increments of all its copies added. Copies sort directly after
+ * their write and are skipped. If the write itself was deleted, its first copy takes its place.
+ */
 function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
   const sumOf = (time: number): number =>
     entries.reduce((sum, entry) => sum + (entry.time === time ? entry.sum : 0), 0);
@@ -88,13 +99,13 @@ function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
     .map(({ value, time }) => (typeof value === 'number' ? value + sumOf(time) : value));
 }
 
-/** Of concurrent writes the latest expiry counts, and a write without one does not expire. */
+/** When the register expires: at the latest expiry among its concurrent writes. A write without expiry has NEVER. */
 function registerUntil(events: readonly Event<RegisterOp>[]): number {
   const anyOrder: ActorOrder = () => 0;
   return Math.max(0, ...entriesOf(events, anyOrder).map(({ until }) => until));
 }
 
-/** Calls a random method of the register. If the drawn one is not possible, it tries the following ones. */
+/** Deletes, increments or sets the register, at random. Returns the operations for the model. */
 function performRandom(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
   const { store, random, allows } = scene;
   const register = store.register<Value>(key);
@@ -111,7 +122,7 @@ function incrementAtRandom({ store, random }: Scene, key: string): RecordedOp<Re
   const op = { kind: 'increment', n: random.between(-2, 5) } as const;
   const dotBefore = store.dot;
   store.register<Value>(key).increment(op.n);
-  // The store deletes an expired value first, which takes a further dot.
+  // `store.dot` counts the local operations. An extra operation means that the store first deleted an expired value.
   const hadExpired = store.dot - dotBefore !== 1;
   return hadExpired ? [{ op: { kind: 'delete' } }, { op }] : [{ op }];
 }
@@ -129,7 +140,10 @@ function setAtRandom({ store, random, allows, unique }: Scene, key: string): Reg
   return { kind: 'set', time: clock.last, value, until };
 }
 
-/** An entry of the reference implementation (reference-type.ts), which ignores expiry. Its dot names the actor. */
+/**
+ * An entry of the reference implementation, a simple state-based CRDT with which the simulator also compares the real
+ * register. It ignores expiry, and takes the actor from the `Dotted` wrapper of the entry.
+ */
 type ReferenceEntry = Omit<Entry, 'actor' | 'until'>;
 
 function asEntries(dots: readonly Dotted<ReferenceEntry>[]): Entry[] {
@@ -140,14 +154,14 @@ const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
   (dots, op, id, order) => {
     if (op.kind === 'delete') return [];
     if (op.kind === 'set') return [{ ...id, value: { time: op.time, value: op.value, isCopy: false, sum: 0 } }];
-    const { time, value, isCopy, sum } = incremented(asEntries(dots), id.process, op.n, order);
+    const { time, value, isCopy, sum } = entryAfterIncrement(asEntries(dots), id.process, op.n, order);
     const ofOthers = dots.filter(({ process }) => process !== id.process);
     return [...ofOthers, { ...id, value: { time, value, isCopy, sum } }];
   },
   (dots, order) => shownValues(asEntries(dots), order),
 );
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<RegisterOp> = {
   perform(store, key, op) {
     if (op.kind === 'set') store.register(key).set(op.value);
@@ -160,12 +174,15 @@ const onStore: OnStore<RegisterOp> = {
   expiresAt: registerUntil,
   kinds: ['assign', 'remove', 'expire', 'increment'],
   performRandom,
-  /** The background work of a store removes expired keys. */
+  /** If the store's background work has written to this key at `dot`, it has deleted an expired value. */
   describeBackgroundOp: (store, key) => (dot) =>
     lastOwnDot(store, type.register.tag, key) === dot ? { op: { kind: 'delete' } } : undefined,
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const registerSubject: Subject<RegisterOp> = {
   crdt: type.register,
   draw(random) {

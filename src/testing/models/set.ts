@@ -1,6 +1,6 @@
 /**
- * Model of one element of a set. Each operation replaces those that its author had seen, and the element is present if
- * an add is left. Example: `us` removes the element while `eu` adds it again. It stays.
+ * Model of one element of an add-wins set. Each operation replaces the operations that its author had seen. The element
+ * is present if an `add` remains. Example: `us` removes the element while `eu` concurrently adds it again. It stays.
  */
 import * as type from '../../crdt/set.js';
 import { NO_SLOT } from '../../crdt/slots.js';
@@ -18,9 +18,9 @@ export function elementModel(events: readonly Event<SetOp>[]): boolean {
   return unobserved(events, events).some(({ op }) => op.kind === 'add');
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<SetOp> = {
-  // `perform` always uses the same element.
+  // An operation does not name an element, so apply it to the fixed element "e".
   perform(store, key, op) {
     if (op.kind === 'add') store.set(key).add('e');
     else store.set(key).delete('e');
@@ -53,7 +53,10 @@ const onStore: OnStore<SetOp> = {
   },
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const setSubject: Subject<SetOp> = {
   crdt: type.set,
   draw: (random) => ({ kind: random.chance(60) ? 'add' : 'remove' }),
@@ -64,12 +67,14 @@ export const setSubject: Subject<SetOp> = {
   value: (slots, head) => type.set.isLive(slots, head),
   model: elementModel,
   onStore,
+  // The reference implementation keeps a list of the surviving adds. Each operation replaces the whole list.
   reference: observedRemoveReference<SetOp, true>(
     (_dots, op, id) => (op.kind === 'add' ? [{ ...id, value: true }] : []),
     (dots) => dots.length > 0,
   ),
 };
 
+/** The operations that a clear will perform: one removal per element. Call it before the clear. */
 function removalsOfClear(store: Engine, key: string): RecordedOp<SetOp>[] {
   return store
     .set(key)

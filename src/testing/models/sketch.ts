@@ -1,8 +1,14 @@
 /**
- * Model of the deletion of sketches and docs. Each write belongs to a *run*, which is named after its first write. A
- * write continues a run that its author had seen and not seen cleared: its own, or in a *shared* sketch that of the
- * first actor by name. If there is none, it begins a run. A clear removes the runs whose first write it has seen. A doc
- * is shared too, but an actor stays with the run that it has *joined*.
+ * Model of the deletion of sketches (`unique`, `top`, `quantiles`) and Yjs docs. These types cannot remove single
+ * writes, so a clear removes whole groups of writes, called *runs*. A run is identified by its first write. A clear
+ * that has seen the first write removes the entire run, including writes that are concurrent with the clear.
+ *
+ * A write continues one of the runs that exist in the replica of its author (*actor*). If there is no suitable run, it
+ * starts a new run. The parameter `runs` selects the rule:
+ *
+ *   own     continue the run that the author itself has started (`top`, `quantiles`)
+ *   shared  continue the run of the actor that sorts first (`unique`)
+ *   joined  continue the run to which the author has already written; otherwise like `shared` (`doc`)
  *
  * Example: `us` and `eu` clear a key at the same time, and then add one value each. Both values begin new runs, and
  * stay. A value that `ap` adds to an old run, before it has seen either clear, is lost.
@@ -28,19 +34,21 @@ export function remainingWrites<O extends Op>(
   order: ActorOrder,
   runs: Runs | 'joined',
 ): Event<Write<O>>[] {
+  // Finds the run of a write, by repeating its author's choice among the runs that the author had seen.
   const firstWriteOf = (write: Event<O>): Event<Op> => {
     if (!FIRST_WRITES.has(write)) {
       const seen = uncleared(seenBy(write, events));
-      const own = runs === 'joined' ? seen.filter(({ actor }) => order(actor, write.actor) === 0) : [];
+      const ownWrites = runs === 'joined' ? seen.filter(({ actor }) => order(actor, write.actor) === 0) : [];
       const firstWrites = seen.filter((earlier) => firstWriteOf(earlier) === earlier);
-      const joined = firstWrites.find((first) => own.some((earlier) => firstWriteOf(earlier) === first));
+      const joinedRun = firstWrites.find((first) => ownWrites.some((earlier) => firstWriteOf(earlier) === first));
       FIRST_WRITES.set(
         write,
-        joined ?? runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, runs) ?? write,
+        joinedRun ?? runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, runs) ?? write,
       );
     }
     return FIRST_WRITES.get(write) as Event<Op>;
   };
+  // A write survives if no clear has seen either the write itself or the first write of its run.
   const writes = uncleared(events);
   return writes.filter((write) => writes.includes(firstWriteOf(write) as Event<O>)) as Event<Write<O>>[];
 }
@@ -53,6 +61,7 @@ function uncleared<O extends Op>(events: readonly Event<O>[]): Event<O>[] {
   );
 }
 
+/** Chooses the run for a write by `author`. Returns the run's first write, or undefined if a new run must start. */
 function runToContinue<T>(
   firstWrites: readonly T[],
   actorOf: (write: T) => number,
@@ -65,13 +74,14 @@ function runToContinue<T>(
 }
 
 interface State<O> {
+  /** The first write of each surviving run. */
   readonly firstWrites: readonly Dotted<O>[];
-  /** The writes of these runs. */
+  /** All writes of the surviving runs. `run` is the id of the run's first write. */
   readonly writes: readonly (Dotted<O> & { readonly run: OpId })[];
 }
 
 /**
- * Creates the reference implementation (reference-type.ts) of a sketch.
+ * Creates a simple state-based CRDT with the same rules, with which the simulator compares the real sketch.
  * @param valueOf computes the value from the writes that remain
  */
 export function sketchReference<O extends Op>(
@@ -91,6 +101,7 @@ export function sketchReference<O extends Op>(
       };
     },
     merge(one, two, seenByOne, seenByTwo) {
+      // Observed-remove merge: a run is dropped if one side has seen its first write, but no longer has it.
       const firstWrites = mergeDotted(one.firstWrites, two.firstWrites, seenByOne, seenByTwo);
       const all = [...one.writes, ...two.writes.filter((write) => !has(one.writes, write))];
       return { firstWrites, writes: all.filter(({ run }) => has(firstWrites, run)) };

@@ -21,17 +21,17 @@ export type SortedOp =
 /** The member's score; undefined if it does not exist. */
 export function memberModel(events: readonly Event<SortedOp>[], order: ActorOrder): number | undefined {
   const cancelling = events.filter(({ op }) => op.kind !== 'increment');
-  const left = unobserved(events, cancelling).filter(({ op }) => op.kind !== 'remove');
-  if (left.length === 0) return undefined;
-  const sets = left.flatMap(({ actor, op }) => (op.kind === 'set' ? [{ actor, ...op }] : []));
+  const surviving = unobserved(events, cancelling).filter(({ op }) => op.kind !== 'remove');
+  if (surviving.length === 0) return undefined;
+  const sets = surviving.flatMap(({ actor, op }) => (op.kind === 'set' ? [{ actor, ...op }] : []));
   const winner = sets.sort((a, b) => a.time - b.time || order(a.actor, b.actor)).at(-1);
-  const added = left.reduce((sum, { op }) => sum + (op.kind === 'increment' ? op.n : 0), 0);
+  const added = surviving.reduce((sum, { op }) => sum + (op.kind === 'increment' ? op.n : 0), 0);
   return (winner?.score ?? 0) + added;
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<SortedOp> = {
-  // `perform` always uses the same member.
+  // An operation does not name a member, so apply it to the fixed member "m".
   perform(store, key, op) {
     const sorted = store.sorted(key);
     if (op.kind === 'set') sorted.set('m', op.score);
@@ -48,15 +48,19 @@ const onStore: OnStore<SortedOp> = {
   },
   deletionOps: removalsOfClear,
   exists: (members) => (members as unknown[]).length > 0,
+  // The existing members, sorted by score and then by name.
   combineElements: (members) =>
     [...members]
       .filter((entry): entry is [string, number] => entry[1] !== undefined)
-      .sort(([a, one], [b, other]) => one - other || (a < b ? -1 : 1)),
+      .sort(([nameA, scoreA], [nameB, scoreB]) => scoreA - scoreB || (nameA < nameB ? -1 : 1)),
   kinds: ['set', 'increment', 'remove', 'clear'],
   performRandom,
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const sortedSubject: Subject<SortedOp> = {
   crdt: type.sorted,
   draw(random) {
@@ -73,6 +77,7 @@ export const sortedSubject: Subject<SortedOp> = {
   value: (slots, head) => (type.sorted.isLive(slots, head) ? type.score(slots, head) : undefined),
   model: memberModel,
   onStore,
+  // The reference implementation keeps a list of the surviving operations. `set` and `remove` replace the whole list.
   reference: observedRemoveReference<SortedOp, SortedOp>(
     (dots, op, id) => {
       if (op.kind === 'increment') return [...dots, { ...id, value: op }];
@@ -80,15 +85,18 @@ export const sortedSubject: Subject<SortedOp> = {
     },
     (dots, order) => {
       if (dots.length === 0) return undefined;
-      const times = dots.flatMap(({ process, value }) => (value.kind === 'set' ? [{ process, ...value }] : []));
-      const last = times.sort((a, b) => b.time - a.time || order(b.process, a.process))[0];
+      const sets = dots.flatMap(({ process, value }) => (value.kind === 'set' ? [{ process, ...value }] : []));
+      const winner = sets.sort((a, b) => b.time - a.time || order(b.process, a.process))[0];
       const added = dots.reduce((sum, { value }) => sum + (value.kind === 'increment' ? value.n : 0), 0);
-      return (last?.score ?? 0) + added;
+      return (winner?.score ?? 0) + added;
     },
   ),
 };
 
-/** Calls a random method of the sorted set. If the drawn one is not allowed, it tries the following ones. */
+/**
+ * Calls a random method of the sorted set, and returns its operations for the model. `dice` selects the method. If this
+ * simulation has disabled that method, control falls through to the next method.
+ */
 function performRandom({ store, random, elements, allows }: Scene, key: string): readonly RecordedOp<SortedOp>[] {
   const sorted = store.sorted(key);
   const element = `m${random.below(elements)}`;
@@ -113,6 +121,7 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
   return [{ op: { kind: 'increment', n }, element }];
 }
 
+/** The operations that a clear will perform: one removal per member. Call it before the clear. */
 function removalsOfClear(store: Engine, key: string): RecordedOp<SortedOp>[] {
   return liveElements(store, type.sorted, key).map((element) => ({ op: { kind: 'remove' }, element }));
 }

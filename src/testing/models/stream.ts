@@ -1,5 +1,5 @@
 /**
- * Model of a stream, and the subject with which the tests use it (subject.ts). A stream has a cell for each entry, and
+ * Model of a stream, and its adapter for the test harness (a `Subject`). A stream has a cell for each entry, and
  * cells with *metadata*, such as the positions of consumer groups. Each cell behaves as a register, so the model of a
  * cell is that of register.ts: it keeps the writes that nothing has overwritten or removed.
  *
@@ -20,7 +20,7 @@ import { INCONSISTENT_READS, isFull, liveElements } from './containers.js';
 import { elementSubject, REMOVAL, shownElements } from './list.js';
 import type { RegisterOp } from './register.js';
 
-/** What the simulator compares. */
+/** The value that is compared between the model and the store. Metadata cells are only counted. */
 interface StreamValue {
   readonly entries: readonly (readonly [id: string, value: Value | undefined])[];
   readonly metadataCells: number;
@@ -46,7 +46,10 @@ function readValue(store: Engine, key: string): StreamValue | typeof INCONSISTEN
   return { entries: entries.map(({ id, value }) => [id, value]), metadataCells: liveCells - entries.length };
 }
 
-/** Calls a random method of the stream or its group. If the drawn one is not possible, it tries the following ones. */
+/**
+ * Calls a random method of the stream or of its consumer group. `dice` selects the method. If that method is impossible
+ * or disabled in this simulation, control falls through to the next method.
+ */
 function changeAtRandom({ store, random, allows, unique }: Scene, key: string): void {
   const stream = store.stream<Value>(key);
   const group = stream.group('g');
@@ -57,7 +60,7 @@ function changeAtRandom({ store, random, allows, unique }: Scene, key: string): 
   if (dice < 15 && ids.length > 0 && allows('remove')) return stream.delete(random.pick(ids));
   if (dice < 25 && ids.length > 0 && allows('trim')) return stream.trim(random.below(ids.length));
   if (dice < 35 && pending.length > 0 && allows('acknowledge')) return void group.acknowledge(random.pick(pending));
-  // The remaining methods add cells.
+  // The remaining methods add cells, so skip them once the stream has reached the simulator's size limit.
   if (isFull(store, type.stream, key)) return;
   if (dice < 45 && allows('group')) group.startAfter(ids.length > 0 ? random.pick(ids) : undefined);
   else if (dice < 65 && group.exists() && allows('read')) finish(group.readInSteps('c', 1));
@@ -68,6 +71,7 @@ function changeAtRandom({ store, random, allows, unique }: Scene, key: string): 
 interface CellChange {
   readonly element: string;
   readonly slot: number;
+  /** The sequence number of the change among the writes of this replica. */
   readonly dot: number;
   readonly isRemoval: boolean;
 }
@@ -84,13 +88,16 @@ function changesAfter(store: Engine, key: string, dotBefore: number): CellChange
   return changes.sort((a, b) => a.dot - b.dot);
 }
 
-/** Changes the stream, and describes each changed cell as a write or removal. No call changes a cell twice. */
+/**
+ * Makes a random call, and reconstructs its operations from the changed cells: one write or removal per cell. This
+ * finds all operations, because no call changes a cell twice.
+ */
 function performRandom(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
   const { clock, self, slots, vv } = scene.store.replica;
   const dotBefore = vv.get(self);
   changeAtRandom(scene, key);
   const changes = changesAfter(scene.store, key, dotBefore);
-  // The writes of one call have consecutive timestamps, and the last one is the clock's latest.
+  // Reconstruct the timestamps: the writes of one call have consecutive timestamps that end at `clock.last`.
   const writes = changes.filter(({ isRemoval }) => !isRemoval);
   const firstTime = clock.last - writes.length + 1;
   return changes.map((change) => {

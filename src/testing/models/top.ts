@@ -1,7 +1,8 @@
 /**
- * Model of the type `top`, which uses the Space-Saving algorithm. Each actor has a list of limited length, into which
- * the model replays its counts that no clear has removed (sketch.ts). If the list is full, a new item replaces the item
- * with the lowest count and inherits that count as its possible error. The lists of all actors are then added up.
+ * Model of the type `top`, which finds the most frequent items with the Space-Saving algorithm. Each actor (writing
+ * node) has a list of at most `capacity` items. The model rebuilds each list by replaying the actor's operations that
+ * no clear has removed. If the list is full, a new item evicts the item with the lowest count, and inherits that count
+ * as its possible error. The lists of all actors are then added up.
  *
  * Example: a list for two items has ann 5 and bob 2. Counting cy once replaces bob by cy 3, with an error of 2.
  */
@@ -30,13 +31,15 @@ interface List {
 
 const EMPTY_LIST: List = { unlistedMax: 0, items: [] };
 
-/** Returns the list after one more count. */
+/** Returns the list after adding `n` to the count of `item`. */
 function listAfter({ unlistedMax, items }: List, { item, n, capacity }: Extract<TopOp, { kind: 'count' }>): List {
   const raised = items.map((other) => (other.item === item ? { ...other, count: other.count + n } : other));
   const isNew = !items.some((other) => other.item === item);
   const sorted = raised.toSorted((a, b) => a.count - b.count || (a.item < b.item ? -1 : 1));
+  // More than one item is evicted if this operation declares a lower capacity than earlier operations did.
   const surplus = Math.max(0, sorted.length + (isNew ? 1 : 0) - capacity);
   const [evicted, kept] = [sorted.slice(0, surplus), sorted.slice(surplus)];
+  // A new item may have been counted and evicted before, so it starts from the highest count of an evicted item.
   const inherited = evicted.at(-1)?.count ?? unlistedMax;
   return { unlistedMax: inherited, items: isNew ? [...kept, { item, count: inherited + n, error: inherited }] : kept };
 }
@@ -61,7 +64,7 @@ function topOf(writes: readonly Event<Extract<TopOp, { kind: 'count' }>>[], orde
   return { total, items: items.sort((a, b) => b.count - a.count || a.error - b.error || (a.item < b.item ? -1 : 1)) };
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<TopOp> = {
   perform(store, key, op) {
     if (op.kind === 'clear') store.top(key).clear();
@@ -73,7 +76,10 @@ const onStore: OnStore<TopOp> = {
   kinds: ['count', 'clear'],
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const topSubject: Subject<TopOp> = {
   crdt: type.top,
   draw: (random) =>
@@ -90,6 +96,7 @@ export const topSubject: Subject<TopOp> = {
     return type.top.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
   },
   value: (slots, head) => ({ total: type.total(slots, head), items: type.largest(slots, head, MAX_TOP_ITEMS) }),
+  // 'own': each actor writes to its own list. A clear removes the lists that it has seen, as a whole.
   model: (events, order) => topOf(remainingWrites(events, order, 'own'), order),
   onStore,
   reference: sketchReference<TopOp>(topOf, 'own'),

@@ -1,7 +1,7 @@
 /**
- * Model of the type `unique`, a HyperLogLog sketch. The hash of an element selects one of its registers and a rank.
- * Each register has the highest rank among the elements that no clear has removed (sketch.ts). Adding an
- * element that raises no register is not an operation.
+ * Model of the type `unique`, a HyperLogLog sketch that counts distinct elements. The hash of an element selects one
+ * register of the sketch, and yields a *rank*. Each register keeps the highest rank among the elements that no clear
+ * has removed. Adding an element that raises no register is a no-op, and is not recorded as an operation.
  */
 import { indexOf, entryOf, entryWith, rankOf, Registers } from '../../crdt/hyperloglog.js';
 import * as type from '../../crdt/unique.js';
@@ -13,7 +13,7 @@ import { remainingWrites, sketchReference } from './sketch.js';
 export type UniqueOp =
   | {
       readonly kind: 'note';
-      /** Number of elements to add, with consecutive numbers from `first` on. */
+      /** The operation adds `count` elements, numbered consecutively from `first` (see `elementNamed`). */
       readonly first: number;
       readonly count: number;
     }
@@ -23,7 +23,7 @@ export function elementNamed(n: number): string {
   return `caller ${n}`;
 }
 
-/** Caches the register and rank of each element, in one number, by the number of the element. */
+/** Caches `entryOf` by element number. An *entry* packs the element's register index and rank into one number. */
 const ENTRIES: number[] = [];
 
 function estimateOf(writes: readonly Event<Extract<UniqueOp, { kind: 'note' }>>[]): number {
@@ -39,13 +39,16 @@ function estimateOf(writes: readonly Event<Extract<UniqueOp, { kind: 'note' }>>[
   return registers.estimate();
 }
 
-/** Usually a few elements. Sometimes enough for the dense form of the sketch, or for more changes than it remembers. */
+/**
+ * Draws how many elements an operation adds: usually 1 to 3. 2,600 switch the sketch to its dense representation. 600
+ * overflow its list of 512 recent changes, so that it must send its whole state instead of a delta.
+ */
 function drawCount(random: Random): number {
   if (random.chance(2)) return 2600;
   return random.chance(3) ? 600 : random.between(1, 3);
 }
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<UniqueOp> = {
   perform(store, key, op) {
     if (op.kind === 'clear') store.unique(key).clear();
@@ -68,13 +71,16 @@ const onStore: OnStore<UniqueOp> = {
   },
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const uniqueSubject: Subject<UniqueOp> = {
   crdt: type.unique,
   draw(random) {
     if (random.chance(12)) return { kind: 'clear' };
     const count = drawCount(random);
-    // The ranges of different operations overlap.
+    // Choose `first` so that operations often add some of the same elements.
     const spacing = count > 3 ? 100 : 1;
     return { kind: 'note', first: random.below(12) * spacing, count };
   },
@@ -85,6 +91,7 @@ export const uniqueSubject: Subject<UniqueOp> = {
     return elements.reduce((newHead, element) => type.add(slots, newHead, self, dot, element), head);
   },
   value: (slots, head) => type.count(slots, head),
+  // 'shared': actors write to a common part of the sketch. A clear removes the parts that it has seen, as a whole.
   model: (events, order) => estimateOf(remainingWrites(events, order, 'shared')),
   onStore,
   reference: sketchReference<UniqueOp>(estimateOf, 'shared'),

@@ -27,7 +27,9 @@ export type WindowOp =
       readonly n: number;
       /** How long buckets are kept; undefined to use the window's setting. */
       readonly keep: number | undefined;
-      /** The add removes the buckets that begin before these times. */
+      /**
+       * The add expires the buckets that begin before `limits.own` (for its actor) or `limits.others` (for the rest).
+       */
       readonly limits: type.ExpiryLimits;
     }
   | { readonly kind: 'clear' };
@@ -40,7 +42,10 @@ interface ActorSum {
   readonly sum: number;
 }
 
-/** The time before which an operation removes the buckets of its own actor, or of another one. */
+/**
+ * Returns the cutoff of an operation: it removes the sums in buckets that begin before this time.
+ * @param isOwn whether the sums belong to the author of the operation
+ */
 function removesBefore(op: WindowOp, isOwn: boolean): number {
   if (op.kind === 'clear') return Infinity;
   return isOwn ? op.limits.own : op.limits.others;
@@ -48,7 +53,7 @@ function removesBefore(op: WindowOp, isOwn: boolean): number {
 
 /** Whether one of the events has seen a sum and removed its bucket. */
 function isRemoved({ actor, start, dot }: ActorSum, events: readonly Event<WindowOp>[], order: ActorOrder): boolean {
-  // Events name incarnations. Those that continue one actor have the same place in the order.
+  // Compare actors with `order`, not `===`: a node that continues its actor after a restart has a new `event.actor`.
   return events.some(
     (event) => start < removesBefore(event.op, order(event.actor, actor) === 0) && (event.context[actor] ?? 0) >= dot,
   );
@@ -63,20 +68,22 @@ function totalsOf(sums: readonly ActorSum[]): [number, number][] {
 
 /** Returns the start time and the sum of each bucket, in ascending order. */
 export function windowModel(events: readonly Event<WindowOp>[], order: ActorOrder): [number, number][] {
-  // By actor and bucket.
+  // Replay the adds, to compute the latest sum for each actor and bucket.
   const sums = new Map<string, ActorSum>();
   for (const event of events.toSorted((a, b) => a.dot - b.dot)) {
     const { actor, dot, op } = event;
     if (op.kind !== 'add') continue;
     const id = `${actor} ${op.start}`;
     const previous = sums.get(id);
+    // The sum restarts from 0 if this add, or an operation that its author had seen, has removed the previous sum.
     const continues = previous !== undefined && !isRemoved(previous, [event, ...seenBy(event, events)], order);
     sums.set(id, { actor, start: op.start, dot, sum: op.n + (continues ? previous.sum : 0) });
   }
   return totalsOf([...sums.values()].filter((sum) => !isRemoved(sum, events, order)));
 }
 
-// The reference implementation (reference-type.ts). It keeps removed sums, and a record of each removal.
+// The reference implementation: a simple state-based CRDT, with which the simulator also compares the real window. It
+// never deletes a sum. It records each removal instead, and filters the sums when they are read.
 
 /** The sums of an actor are removed if their bucket begins before `before`, and their dot is at most `dot`. */
 interface Removal {
@@ -94,7 +101,9 @@ function isKept({ actor, start, dot }: ActorSum, removals: readonly Removal[]): 
   return !removals.some((removal) => removal.actor === actor && start < removal.before && dot <= removal.dot);
 }
 
-/** Of the removals for one actor and dot, keeps only the one that covers the others. */
+/**
+ * Deduplicates removals: for each actor and dot, keeps the removal with the latest `before`, which implies the rest.
+ */
 function widestRemovals(removals: readonly Removal[]): Removal[] {
   const widest = new Map<string, Removal>();
   for (const removal of removals) {
@@ -117,12 +126,12 @@ function newestSums(sums: readonly ActorSum[]): ActorSum[] {
 const reference: ReferenceType<WindowOp, WindowState> = {
   nothing: { sums: [], removals: [] },
   perform(state, op, { process: author, n }, order) {
-    const added = state.sums.map(({ actor, dot }) => ({
+    const newRemovals = state.sums.map(({ actor, dot }) => ({
       actor,
       dot,
       before: removesBefore(op, order(author, actor) === 0),
     }));
-    const removals = widestRemovals([...state.removals, ...added]);
+    const removals = widestRemovals([...state.removals, ...newRemovals]);
     if (op.kind === 'clear') return { sums: state.sums, removals };
     const previous = state.sums.find(({ actor, start }) => actor === author && start === op.start);
     const sum = op.n + (previous !== undefined && isKept(previous, removals) ? previous.sum : 0);
@@ -136,7 +145,7 @@ const reference: ReferenceType<WindowOp, WindowState> = {
   shown: ({ sums, removals }) => totalsOf(sums.filter((sum) => isKept(sum, removals))),
 };
 
-/** Operations through the handles of a store, for simulated clusters. */
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<WindowOp> = {
   perform(store, key, op) {
     if (op.kind === 'add') store.window(key, windowOptions(op.keep)).add(op.n, op.start);
@@ -156,20 +165,24 @@ const onStore: OnStore<WindowOp> = {
     }
     if (!allows('sum')) return [];
     const n = random.between(-3, 9);
-    // The store's clock can be wrong, and it refuses times that are far ahead of it.
+    // Limit the time by the store's own clock, which may be wrong: the store refuses times far in its future.
     const at = Math.min(now + random.between(-80, 20), inspector.wall(store) + 20);
     const keep = random.chance(85) ? 60 : random.pick([30, 90]);
     const existing = inspector.keep(store, key);
     const start = Math.floor(at / BUCKET_MS) * BUCKET_MS;
     const limits = inspector.expiryLimits(store, key, start);
     const add = (declared: number | undefined): void => store.window(key, windowOptions(declared)).add(n, at);
+    // If the window already has another retention, this checks that `keep` is refused, and returns undefined.
     const declared = checkedSetting(keep, existing, add);
     add(declared);
     return [{ op: { kind: 'add', start, n, keep: declared, limits } }];
   },
 };
 
-/** Describes the type to the tests (subject.ts). `draw` and `perform` work on a bare state, for the laws. */
+/**
+ * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
+ * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
+ */
 export const windowSubject: Subject<WindowOp> = {
   crdt: type.window,
   draw(random) {

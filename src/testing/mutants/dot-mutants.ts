@@ -1,25 +1,32 @@
 /**
- * Known bugs of registers, expiries, set elements, flags and presence members, which the laws must detect (mutant.ts).
- * The state of these types has one slot per actor, with its last dot and its value. The value 0 marks a removal.
+ * Deliberate bugs of registers, expiries, set elements, flags and presence members, which the property tests in laws.ts
+ * must detect. `merging` corrupts the result of a merge, `writing` corrupts a state before it is encoded, and `broken`
+ * overrides functions of the type.
+ *
+ * The state of these types has one *slot* per actor (author), with the sequence number (*dot*) and the value of the
+ * actor's last operation.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { writeActor } from '../../crdt/chain-codec.js';
 import { mergeDots, NUMBERS, OBJECTS, overwrite } from '../../crdt/observed-remove.js';
 import { sessionsAt } from '../../crdt/presence.js';
 import { writtenValue } from '../../crdt/register.js';
-import { CELL } from '../../crdt/slots.js';
+import { CELL, NO_SLOT } from '../../crdt/slots.js';
 import { expirySubject } from '../models/expiry.js';
 import { SUBJECTS } from '../subjects.js';
 import { broken, dropping, merging, type Mutant, NOTHING, slotsOf, writing } from './mutant.js';
 
 const { register, set, flag, presence } = SUBJECTS;
 
+/** The value of a slot after a removal. */
+const REMOVED = 0;
+
 export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'register: keeps only the winner': {
     bug: 'a merge keeps only the winner of concurrent writes, so removing the winner also removes the others',
     subject: merging(register, ({ slots }) => (merged) => {
-      const [, ...losers] = slotsOf(slots, merged).filter((slot) => slots.value(slot) !== 0);
-      for (const slot of losers) slots.setValue(slot, 0);
+      const [, ...losers] = slotsOf(slots, merged).filter((slot) => slots.value(slot) !== REMOVED);
+      for (const slot of losers) slots.setValue(slot, REMOVED);
       return merged;
     }),
   },
@@ -28,7 +35,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: {
       ...register,
       value(slots, head) {
-        const live = slotsOf(slots, head).filter((slot) => slots.value(slot) !== 0);
+        const live = slotsOf(slots, head).filter((slot) => slots.value(slot) !== REMOVED);
         return live.map((slot) => writtenValue(slots, slot));
       },
     },
@@ -39,7 +46,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
       ...expirySubject,
       value(slots, head) {
         const times = slotsOf(slots, head).map((slot) => slots.value(slot));
-        return Math.min(...times.filter((time) => time !== 0), NEVER);
+        return Math.min(...times.filter((time) => time !== REMOVED), NEVER);
       },
     },
   },
@@ -54,14 +61,15 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'set: the removal wins': {
     bug: 'a removal also removes a concurrent add',
     subject: merging(set, ({ slots, otherSlots, otherHead }) => (merged) => {
-      const removal = slotsOf(otherSlots, otherHead).find((slot) => otherSlots.value(slot) === 0);
+      const removal = slotsOf(otherSlots, otherHead).find((slot) => otherSlots.value(slot) === REMOVED);
       if (removal === undefined) return merged;
-      return overwrite(slots, merged, otherSlots.actor(removal), otherSlots.dot(removal), 0, NUMBERS);
+      return overwrite(slots, merged, otherSlots.actor(removal), otherSlots.dot(removal), REMOVED, NUMBERS);
     }),
   },
   'set: removed elements return': {
     bug: 'an element that was removed here is taken over again from a replica that still has it',
     subject: broken(set, () => ({
+      // With an empty local context, every received add looks new, even if it was seen and removed here.
       merge: (slots, head, _localContext, otherSlots, otherHead, otherContext) =>
         mergeDots(slots, head, NOTHING, otherSlots, otherHead, otherContext, NUMBERS),
     })),
@@ -69,6 +77,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'set: ignores removals': {
     bug: 'an element that the other side has seen and removed is kept',
     subject: broken(set, () => ({
+      // With an empty context for the sender, an add that the sender lacks never looks removed.
       merge: (slots, head, localContext, otherSlots, otherHead) =>
         mergeDots(slots, head, localContext, otherSlots, otherHead, NOTHING, NUMBERS),
     })),
@@ -87,7 +96,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'set: removals without dots': {
     bug: 'the encoding omits the dots of removals, so other nodes do not forward them',
-    subject: writing(set, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === 0)),
+    subject: writing(set, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === REMOVED)),
   },
   'set: reused dots': {
     bug: 'an operation gets the dot of the previous one',
@@ -95,7 +104,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
       ...set,
       perform(slots, head, self, dot, op) {
         const own = slots.find(head, self);
-        return set.perform(slots, head, self, own === 0 ? dot : slots.dot(own), op);
+        return set.perform(slots, head, self, own === NO_SLOT ? dot : slots.dot(own), op);
       },
     },
   },
@@ -108,6 +117,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: merging(flag, ({ slots, head }) => {
       const before = flag.crdt.isLive(slots, head);
       return (merged) => {
+        // The store forwards a merged state to other peers only if `hasNewDots` is set.
         slots.hasNewDots = before !== flag.crdt.isLive(slots, merged);
         return merged;
       };
@@ -116,7 +126,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'flag: changes its argument': {
     bug: 'a merge modifies the state of the other side',
     subject: merging(flag, ({ otherSlots, otherHead }) => () => {
-      for (const slot of slotsOf(otherSlots, otherHead)) otherSlots.setValue(slot, 0);
+      for (const slot of slotsOf(otherSlots, otherHead)) otherSlots.setValue(slot, REMOVED);
       return undefined;
     }),
   },
@@ -124,8 +134,8 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'the canonical bytes depend on the order of arrival, so equal replicas appear different',
     subject: broken(flag, () => ({
       canonical(slots, head, w) {
-        for (let slot = head; slot !== 0; slot = slots.next(slot)) {
-          if (slots.value(slot) === 0 || slots.actor(slot) === CELL) continue;
+        for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+          if (slots.value(slot) === REMOVED || slots.actor(slot) === CELL) continue;
           writeActor(slots, slots.actor(slot), w);
           w.uint(slots.dot(slot));
         }
@@ -139,11 +149,11 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
       perform(slots, head, self, dot, op) {
         const after = presence.perform(slots, head, self, dot, op);
         if (after === undefined || (op as { readonly kind: string }).kind !== 'join') return after;
-        const [own, ...others] = [slots.find(after, self), ...slotsOf(slots, after)];
-        for (const slot of others) {
-          if (slot === own || slots.value(slot) === 0) continue;
+        const own = slots.find(after, self);
+        for (const slot of slotsOf(slots, after)) {
+          if (slot === own || slots.value(slot) === REMOVED) continue;
           OBJECTS.release(slots, slots.value(slot));
-          slots.setValue(slot, 0);
+          slots.setValue(slot, REMOVED);
         }
         return after;
       },
@@ -154,8 +164,10 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: {
       ...presence,
       perform(slots, head, self, dot, op) {
-        const left = slotsOf(slots, head).find((slot) => slots.actor(slot) !== self && slots.value(slot) !== 0);
-        const sessions = left === undefined ? undefined : sessionsAt(slots, left);
+        const foreignSlot = slotsOf(slots, head).find(
+          (slot) => slots.actor(slot) !== self && slots.value(slot) !== REMOVED,
+        );
+        const sessions = foreignSlot === undefined ? undefined : sessionsAt(slots, foreignSlot);
         const after = presence.perform(slots, head, self, dot, op);
         if (sessions === undefined || after === undefined || (op as { readonly kind: string }).kind !== 'sweep')
           return after;
@@ -166,6 +178,6 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'presence: removals without dots': {
     bug: 'the encoding omits the dots of removals, so other nodes do not forward them',
-    subject: writing(presence, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === 0)),
+    subject: writing(presence, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === REMOVED)),
   },
 };

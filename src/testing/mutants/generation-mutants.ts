@@ -1,7 +1,11 @@
 /**
- * Known bugs of sketches, docs and bounded counters, which the laws must detect (mutant.ts). These types are deleted as
- * a whole. Most of them keep the data of each actor apart: as a *part* of a sketch, a *log* of a doc, or a *row* of a
- * bounded counter. The deletion of a bounded counter begins a new *generation*, which replaces the earlier ones.
+ * Deliberate bugs of sketches, docs and bounded counters, which the property tests in laws.ts must detect. `merging`
+ * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `writing` corrupts
+ * a state before it is encoded, and `broken` overrides functions of the type.
+ *
+ * These types are deleted as a whole. Most of them store the data of each actor (author) separately: as a *part* of a
+ * sketch, a *log* of a doc, or a *row* of a bounded counter. The deletion of a bounded counter begins a new
+ * *generation*, which replaces the earlier generations.
  */
 import { type BoundedState, generationOf } from '../../crdt/bounded-state.js';
 import { cellObject } from '../../crdt/cell-object.js';
@@ -12,6 +16,7 @@ import type { DocState } from '../../crdt/doc-state.js';
 import type { Row } from '../../crdt/escrow.js';
 import { indexOf, MAX_RANK, type Registers, rankOf } from '../../crdt/hyperloglog.js';
 import { partsOf } from '../../crdt/sketch.js';
+import { NO_SLOT } from '../../crdt/slots.js';
 import { Table } from '../../crdt/space-saving.js';
 import { type DocOp, performAs } from '../models/doc.js';
 import type { QuantilesValue } from '../models/quantiles.js';
@@ -21,12 +26,15 @@ import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './
 
 const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 
-/** The fields that the bugs modify. */
-interface Sketch {
+/** A part of the type `unique` (a HyperLogLog), reduced to the field that the bugs modify. */
+interface UniquePart {
   readonly registers: Registers;
 }
 
-/** For sketches with parts: modifies every actor's part that both sides have, after the merge. */
+/**
+ * Returns a sketch type with a faulty merge. After the real merge, `spoil` corrupts each part that both sides had.
+ * @param copy saves a local part before the merge, which may change it in place
+ */
 function changingParts<P>(
   subject: Subject<unknown>,
   spoil: (merged: P, mine: P, theirs: P) => void,
@@ -37,8 +45,8 @@ function changingParts<P>(
     const copies = new Map([...mine].map(([actor, part]) => [actor, copy(part)]));
     return (merged) => {
       for (const [actor, part] of partsOf<P>(slots, merged)) {
-        const [before, after] = [copies.get(actor), theirs.get(actor)];
-        if (before !== undefined && after !== undefined) spoil(part, before, after);
+        const [myPart, theirPart] = [copies.get(actor), theirs.get(actor)];
+        if (myPart !== undefined && theirPart !== undefined) spoil(part, myPart, theirPart);
       }
       return merged;
     };
@@ -55,7 +63,7 @@ function replacingParts<P>(subject: Subject<unknown>, change: (part: P) => P): M
 }
 
 /** Combines the two lowest buckets, as some implementations do to save memory. */
-function collapsed(sketch: Buckets): Buckets {
+function withLowestBucketsJoined(sketch: Buckets): Buckets {
   if (sketch.used < 4) return sketch;
   const fewer = new Buckets();
   Object.assign(fewer, { dot: sketch.dot, sum: sketch.sum, min: sketch.min, max: sketch.max });
@@ -65,7 +73,7 @@ function collapsed(sketch: Buckets): Buckets {
 }
 
 /** Removes the item with the lowest count. */
-function shortened(table: Table): Table {
+function withoutRarestItem(table: Table): Table {
   const [, ...kept] = [...table.values()].sort((a, b) => a.count - b.count || (a.item < b.item ? -1 : 1));
   const shorter = new Table();
   Object.assign(shorter, { dot: table.dot, total: table.total });
@@ -74,15 +82,21 @@ function shortened(table: Table): Table {
   return shorter;
 }
 
-function boundedOf({ slots, head, otherSlots, otherHead }: Merging): readonly [BoundedState, BoundedState] | undefined {
+/** Returns a copy of the local state, and the received state. Undefined if either side has no state. */
+function boundedStates({
+  slots,
+  head,
+  otherSlots,
+  otherHead,
+}: Merging): readonly [BoundedState, BoundedState] | undefined {
   const [mine, theirs] = [cellObject<BoundedState>(slots, head), cellObject<BoundedState>(otherSlots, otherHead)];
   return mine === undefined || theirs === undefined ? undefined : [{ ...mine, rows: new Map(mine.rows) }, theirs];
 }
 
-/** For bounded counters: replaces the row of every actor that both sides have. */
+/** Returns a bounded counter with a faulty merge: `change` computes the row of each actor that both sides have. */
 function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'] {
   return merging(bounded, (sides) => {
-    const states = boundedOf(sides);
+    const states = boundedStates(sides);
     return (merged) => {
       const rows = cellObject<BoundedState>(sides.slots, merged)?.rows;
       for (const [actor, row] of states?.[0].rows ?? []) {
@@ -97,11 +111,12 @@ function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'
 export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'unique: additive merge': {
     bug: 'a merge adds the ranks of a register instead of taking the larger one',
-    subject: changingParts<Sketch>(
+    subject: changingParts<UniquePart>(
       unique,
       (merged, mine, theirs) =>
         theirs.registers.forEach((entry) => {
           const rank = mine.registers.rank(indexOf(entry));
+          // An entry packs a register's index and its rank into one number: index * 64 + rank.
           merged.registers.raise(indexOf(entry) * 64 + Math.min(MAX_RANK, rank + rankOf(entry)));
         }),
       ({ registers }) => ({ registers: registers.copy() }),
@@ -110,9 +125,10 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'unique: deleted items return': {
     bug: 'a part that arrives after a deletion takes over the items of the deleted part',
     subject: merging(unique, ({ slots, head }) => {
-      const before = [...partsOf<Sketch>(slots, head).values()].map(({ registers }) => registers.copy());
+      const before = [...partsOf<UniquePart>(slots, head).values()].map(({ registers }) => registers.copy());
       return (merged) => {
-        for (const part of partsOf<Sketch>(slots, merged).values()) for (const old of before) part.registers.join(old);
+        for (const part of partsOf<UniquePart>(slots, merged).values())
+          for (const old of before) part.registers.join(old);
         return merged;
       };
     }),
@@ -128,7 +144,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'quantiles: merges collapse buckets': {
     bug: 'a merge joins the two lowest buckets',
-    subject: replacingParts(quantiles, collapsed),
+    subject: replacingParts(quantiles, withLowestBucketsJoined),
   },
   'quantiles: sum in the order of arrival': {
     bug: 'the sums of the actors are added in the order in which this replica learnt of them, so rounding differs',
@@ -153,14 +169,16 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'top: merges drop items': {
     bug: 'a merge drops the item with the lowest count, although other replicas keep it',
-    subject: replacingParts(top, shortened),
+    subject: replacingParts(top, withoutRarestItem),
   },
   'top: dropped parts return': {
     bug: 'a replica that has dropped the ghost of a sketch accepts the deleted parts again',
     subject: broken(top, (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
-        const context = head === 0 ? NOTHING : localContext;
+        // If there is no local state, pretend to have seen no writes, so that the deleted parts look new.
+        const context = head === NO_SLOT ? NOTHING : localContext;
         const merged = type.merge(slots, head, context, otherSlots, otherHead, otherContext);
+        // Recompute the flag that triggers forwarding from the real context, so that only the data is wrong.
         slots.hasNewDots = hasDotsBeyond(otherSlots, otherHead, localContext);
         return merged;
       },
@@ -184,6 +202,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
       perform(slots, head, self, dot, op) {
         if ((op as DocOp).kind === 'clear') return doc.perform(slots, head, self, dot, op);
         const edited = doc.perform(slots, recordWrite(slots, head, self, dot), self, dot, op) as number;
+        // `founder` should be the actor that created the document.
         for (const range of cellObject<DocState>(slots, edited)?.get(self) ?? [])
           Object.assign(range, { founder: self });
         return edited;
@@ -201,7 +220,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'bounded: the loosest bounds': {
     bug: 'of several declared bounds, a merge keeps the loosest',
     subject: merging(bounded, (sides) => {
-      const maxima = (boundedOf(sides) ?? []).map(({ bounds }) => bounds.max);
+      const maxima = (boundedStates(sides) ?? []).map(({ bounds }) => bounds.max);
       return (merged) => {
         const state = cellObject<BoundedState>(sides.slots, merged);
         if (state === undefined || maxima.length === 0) return merged;

@@ -1,7 +1,7 @@
 /**
- * Reintroduces known bugs and reports after how many runs a check detects them: the laws detect bugs of data types,
- * simulated worlds detect bugs of replication. Only a failed check counts as a detection; any other exception is thrown
- * to the caller.
+ * Tests the tests: injects each known bug, and reports how many random runs it takes to detect it. Bugs of data types
+ * (*mutants*) must be detected by the *laws*, the property tests in laws.ts. Bugs of replication (*breaks*) must be
+ * detected in *worlds*, the simulated clusters. Only a failed check counts as a detection; other exceptions propagate.
  */
 import { LawBroken } from '../law-broken.js';
 import { checkLaws } from '../laws.js';
@@ -17,9 +17,9 @@ import type { Mutant } from './mutant.js';
 import { NUMBER_MUTANTS } from './number-mutants.js';
 import { OBJECT_MUTANTS } from './object-mutants.js';
 
-const LAW_RUNS = 500;
-const LAW_STEPS = 40;
-const WORLDS = 3000;
+const MAX_LAW_RUNS = 500;
+const STEPS_PER_LAW_RUN = 40;
+const MAX_WORLDS = 3000;
 
 /** Types with a bug that the laws must detect. */
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
@@ -30,16 +30,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
 };
 
 export interface Detection {
-  /** The message of the check. */
+  /** The name of the law or check that failed. */
   readonly check: string;
+  /** The number of seeds that were tried, including the failing seed. */
   readonly runs: number;
 }
 
-/** Returns undefined if no law detects the bug. Throws exceptions of the data type itself. */
+/** Runs the laws on a mutant with one seed after another, until a law fails. Returns undefined if none does. */
 export function detectByLaws(subject: Subject<unknown>): Detection | undefined {
-  for (let runs = 1; runs <= LAW_RUNS; runs++) {
+  for (let runs = 1; runs <= MAX_LAW_RUNS; runs++) {
     try {
-      checkLaws(subject, Random.seeded(runs), { steps: LAW_STEPS });
+      checkLaws(subject, Random.seeded(runs), { steps: STEPS_PER_LAW_RUN });
     } catch (error) {
       if (!(error instanceof LawBroken)) throw error;
       return { check: error.message.split(': ')[0] as string, runs };
@@ -49,12 +50,12 @@ export function detectByLaws(subject: Subject<unknown>): Detection | undefined {
 }
 
 /**
- * Returns undefined if no check detects the bug. Throws any other exception of the simulated nodes, and throws if the
- * world that fails does so without the bug as well.
+ * Simulates one seed after another with the bug, until a check fails. Returns undefined if none does. Throws if the
+ * simulation crashes, or if the failing seed also fails without the bug, because the failure then proves nothing.
  */
 export function detectInWorlds(breakage: Break): Detection | undefined {
   const { from = 1 } = breakage;
-  for (let runs = 1; runs <= WORLDS; runs++) {
+  for (let runs = 1; runs <= MAX_WORLDS; runs++) {
     const seed = from + runs - 1;
     const failure = runSeed(seed, newStatistics(), { breakage, lines: 0 });
     if (failure === undefined) continue;
@@ -66,7 +67,7 @@ export function detectInWorlds(breakage: Break): Detection | undefined {
   return undefined;
 }
 
-/** The same kind of worlds, with correct nodes. */
+/** Returns the control for an experiment: it selects the same kind of world (`bias`), but injects no bug. */
 function withoutBug({ bias }: Break): Break {
   return { bug: 'none', ...(bias !== undefined && { bias }), introduce: () => undefined };
 }
@@ -80,7 +81,7 @@ export interface KnownBug {
   detect(this: void): Detection | undefined;
 }
 
-/** All known bugs; those that take longest come first. */
+/** All known bugs. The bugs of replication come first, because they take longest to detect. */
 export const KNOWN_BUGS: readonly KnownBug[] = [
   ...Object.entries(BREAKS).map(([name, breakage]): KnownBug => ({
     name,

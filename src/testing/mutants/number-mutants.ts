@@ -1,9 +1,13 @@
 /**
- * Known bugs of counters, gauges and the scores of sorted sets, which the laws must detect (mutant.ts). The state of
- * these types has a slot with a number for each actor. A second slot has the actor number plus BASE. It contains the
- * part of the sum that a reset observed, or a score that was set.
+ * Deliberate bugs of counters, gauges and the scores of sorted sets, which the property tests in laws.ts must detect.
+ * `merging` takes a callback that runs before a merge, and returns a second callback that corrupts the result.
+ * `writing` corrupts a state before it is encoded, and `broken` overrides functions of the type.
+ *
+ * The state of these types has one *slot* per actor (author), with the sum of that actor's increments. An actor can
+ * also have a *base slot*, stored under its number plus the flag bit BASE. In a counter, the base slot has the part of
+ * the sum that a reset has observed. In a sorted set, it refers to the pair (score, time) that the actor has set.
  */
-import { BASE, type Slots } from '../../crdt/slots.js';
+import { BASE, NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { CounterOp } from '../models/counter.js';
 import { type ActorOrder, type Event, unobserved } from '../models/event.js';
 import { byActor } from '../models/generation.js';
@@ -12,19 +16,27 @@ import { SUBJECTS } from '../subjects.js';
 import { broken, dropping, type Merging, merging, type Mutant, slotsOf, writing } from './mutant.js';
 
 const { counter, gauge, sorted } = SUBJECTS;
-/** Takes the place of the time in a BASE slot without a live score. */
+/** The `time` in a base slot that has no score. */
 const NO_SCORE = -1;
+/** The number that each replica uses for its own actor. */
+const OWN_ACTOR = 0;
 
-/** The values of actors that both sides have. */
-function shared({ slots, head, otherSlots, otherHead }: Merging): Map<number, readonly [mine: number, theirs: number]> {
+/** For each actor with a slot on both sides of a merge: the local value and the received value. */
+function valuesOnBothSides({
+  slots,
+  head,
+  otherSlots,
+  otherHead,
+}: Merging): Map<number, readonly [mine: number, theirs: number]> {
   const both = new Map<number, readonly [number, number]>();
   for (const slot of slotsOf(otherSlots, otherHead)) {
     const mine = slots.find(head, otherSlots.actor(slot));
-    if (mine !== 0) both.set(otherSlots.actor(slot), [slots.value(mine), otherSlots.value(slot)]);
+    if (mine !== NO_SLOT) both.set(otherSlots.actor(slot), [slots.value(mine), otherSlots.value(slot)]);
   }
   return both;
 }
 
+/** Turns an integer into an inexact float, so that the order of additions affects the rounding. */
 function tenth(n: number): number {
   return n / 10;
 }
@@ -39,22 +51,22 @@ function floatModel(events: readonly Event<unknown>[], order: ActorOrder): numbe
   return [...sums].sort(([a], [b]) => order(a, b)).reduce((sum, [, n]) => sum + tenth(n), 0);
 }
 
-/** Adds sums that should replace each other. */
+/** Returns the type with a faulty merge, which adds the two sums of an actor instead of keeping the newer sum. */
 function additive(subject: Subject<unknown>): Subject<unknown> {
   return merging(subject, (sides) => {
-    const both = shared(sides);
+    const both = valuesOnBothSides(sides);
     return (merged) => {
       for (const [actor, [mine, theirs]] of both) {
-        const slot = actor < BASE ? sides.slots.find(merged, actor) : 0;
-        if (slot !== 0) sides.slots.setValue(slot, mine + theirs);
+        const slot = actor < BASE ? sides.slots.find(merged, actor) : NO_SLOT;
+        if (slot !== NO_SLOT) sides.slots.setValue(slot, mine + theirs);
       }
       return merged;
     };
   });
 }
 
-/** The live scores of a member, last one first. */
-function scoresOf(slots: Slots, head: number): number[] {
+/** The base slots that have a score, with the winner first: sorted by descending time, then by descending actor. */
+function scoreSlots(slots: Slots, head: number): number[] {
   const time = (slot: number): number => slots.pairs.second(slots.value(slot));
   const bases = slotsOf(slots, head).filter((slot) => slots.actor(slot) >= BASE && time(slot) !== NO_SCORE);
   return bases.sort(
@@ -77,10 +89,12 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   'counter: combined slots': {
     bug: 'a merge adds the sum of another actor to the own one, so concurrent resets and increments of that actor are lost',
     subject: merging(counter, ({ slots }) => (merged) => {
-      const own = slots.find(merged, 0);
+      const own = slots.find(merged, OWN_ACTOR);
       let head = merged;
-      for (const slot of own === 0 ? [] : slotsOf(slots, merged)) {
-        if (slot === own || slots.actor(slot) >= BASE || slots.find(head, slots.actor(slot) | BASE) !== 0) continue;
+      for (const slot of own === NO_SLOT ? [] : slotsOf(slots, merged)) {
+        // Fold in only the sums of other actors that have no base slot.
+        if (slot === own || slots.actor(slot) >= BASE || slots.find(head, slots.actor(slot) | BASE) !== NO_SLOT)
+          continue;
         slots.setValue(own, slots.value(own) + slots.value(slot));
         head = slots.remove(head, slot);
       }
@@ -96,7 +110,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: merging(counter, ({ slots }) => (merged) => {
       for (const base of slotsOf(slots, merged).filter((slot) => slots.actor(slot) >= BASE)) {
         const own = slots.find(merged, slots.actor(base) - BASE);
-        if (own === 0) continue;
+        if (own === NO_SLOT) continue;
         slots.setDot(base, slots.dot(own));
         slots.setValue(base, slots.value(own));
       }
@@ -106,7 +120,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   'counter: empty deltas': {
     bug: 'deltas contain nothing',
     subject: broken(counter, (type) => ({
-      write: (slots, head, w, top, since) => type.write(slots, since === undefined ? head : 0, w, top, since),
+      write: (slots, head, w, top, since) => type.write(slots, since === undefined ? head : NO_SLOT, w, top, since),
     })),
   },
   'counter: floats by arrival': {
@@ -118,7 +132,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
         for (const slot of slotsOf(slots, head)) {
           if (slots.actor(slot) >= BASE) continue;
           const base = slots.find(head, slots.actor(slot) | BASE);
-          sum += tenth(slots.value(slot) - (base === 0 ? 0 : slots.value(base)));
+          sum += tenth(slots.value(slot) - (base === NO_SLOT ? 0 : slots.value(base)));
         }
         return sum;
       },
@@ -128,7 +142,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   'gauge: the larger share': {
     bug: "of two versions of an actor's share, a merge keeps the larger instead of the later one",
     subject: merging(gauge, (sides) => {
-      const both = shared(sides);
+      const both = valuesOnBothSides(sides);
       return (merged) => {
         for (const [actor, [mine, theirs]] of both)
           sides.slots.setValue(sides.slots.find(merged, actor), Math.max(mine, theirs));
@@ -148,6 +162,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'the encoded dots are too small by one',
     subject: broken(gauge, (type) => ({
       write(slots, head, w, top, since) {
+        // Dots (sequence numbers) are encoded as distances below `top`, so a higher `top` makes them decode too low.
         const higher = top.clone();
         for (const slot of slotsOf(slots, head)) higher.set(slots.actor(slot), top.get(slots.actor(slot)) + 1);
         type.write(slots, head, w, higher, since);
@@ -161,14 +176,14 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   'sorted: keeps only the winner': {
     bug: 'a merge keeps only the winner of concurrent scores, so removing the winner also removes the others',
     subject: merging(sorted, ({ slots }) => (merged) => {
-      for (const loser of scoresOf(slots, merged).slice(1)) slots.pairs.set(slots.value(loser), 0, NO_SCORE);
+      for (const loser of scoreSlots(slots, merged).slice(1)) slots.pairs.set(slots.value(loser), 0, NO_SCORE);
       return merged;
     }),
   },
   'sorted: setting a score wins': {
     bug: 'setting a score also removes concurrent increments',
     subject: merging(sorted, ({ slots }) => (merged) => {
-      if (scoresOf(slots, merged).length === 0) return merged;
+      if (scoreSlots(slots, merged).length === 0) return merged;
       for (const slot of slotsOf(slots, merged).filter((one) => slots.actor(one) < BASE)) slots.setValue(slot, 0);
       return merged;
     }),

@@ -1,6 +1,13 @@
 /**
- * Known bugs of logs and windows, which the laws must detect (mutant.ts). The state of these types is a JavaScript
- * object; crdt/log-state.ts and crdt/window.ts explain the fields that the bugs modify.
+ * Deliberate bugs of capped logs and windowed counters, which the property tests in laws.ts must detect. `merging`
+ * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `writing` corrupts
+ * a state before it is encoded, and `broken` overrides functions of the type.
+ *
+ * The state of these types is a JavaScript object, which `cellObject` returns. The bugs modify these fields of a log:
+ *
+ *   caps   the maximum number of entries that each actor (author) has declared
+ *   trims  records of removals: each removes the entries before `below` that the version vector `dots` covers
+ *   lift   an offset for the times of new entries, which sorts them after entries from a clock that was ahead
  */
 import { cellObject, objectInCell } from '../../crdt/cell-object.js';
 import { Entries } from '../../crdt/log-entries.js';
@@ -10,10 +17,13 @@ import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './
 
 const { log, window } = SUBJECTS;
 
-/** The fields that the bugs modify. */
+/** The data of one actor in a window, reduced to the fields that the bugs modify. */
 interface Contribution {
+  /** The retention time that the actor has declared. */
   keep: number;
+  /** Records of removals: each removes the sums of buckets before `below` that were last changed at or before `dot`. */
   drops: readonly unknown[];
+  /** By the start time of a bucket: the sum `n`, and the sequence number (`dot`) of its last change. */
   readonly sums: Map<number, { readonly dot: number; readonly n: number }>;
 }
 
@@ -21,8 +31,8 @@ interface WindowState {
   readonly contributions: Map<number, Contribution>;
 }
 
-/** The objects of both sides, if both have one. */
-function both<State>({
+/** The local and the received state of a merge. Undefined if either side has no state. */
+function bothStates<State>({
   slots,
   head,
   otherSlots,
@@ -45,6 +55,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'an append removes all entries before a time, including those that its node had not seen',
     subject: writing(log, ({ slots, head, top }) => {
       const state = cellObject<LogState>(slots, head);
+      // `top` is the sender's whole version vector, so each trim now also covers entries that it had not seen.
       if (state !== undefined) state.trims = state.trims.map(({ below }) => ({ below, dots: top }));
     }),
   },
@@ -58,7 +69,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: the largest cap': {
     bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
     subject: merging(log, (sides) => {
-      const before = both<LogState>(sides)?.[0].caps.slice();
+      const before = bothStates<LogState>(sides)?.[0].caps.slice();
       return (merged) => {
         const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
         before?.forEach((cap, actor) => (caps[actor] = Math.max(cap, caps[actor] ?? 0)));
@@ -69,7 +80,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: the smallest lift': {
     bug: 'of two lifts, a merge keeps the smaller one, so a replica forwards entries without their lifts',
     subject: merging(log, (sides) => {
-      const lifts = both<LogState>(sides)?.map(({ lift }) => lift);
+      const lifts = bothStates<LogState>(sides)?.map(({ lift }) => lift);
       return (merged) => {
         const state = cellObject<LogState>(sides.slots, merged);
         if (state !== undefined && lifts !== undefined) state.lift = Math.min(...lifts);
@@ -106,17 +117,17 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: additive merge': {
     bug: 'a merge adds the sums of a bucket instead of taking the later one',
     subject: merging(window, (sides) => {
-      const twice: [actor: number, start: number, n: number][] = [];
-      const [mine, theirs] = both<WindowState>(sides) ?? [];
+      const addedSums: [actor: number, start: number, n: number][] = [];
+      const [mine, theirs] = bothStates<WindowState>(sides) ?? [];
       for (const [actor, { sums }] of theirs?.contributions ?? []) {
         for (const [start, { n }] of sums) {
           const ownSum = mine?.contributions.get(actor)?.sums.get(start);
-          if (ownSum !== undefined) twice.push([actor, start, n + ownSum.n]);
+          if (ownSum !== undefined) addedSums.push([actor, start, n + ownSum.n]);
         }
       }
       return (merged) => {
         const contributions = cellObject<WindowState>(sides.slots, merged)?.contributions;
-        for (const [actor, start, n] of twice) {
+        for (const [actor, start, n] of addedSums) {
           const sums = contributions?.get(actor)?.sums;
           const sum = sums?.get(start);
           if (sum !== undefined) sums?.set(start, { ...sum, n });
@@ -129,7 +140,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'a merge does not adopt which buckets the other side has cleared or expired',
     subject: merging(window, (sides) => {
       const before = new Map(
-        [...(both<WindowState>(sides)?.[0].contributions ?? [])].map(([actor, { drops }]) => [actor, drops]),
+        [...(bothStates<WindowState>(sides)?.[0].contributions ?? [])].map(([actor, { drops }]) => [actor, drops]),
       );
       return (merged) => {
         const contributions = cellObject<WindowState>(sides.slots, merged)?.contributions ?? [];
@@ -148,10 +159,10 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: the longest retention': {
     bug: 'of two retentions of an actor, a merge keeps the longer one instead of the later one',
     subject: merging(window, (sides) => {
-      const sidesOf = (actor: number): number[] =>
-        (both<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
-      const actors = [...(both<WindowState>(sides)?.[0].contributions.keys() ?? [])];
-      const longest = new Map(actors.map((actor) => [actor, Math.max(...sidesOf(actor))]));
+      const retentionsOf = (actor: number): number[] =>
+        (bothStates<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
+      const actors = [...(bothStates<WindowState>(sides)?.[0].contributions.keys() ?? [])];
+      const longest = new Map(actors.map((actor) => [actor, Math.max(...retentionsOf(actor))]));
       return (merged) => {
         for (const [actor, part] of cellObject<WindowState>(sides.slots, merged)?.contributions ?? [])
           part.keep = longest.get(actor) ?? part.keep;

@@ -1,5 +1,9 @@
-/** Ends a test run at the first error of any background process, whatever the run awaits at that moment. */
+/**
+ * Makes a test fail as soon as a background process fails. The test wraps its waits in `interrupt`, and the error
+ * callbacks of the background processes call `raise`.
+ */
 export class BackgroundErrors {
+  /** Rejects with the first error passed to `raise`. Never resolves. */
   readonly #raised: Promise<never>;
   #reject: (reason: Error) => void = () => {};
 
@@ -7,7 +11,7 @@ export class BackgroundErrors {
     this.#raised = new Promise<never>((_resolve, reject) => {
       this.#reject = reject;
     });
-    // The error may occur when nothing awaits it.
+    // Prevent an unhandled rejection if `raise` is called before any `interrupt`.
     this.#raised.catch(() => {});
   }
 

@@ -1,6 +1,7 @@
 /**
- * A cluster of real processes: one per region, with a delayed link between every two regions. By default, each region
- * joins all others, each through its own end of the link, so that a restarted region can reach every remaining one.
+ * A test cluster of real server processes, one per region. Every two regions are connected by a *link* of the `Mesh`, a
+ * TCP proxy that adds latency and can be cut. By default, each region is configured to dial (*join*) all others, so
+ * that a restarted region can reach any region that is still up.
  *
  * Invariant: no process of a region outlives the process that started the cluster.
  */
@@ -13,6 +14,7 @@ export interface ClusterOptions<Region extends string> {
   /** Name of the cluster, which keeps two runs on one machine apart. */
   readonly name: string;
   readonly regions: readonly Region[];
+  /** The one-way latency between two regions. */
   readonly oneWayMs: (one: Region, other: Region) => number;
   /** The regions that a region joins; all others by default. */
   readonly joins?: (region: Region) => readonly Region[];
@@ -20,7 +22,7 @@ export interface ClusterOptions<Region extends string> {
   readonly flags?: readonly string[];
   /** Additional arguments for one region. */
   readonly regionFlags?: (region: Region) => readonly string[];
-  /** Folder in which each region keeps its data; in memory only by default. */
+  /** The folder under which each region gets a data folder. By default, data is kept in memory only. */
   readonly data?: string | undefined;
   /** Options of Node.js itself. */
   readonly nodeFlags?: (region: Region) => readonly string[];
@@ -36,13 +38,13 @@ export class Cluster<Region extends string = string> {
   readonly mesh: Mesh;
   readonly regions: readonly Region[];
   readonly #processes: ReadonlyMap<Region, RegionProcess<Region>>;
-  readonly #abandon: () => void = () => this.abandon();
+  readonly #onExit: () => void = () => this.abandon();
 
   private constructor(mesh: Mesh, processes: ReadonlyMap<Region, RegionProcess<Region>>) {
     this.mesh = mesh;
     this.regions = [...processes.keys()];
     this.#processes = processes;
-    process.once('exit', this.#abandon);
+    process.once('exit', this.#onExit);
   }
 
   /** Opens the links, starts the processes and waits until all of them serve. */
@@ -55,24 +57,26 @@ export class Cluster<Region extends string = string> {
     for (const [region, port] of ports) {
       const join: string[] = [];
       for (const [other, otherPort] of ports) {
-        if (other !== region && options.joins?.(region).includes(other) !== false)
-          join.push(`ws://127.0.0.1:${await mesh.portTo(region, other, otherPort)}/peer`);
+        if (other === region) continue;
+        const joinsOther = options.joins?.(region).includes(other) ?? true;
+        if (joinsOther) join.push(`ws://127.0.0.1:${await mesh.portTo(region, other, otherPort)}/peer`);
       }
       const program = options.program?.(region);
       const nodeFlags = options.nodeFlags?.(region) ?? [];
       const regionFlags = options.regionFlags?.(region) ?? [];
       const ownFlags = [...flags, ...regionFlags, ...(data === undefined ? [] : ['--data', path.join(data, region)])];
-      const more = {
+      const launchOptions = {
         nodeFlags,
         flags: ownFlags,
         ...(onOutput !== undefined && { onOutput }),
         ...(program !== undefined && { program }),
       };
-      processes.set(region, new RegionProcess({ region, port, join, cluster: name, ...more }, died));
+      processes.set(region, new RegionProcess({ region, port, join, cluster: name, ...launchOptions }, died));
     }
     const cluster = new Cluster(mesh, processes);
     try {
       await Promise.all([...processes.values()].map((region) => region.start()));
+      // Confirm to one node that the cluster is new, as an operator does with `merganser bootstrap`.
       await cluster.region(regions[0] as Region).bootstrap();
     } catch (error) {
       await cluster.stop();
@@ -90,7 +94,7 @@ export class Cluster<Region extends string = string> {
   async stop(): Promise<void> {
     await Promise.all([...this.#processes.values()].map((region) => region.stop()));
     await this.mesh.close();
-    process.off('exit', this.#abandon);
+    process.off('exit', this.#onExit);
   }
 
   /** Kills every process without waiting. */

@@ -29,11 +29,12 @@ export class Mesh {
     return link;
   }
 
+  /** The name of the link between two regions, which may be given in either order. */
   nameOf(one: string, other: string): string {
     return this.#regions.indexOf(one) < this.#regions.indexOf(other) ? `${one}-${other}` : `${other}-${one}`;
   }
 
-  /** The links of a region. */
+  /** The names of all links of a region. */
   linksOf(region: string): string[] {
     return this.#regions.filter((other) => other !== region).map((other) => this.nameOf(region, other));
   }
@@ -41,6 +42,7 @@ export class Mesh {
   /** Opens a port that region `from` can dial. It leads through the link to the port `toPort` of region `to`. */
   portTo(from: string, to: string, toPort: number): Promise<number> {
     const name = this.nameOf(from, to);
+    // Both directions share one link. For the link `us-eu`, `there` is from `us` to `eu`, and `back` is the reverse.
     const heading: Heading = name.startsWith(`${from}-`) ? 'there' : 'back';
     return this.link(name).portTo(toPort, heading);
   }

@@ -7,16 +7,16 @@ import path from 'node:path';
 import type { createNode as CreateNode } from '../../node/create-node.js';
 import type { MerganserNode } from '../../node/node.js';
 
-/** The bundle of the package. Loading the separate modules would take longer than most of these processes write. */
+/** Import the bundle for a fast start. Loading the separate modules would take longer than a typical run of writes. */
 const BUNDLE = '../../bundle/index.js';
 
 /** The names of the regions. */
 export const REGIONS = ['us', 'eu', 'ap'] as const;
 
-/** Long enough for a disk and processors that other programs use too. */
+/** The timeout for a write to reach the disk. It is generous, because the test may run on a heavily loaded machine. */
 const TIMEOUT_MS = 600_000;
 
-/** The set that all regions write to. */
+/** The key of the set to which all regions add unique strings, called orders. */
 const KEY = 'orders';
 
 export interface OutageReport {
@@ -28,7 +28,7 @@ export interface OutageReport {
 export type OutageEvent =
   /** Sent before the folders are read. */
   | { readonly kind: 'starting' }
-  /** All elements that a region has read from its disk, or all that it has once all regions are equal. */
+  /** All orders of a region: after it has read its disk (`recovered`), or after it has caught up with all (`final`). */
   | { readonly kind: 'recovered' | 'final'; readonly region: string; readonly orders: readonly string[] }
   /** New elements that the disk of a region has confirmed. */
   | { readonly kind: 'confirmed'; readonly region: string; readonly orders: readonly string[] };
@@ -39,7 +39,7 @@ function ordersOf({ store }: MerganserNode): readonly string[] {
   return store.set(KEY).values();
 }
 
-/** Writes in groups, and reports each group that is on disk. */
+/** Adds groups of 1 to 3 orders until the process is killed. Reports each group once it is durable on disk. */
 async function write(node: MerganserNode, run: string, report: Report): Promise<never> {
   for (let n = 0; ; n++) {
     const orders = Array.from({ length: 1 + (n % 3) }, (_, i) => `${node.region} ${run} ${n} ${i}`);
@@ -50,8 +50,10 @@ async function write(node: MerganserNode, run: string, report: Report): Promise<
 }
 
 /**
- * @param run a name for the writes of this process
- * @param isLast waits until all regions are equal, instead of writing
+ * Starts the regions of one cluster, reports their recovered data, and writes until the process is killed.
+ * @param cluster the folder of the cluster
+ * @param run a label that distinguishes the orders of this process from those of earlier processes
+ * @param isLast if true, writes nothing: lets the regions catch up with each other, reports their data, and stops
  */
 async function runCluster(cluster: string, run: string, isLast: boolean): Promise<void> {
   const { createNode } = (await import(BUNDLE)) as { readonly createNode: typeof CreateNode };
@@ -61,6 +63,7 @@ async function runCluster(cluster: string, run: string, isLast: boolean): Promis
   for (const region of REGIONS) {
     const earlier = nodes.map(({ url }) => url as string);
     const data = path.join(cluster, region);
+    // With `eager`, `createNode` does not wait until the node is ready to serve.
     nodes.push(await createNode({ region, node: region, listen: '127.0.0.1:0', join: earlier, data, eager: true }));
   }
   for (const node of nodes) report({ kind: 'recovered', region: node.region, orders: ordersOf(node) });
@@ -82,7 +85,7 @@ async function main(): Promise<void> {
   process.disconnect();
 }
 
-// Other modules import the names only.
+// Run only as a program, not when outage.ts imports this file for REGIONS.
 if (process.argv[1] === import.meta.filename) {
   main().catch((error: unknown) => {
     console.error(error);

@@ -1,10 +1,11 @@
 /**
- * Kills all regions of a cluster at the same moment, again and again, while they write. After each restart every region
- * must have read all writes that its disk had confirmed; at the end all regions must have all of them.
+ * A durability test: repeatedly kills all regions of a cluster at the same moment, while they write. After each
+ * restart, every region must have recovered all writes that its own disk had confirmed. At the end, every region must
+ * have the confirmed writes of all regions. Each write adds a unique string, an *order*, to a set.
  *
- * One process runs five independent clusters, because its start takes longer than that of their regions. So each
- * SIGKILL is an outage of five clusters. The seed decides when it comes: after a number of confirmed groups of writes,
- * or before the regions have read their folders. The checks do not depend on timing.
+ * Starting a process takes longer than starting its regions, so one child process (outage-regions.ts) runs five
+ * independent clusters, and each SIGKILL counts as five outages. The seed decides when the kill comes: after a number
+ * of confirmed groups of writes, or before the regions have read their folders. The checks do not depend on timing.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,19 +17,19 @@ import { type OutageReport, REGIONS } from './outage-regions.js';
 const PROGRAM = fileURLToPath(new URL('../../../dist/testing/real/outage-regions.js', import.meta.url));
 const CLUSTERS = 5;
 /** Maximum number of confirmed groups of writes before a kill. */
-const MOST_GROUPS = 100;
+const MAX_GROUPS = 100;
 
 export interface OutageOptions {
   /** An empty folder. */
   readonly folder: string;
-  /** How many clusters to kill, counting each as often as it is killed; rounded up to a multiple of five. */
+  /** The number of cluster outages to cause. Rounded up to a multiple of five, because each SIGKILL causes five. */
   readonly kills: number;
   readonly seed: number;
   /** Called after each SIGKILL, with the number of killed clusters and of confirmed writes so far. */
   readonly killed?: (kills: number, confirmed: number) => void;
 }
 
-/** Writes that the disk of each region has confirmed. */
+/** Records, for one cluster, the writes that each region has confirmed as durable. */
 class Ledger {
   readonly #confirmed = new Map<string, Set<string>>(REGIONS.map((region) => [region, new Set()]));
 
@@ -46,16 +47,16 @@ class Ledger {
 
   /** Throws if the region lacks writes that its own disk has confirmed. */
   checkOwn(region: string, orders: readonly string[], when: string): void {
-    check([...(this.#confirmed.get(region) ?? [])], region, orders, when);
+    checkNoneMissing([...(this.#confirmed.get(region) ?? [])], region, orders, when);
   }
 
   /** Throws if the region lacks writes that the disk of any region has confirmed. */
   checkAll(region: string, orders: readonly string[], when: string): void {
-    check(this.all, region, orders, when);
+    checkNoneMissing(this.all, region, orders, when);
   }
 }
 
-function check(expected: readonly string[], region: string, orders: readonly string[], when: string): void {
+function checkNoneMissing(expected: readonly string[], region: string, orders: readonly string[], when: string): void {
   const has = new Set(orders);
   const missing = expected.filter((order) => !has.has(order));
   if (missing.length === 0) return;
@@ -64,27 +65,31 @@ function check(expected: readonly string[], region: string, orders: readonly str
   );
 }
 
-/** Returns the number of confirmed writes. Throws if one is lost. */
+/** Runs the test, and returns the number of confirmed writes. Throws if a confirmed write is lost. */
 export async function causeOutages({ folder, kills, seed, killed }: OutageOptions): Promise<number> {
   const random = Random.seeded(seed);
   const ledgers = new Map(Array.from({ length: CLUSTERS }, (_, i) => [join(folder, `${i}`), new Ledger()]));
   const confirmed = (): number => [...ledgers.values()].reduce((sum, { size }) => sum + size, 0);
   for (let done = 0; done < kills;) {
-    const groups = random.chance(10) ? 0 : random.between(1, MOST_GROUPS);
-    await runUntilKilled(ledgers, `${done}`, groups);
+    const groups = random.chance(10) ? 0 : random.between(1, MAX_GROUPS);
+    await runChild(ledgers, `${done}`, groups);
     done += CLUSTERS;
     killed?.(done, confirmed());
   }
-  await runUntilKilled(ledgers, 'last', Number.POSITIVE_INFINITY);
+  await runChild(ledgers, 'last', Number.POSITIVE_INFINITY);
   return confirmed();
 }
 
-/** Starts all regions, and kills them after so many groups of writes; with 0, while they start. */
-async function runUntilKilled(ledgers: ReadonlyMap<string, Ledger>, run: string, groups: number): Promise<void> {
+/**
+ * Runs one child process, and checks its reports against `ledgers`, which has a ledger for each cluster folder.
+ * @param groups the number of confirmed groups of writes after which the child is killed. 0 kills it during startup.
+ * Infinity selects the last run, in which the child only reports its final data and exits.
+ */
+async function runChild(ledgers: ReadonlyMap<string, Ledger>, run: string, groups: number): Promise<void> {
   const isLast = groups === Number.POSITIVE_INFINITY;
-  // The TypeScript loader of this process would take a second of each start.
+  // Clear `execArgv`, so that the child does not inherit the TypeScript loader, which would add a second to each start.
   const child = fork(PROGRAM, [run, isLast ? 'last' : 'write', ...ledgers.keys()], { execArgv: [] });
-  let left = groups;
+  let groupsLeft = groups;
   let failure: Error | undefined;
   child.on('message', (message) => {
     const { cluster, event } = message as OutageReport;
@@ -99,7 +104,8 @@ async function runUntilKilled(ledgers: ReadonlyMap<string, Ledger>, run: string,
           break;
         case 'confirmed':
           ledger.confirm(event.region, event.orders);
-          if (--left === 0) child.kill('SIGKILL');
+          groupsLeft--;
+          if (groupsLeft === 0) child.kill('SIGKILL');
           break;
         case 'final':
           ledger.checkAll(event.region, event.orders, 'at the end');
@@ -113,9 +119,9 @@ async function runUntilKilled(ledgers: ReadonlyMap<string, Ledger>, run: string,
   if (failure !== undefined) throw failure;
 }
 
-/** Waits for the end of the process. Throws unless it ended as expected: without an error, or by SIGKILL. */
-async function checkEnd(child: ChildProcess, byItself: boolean): Promise<void> {
+/** Waits for the child to exit. It must exit with status 0 if `expectsCleanExit`, and by SIGKILL otherwise. */
+async function checkEnd(child: ChildProcess, expectsCleanExit: boolean): Promise<void> {
   const [status, signal] = (await once(child, 'close')) as [number | null, string | null];
-  if (byItself ? status !== 0 : signal !== 'SIGKILL')
+  if (expectsCleanExit ? status !== 0 : signal !== 'SIGKILL')
     throw new Error(`the process of all regions ended with ${signal ?? `status ${status}`}`);
 }

@@ -1,6 +1,6 @@
 /**
- * The pace of clients that write in a loop while a test restarts servers. They write without a pause at the moments that
- * put writes at risk. Otherwise they pause briefly, and leave the processor to the processes that the test waits for.
+ * Throttles clients that write in a loop while a test restarts servers. Normally the clients sleep between writes, to
+ * leave CPU time for the servers. The test wraps the moments at which writes could be lost in `atFullSpeed`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -14,7 +14,7 @@ export class Pace {
     if (!this.#isFullSpeed) await sleep(PAUSE_MS);
   }
 
-  /** Omits the pauses until the work has ended. */
+  /** Runs `work`, and makes `pause` return immediately in the meantime. */
   async atFullSpeed(work: () => Promise<void>): Promise<void> {
     this.#isFullSpeed = true;
     try {

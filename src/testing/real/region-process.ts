@@ -22,6 +22,7 @@ export class RegionProcess<Region extends string = string> {
   readonly #options: RegionOptions<Region>;
   readonly #onFailure: (reason: Error) => void;
   #process: ServerProcess | undefined;
+  /** Set when the test itself ends the process, so that the exit is not reported to `#onFailure`. */
   #isEndExpected = false;
 
   /** @param onFailure called when the process ends unexpectedly */
@@ -52,6 +53,7 @@ export class RegionProcess<Region extends string = string> {
     await this.waitUntilReady();
   }
 
+  /** Starts the process without waiting for it to become ready. */
   spawn(): void {
     const { region, onOutput } = this.#options;
     this.#isEndExpected = false;
@@ -63,8 +65,8 @@ export class RegionProcess<Region extends string = string> {
           if (!this.#isEndExpected) this.#onFailure(new Error(description));
         },
       },
-      // Nodes must not dial advertised addresses, which would bypass the delayed links. All nodes stop at once, so none
-      // waits for another.
+      // Advertise no address, because peers would dial it directly and bypass the test's latency proxies. Use a stop
+      // timeout of 0, because tests stop all nodes at once, so a stopping node should not wait for its peers.
       {
         stdio: ['ignore', 'pipe', 'pipe'],
         env: { ...process.env, MERGANSER_ADVERTISE: 'none', MERGANSER_STOP_TIMEOUT: '0' },
@@ -76,7 +78,7 @@ export class RegionProcess<Region extends string = string> {
     await this.#process?.awaitReady();
   }
 
-  /** Declares that the cluster is new. */
+  /** Confirms to the node that its cluster is new, as an operator does with `merganser bootstrap`. */
   async bootstrap(): Promise<void> {
     await (await fetch(`${this.url}/v1/admin/bootstrap`, { method: 'POST' })).text();
   }
@@ -97,6 +99,7 @@ export class RegionProcess<Region extends string = string> {
     await this.#process?.end('SIGKILL');
   }
 
+  /** Shuts the process down gracefully, and waits for its exit. */
   async stop(): Promise<void> {
     this.#isEndExpected = true;
     await this.#process?.stop();

@@ -8,7 +8,8 @@
  *   reference  each replica agrees with its shadow, a simple implementation of the same types (reference.ts)
  *   gauge      the gauge shares of ended incarnations disappear
  *
- * `process.seen()` is a version vector with one entry for each incarnation in the history.
+ * An *incarnation* is one run of a node. `process.seen()` returns the version vector of a replica as an array: for each
+ * incarnation in `history.processes`, the sequence number (*dot*) of its last write that the replica has.
  */
 import { deepEqual } from '../equal.js';
 import { onStoreOf } from '../subjects.js';
@@ -17,7 +18,7 @@ import type { Plan } from './plan.js';
 import type { Process } from './process.js';
 
 /** Limit in virtual milliseconds for a write to arrive everywhere, over any number of hops. */
-const LATEST_MS = 1000;
+const MAX_DELIVERY_MS = 1000;
 
 /** P5: compares one replica with all others that have the same writes at this moment. */
 export function checkDigests(one: Process, others: readonly Process[]): string | undefined {
@@ -31,20 +32,20 @@ function haveSameWrites(one: Process, two: Process): boolean {
   return deepEqual(one.store.vv(), two.store.vv());
 }
 
-/** P8: without faults, the process has every write that is older than `LATEST_MS`. */
+/** P8: without faults, the process has every write that is older than `MAX_DELIVERY_MS`. */
 export function checkTimely(process: Process, { processes }: History, plan: Plan, now: number): string | undefined {
   if (plan.faults.size > 0) return undefined;
   const seen = process.seen() ?? [];
   for (const [id, { node, incarnation, transactionEnds }] of processes.entries()) {
     for (const [dot, { at }] of transactionEnds) {
-      if (dot > (seen[id] ?? 0) && now - at > LATEST_MS)
+      if (dot > (seen[id] ?? 0) && now - at > MAX_DELIVERY_MS)
         return `P8: ${process.title} lacks a write of ${node}@${incarnation} from ${now - at} ms ago, without any fault`;
     }
   }
   return undefined;
 }
 
-/** Lets the shadow of a process reach the same version vector by merging whole states. Both must then show the same. */
+/** Advances the shadow of a process to the replica's version vector, and checks that both show the same values. */
 export function checkShadow(process: Process, history: History, plan: Plan): string | undefined {
   const { release, shadow, store, title } = process;
   const seen = process.seen() ?? [];
@@ -65,7 +66,7 @@ export function checkShadow(process: Process, history: History, plan: Plan): str
   return undefined;
 }
 
-/** Final checks, after everything was healed and no messages are in transit. */
+/** Runs the final checks. Called once, after all faults were healed and replication has gone quiet. */
 export function checkAgreement(
   processes: readonly Process[],
   history: History,
@@ -93,15 +94,16 @@ function checkSameData(process: Process, other: Process): string | undefined {
   return `P7: ${title} and ${other.title} have the same writes but different data`;
 }
 
-/** The process waits for nothing, and has dropped all tombstones (ghosts). */
+/** P7: the process awaits no acknowledgements, and has garbage-collected all tombstones (ghosts). */
 function checkNothingPending({ store, replicator, title }: Process, { isMesh }: Plan): string | undefined {
   if (!replicator.isQuiet) return `P7: ${title} waits for acknowledgements that do not arrive`;
   const { count } = store.replica.ghosts;
-  // Without a full mesh, no node can establish that every member has seen a counter's reset.
+  // Ghosts may remain if the cluster is not a full mesh. The ghost of a counter reset is kept until every member is
+  // known to have the reset, and a node cannot establish that without a link to every member.
   return isMesh && count > 0 ? `P7: ${title} keeps ${count} ghosts that every member has seen` : undefined;
 }
 
-/** The process knows that its peers are up to date. */
+/** P7: the process reports that no peer lags, and that its own last write has reached all linked regions. */
 function checkKnowledgeOfPeers(
   { index, replicator, store, title }: Process,
   plan: Plan,
@@ -122,7 +124,10 @@ function areLinked({ edges }: Plan, one: number, two: number): boolean {
   return edges.some(([from, to]) => (from === one && to === two) || (from === two && to === one));
 }
 
-/** In a mesh, the parts (shares) of gauges that ended incarnations have added must be hidden, and all others count. */
+/**
+ * A gauge is the sum of one *share* per running incarnation. Checks that the replica hides the shares of ended
+ * incarnations, and counts all other shares. Applies only to a full mesh.
+ */
 function checkGauges(
   process: Process,
   processes: readonly Process[],
@@ -133,7 +138,8 @@ function checkGauges(
   const { actors } = process.store.replica;
   for (let actor = 0; actor < actors.size; actor++) {
     const { node } = history.processes[process.idOf(actor) as number] as ProcessRecord;
-    // Several incarnations of a node can write as one actor. The share belongs to the last of them.
+    // A restarted node can continue to write under its earlier identity (actor). The actor's share then belongs to the
+    // newest of the incarnations that have used the actor (its issuers).
     const incarnation = process.issuersOf(actor).at(-1)?.incarnation;
     const current = processes.find(({ name }) => name === node)?.store.replica.incarnation;
     const hasEnded = current !== incarnation;

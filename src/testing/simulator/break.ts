@@ -6,19 +6,16 @@ import type { Bias } from './plan.js';
 import type { Process } from './process.js';
 
 export interface Break {
-  /** Its number among the ten mistakes of naive replication, H1 to H10 (docs/replication.md). */
+  /** If the bug is one of the ten mistakes of naive replication in docs/replication.md: its number, H1 to H10. */
   readonly hole?: `H${number}`;
   /** Description of the bug. */
   readonly bug: string;
-  /** Restarted nodes continue under their previous incarnation. */
+  /** If set, a restarted node keeps its incarnation number, so peers cannot tell the new process from the old one. */
   readonly sameIncarnation?: true;
-  /** Kind of worlds in which the bug shows quickly; all worlds if absent. */
+  /** Restricts the search to the kind of world that exposes the bug quickly. By default, worlds are fully random. */
   readonly bias?: Bias;
-  /**
-   * For bugs that few worlds show: the seed at which a search begins, which is one that shows the bug or lies shortly
-   * before it.
-   */
+  /** The first seed to try; 1 by default. To save time on a rare bug, set it at or just below a seed that fails. */
   readonly from?: number;
-  /** Replaces methods of a process that has just started. */
+  /** Injects the bug by patching methods. The simulation calls it for each new process, before restoring any data. */
   introduce(process: Process): void;
 }

@@ -1,7 +1,10 @@
 /**
  * Known bugs that are reintroduced to prove that the simulator finds them; most are mistakes of naive replication
  * (H1 to H10 in docs/replication.md). Each replaces methods of a simulated process from outside, so the code under test
- * contains no switches for them. break.ts explains the fields of an entry.
+ * contains no switches for them. In an entry, `introduce` patches a process, `bias` selects the kind of simulated
+ * cluster that exposes the bug, and `from` is the first seed to try.
+ *
+ * A *frame* is a batch of replicated changes, a *dot* identifies one write, and a *ghost* is a tombstone.
  */
 import { Writer } from '../../base/bytes.js';
 import { rowsOf } from '../../crdt/bounded.js';
@@ -15,7 +18,7 @@ import { EXCHANGE_BREAKS } from './exchange-breaks.js';
 import type { Process } from './process.js';
 import { TYPE_BREAKS } from './type-breaks.js';
 
-/** Changes the frames passed to `apply`. */
+/** Returns an `introduce` function that passes each received frame through `change` before the replica applies it. */
 function changingFrames(change: (frame: DecodedFrame) => DecodedFrame): (process: Process) => void {
   return ({ store: { replica } }) => {
     const apply = replica.apply.bind(replica);
@@ -23,7 +26,10 @@ function changingFrames(change: (frame: DecodedFrame) => DecodedFrame): (process
   };
 }
 
-/** Replaces functions of one type, or of all (`*`), while frames are merged. */
+/**
+ * Returns an `introduce` function that overrides functions of the data type `name` (`*` for all types). The overrides
+ * are active only while received frames are merged, so local writes use the correct code.
+ */
 function changingType(name: string, change: (type: Crdt) => Partial<Crdt>): (process: Process) => void {
   return ({ store: { replica } }) => {
     const apply = replica.apply.bind(replica);
@@ -35,6 +41,7 @@ function changingType(name: string, change: (type: Crdt) => Partial<Crdt>): (pro
     replica.apply = (frames) => {
       replica.type = changedType;
       apply(frames);
+      // Large frames are normally merged later. Merge them now, while the overrides are active.
       replica.finishMerging();
       replica.type = typeOf;
     };
@@ -58,7 +65,8 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     introduce: ({ replicator, store: { replica } }) => {
       replicator.actorReuse.tick = () => {
         const { actors, node, vv } = replica;
-        const earlier = vv.dots.findIndex((n, i) => i > 0 && n > 0 && actors.get(i).node === node);
+        // Find an earlier actor of this node that has writes. Skip actor 0, which this process created itself.
+        const earlier = vv.dots.findIndex((dot, actor) => actor > 0 && dot > 0 && actors.get(actor).node === node);
         if (earlier > 0 && replica.hasNoWrites && replicator.membership.own.state === 'joining')
           replica.reuseActor(earlier);
       };
@@ -97,6 +105,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         const merged = type.merge(slots, head, localContext, otherSlots, otherHead, otherContext);
         const after = new Writer();
         type.canonical(slots, merged, after);
+        // The store forwards a merged cell to other peers only if `hasNewDots` is set.
         slots.hasNewDots = String(before.finish()) !== String(after.finish());
         return merged;
       },
@@ -107,6 +116,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     bias: { types: ['log', 'unique', 'top', 'quantiles'], faults: ['cut', 'break'], shape: 'mesh', isBusy: true },
     from: 196,
     introduce: changingType('*', (type) => ({
+      // With an empty context, the sender seems to have seen no writes, so data that it lacks is never removed.
       merge: (slots, head, localContext, otherSlots, otherHead) =>
         type.merge(slots, head, localContext, otherSlots, otherHead, new VersionVector()),
     })),
@@ -123,6 +133,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       times: { maxGhosts: 0, heartbeatMs: 1 },
     },
     introduce: changingType('doc', (type) => ({
+      // If there is no local state, pretend to have seen no writes, so that the deleted updates look new.
       merge: (slots, head, localContext, ...other) =>
         type.merge(slots, head, head === NO_SLOT ? new VersionVector() : localContext, ...other),
     })),
@@ -148,6 +159,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     introduce: ({ store: { replica } }) => {
       const { ghosts, vv } = replica;
       const collect = ghosts.collect.bind(ghosts);
+      // Pass the local version vector for both arguments, as if all members had every local removal.
       ghosts.collect = () => collect(vv, vv);
     },
   },
@@ -183,6 +195,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     introduce: ({ store: { replica } }) => {
       const { ghosts } = replica;
       const collect = ghosts.collect.bind(ghosts);
+      // The second argument should be the stricter vector `stable`: the removals that all members have.
       ghosts.collect = (seen) => collect(seen, seen);
     },
   },
@@ -192,7 +205,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     introduce: changingType('register', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const merged = type.merge(slots, head, localContext, otherSlots, otherHead, otherContext);
-        // Keeps the last write in the chain. The value 0 marks a slot as removed.
+        // Keep the first live write in the chain of slots, and remove the others by setting their value to 0.
         let winner = NO_SLOT;
         for (let slot = merged; slot !== NO_SLOT; slot = slots.next(slot)) {
           if (slots.value(slot) === 0) continue;
@@ -230,6 +243,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         for (const [actor, row] of rows) {
           const known = before.get(actor);
           if (known === undefined || known === row) continue;
+          // The merge has replaced this actor's row. Add rights that the old row had given away a second time.
           for (const side of SIDES)
             for (const [to, n] of known[side].given) rows.set(actor, withGift(row, side, to, n, n));
         }
@@ -242,6 +256,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     bias: { types: ['presence'], faults: ['crash', 'cut', 'slow link'], shape: 'mesh' },
     from: 4,
     introduce: ({ store: { replica } }) => {
+      // No node considers itself responsible for the cleanup after an ended incarnation.
       replica.cluster.isSelfOrHeirOf = () => false;
     },
   },
@@ -249,6 +264,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     bug: 'presence members of a node that is down are still counted',
     bias: { types: ['presence'], faults: ['cut', 'pause'], shape: 'mesh' },
     introduce: ({ store: { replica } }) => {
+      // Make the cached list of visible members always look up to date, so that it is never recomputed.
       replica.presenceSeenAt.get = () => replica.actors.visibilityVersion;
     },
   },
@@ -258,9 +274,11 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     from: 487,
     introduce: ({ replicator: { membership } }) => {
       const { members } = membership;
-      const note = members.update.bind(members);
+      const update = members.update.bind(members);
       members.update = (row, now) =>
-        row.state === 'leaving' && members.get(row.node)?.incarnation === row.incarnation ? undefined : note(row, now);
+        row.state === 'leaving' && members.get(row.node)?.incarnation === row.incarnation
+          ? undefined
+          : update(row, now);
     },
   },
   'no-rollback': {
@@ -272,7 +290,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   },
 };
 
-/** Finds a bug by its name, or the first one of a hole. */
+/** Finds a bug by its name. For the number of a hole, such as `H7`, returns the first bug with that `hole`. */
 export function breakNamed(name: string): Break | undefined {
   return BREAKS[name] ?? Object.values(BREAKS).find(({ hole }) => hole === name.toUpperCase());
 }

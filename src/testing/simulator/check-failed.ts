@@ -1,9 +1,9 @@
-/** Thrown when a check fails. The check's name distinguishes it from a crash of the program. */
+/** The error for a failed check of the simulator. Any other exception counts as a crash of the code under test. */
 import { assert } from '../../base/assert.js';
 
 export class CheckFailed extends Error {
   override readonly name = 'CheckFailed';
-  /** Name of the check, with which the message begins: `P1: …`. */
+  /** The name of the check, taken from the prefix of the message: "P1" for `P1: …`. */
   readonly check: string;
 
   constructor(message: string) {

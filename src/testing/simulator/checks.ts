@@ -38,7 +38,7 @@ export class Checks {
     this.#guarantees = guarantees;
   }
 
-  /** A description of the first fault; undefined if there is none. */
+  /** Checks each process that may have changed since the last call. Returns the first failure message, if any. */
   run(processes: readonly Process[], now: number): string | undefined {
     for (const process of processes) {
       if (!process.changed) continue;
@@ -56,8 +56,10 @@ export class Checks {
     return undefined;
   }
 
-  /** Compares the data with the history, unless the result would be the same as last time. */
+  /** Compares the replica with the history, and with its shadow (a simple reference implementation). */
   #checkData(process: Process): string | undefined {
+    // Skip the comparison if the fingerprint `describeData()` is the same as at the last check. The fingerprint does
+    // not reflect received cells that await their merge, or keys that expire with time, so both force a comparison.
     const isMerged = process.release.unmergedCells(process.store) === 0;
     const isUnchanged = isMerged && !process.hasExpiringKeys && process.describeData() === process.checkedData;
     if (isUnchanged) return undefined;

@@ -2,10 +2,12 @@
  * Checks two guarantees that clients receive:
  *
  *   fresh  A barrier, as in `db.fresh()`, ends only when the node has every write that the other members had when the
- *          barrier began, except writes that were lost in a crash since then, and whose dots were used again.
+ *          barrier began. A write is exempt if a crash has lost it since, and the restarted node has reused its dot.
  *   lost   A write of a crashed node that was reported lost never reappears, unless a node restores it from a snapshot.
  *
- * Writes are compared as version vectors with one entry for each incarnation in the history (`Process.seen`).
+ * A *barrier* requests the version vectors of all members, and waits until the local replica has caught up with them.
+ * `Process.seen` returns a version vector as an array: the last *dot* (sequence number of a write) of each
+ * *incarnation* (run of a node), indexed by the incarnation's `id` in the history.
  *
  * Worlds in which a node runs twice (`twin`) are excluded, because its earlier process can pass writes to nodes that
  * do not know the later one. The check for lost writes also excludes worlds that lose messages on open connections,
@@ -24,13 +26,14 @@ interface FreshRead {
 
 export class ClientGuarantees {
   readonly #history: History;
+  /** The fresh read in progress at each process. */
   readonly #barriers = new Map<Process, FreshRead>();
   readonly #hasTwins: boolean;
   readonly #losesMessages: boolean;
   readonly #plan: Plan;
-  /** For each incarnation that has ended, its last write that was not reported lost. */
+  /** By the `id` of an ended incarnation: the dot after which some node has reported its writes as lost. */
   readonly #lastKept: number[] = [];
-  /** Incarnations whose writes were restored from a snapshot. */
+  /** The `id` of each incarnation with lost writes that a restore has brought back. Exempt from the check `lost`. */
   readonly #restored = new Set<number>();
 
   constructor(history: History, plan: Plan) {
@@ -41,7 +44,7 @@ export class ClientGuarantees {
     this.#losesMessages = LOSSY.some((fault) => faults.has(fault));
   }
 
-  /** Starts a barrier at `process`. */
+  /** Starts a barrier at `process`, unless one is in progress. `check` verifies the barrier once it has ended. */
   begin(process: Process, others: readonly Process[]): void {
     if (this.#hasTwins || this.#barriers.has(process)) return;
 
@@ -52,7 +55,10 @@ export class ClientGuarantees {
     this.#barriers.set(process, { barrier: process.replicator.barriers.begin(), others: seenBefore });
   }
 
-  /** Handles a restart with a snapshot: writes that only the snapshot has return, even if they were reported lost. */
+  /**
+   * Called after `process` has started with data from a snapshot or disk. Records the incarnations for which it has
+   * more writes than any running process, because these writes may reappear although they were reported lost.
+   */
   noteRestore(process: Process, others: readonly Process[]): void {
     const seen = process.seen() ?? [];
     const had = others.filter((other) => other !== process && other.alive).map((other) => other.seen() ?? []);
@@ -62,7 +68,7 @@ export class ClientGuarantees {
     });
   }
 
-  /** A description of the fault; undefined if there is none. */
+  /** Checks both guarantees at a process. Returns a failure message, or undefined. */
   check(process: Process): string | undefined {
     return this.#checkFresh(process) ?? this.#checkLost(process);
   }
@@ -78,16 +84,18 @@ export class ClientGuarantees {
     const seen = process.seen() ?? [];
     for (const { other, had } of fresh.others) {
       const region = this.#plan.regions[other.index] as string;
-      const kept = other.alive ? had : had.map((dot, id) => Math.min(dot, this.#history.lastKeptDot(id)));
-      const stale = !missing.has(region) && kept.some((dot, id) => dot > (seen[id] ?? 0));
-      if (stale) return `fresh: ${process.title} reads what ${region} had as if it were not there`;
+      // If `other` has ended, some of its writes may be lost. Do not demand writes with dots that were reused since.
+      const required = other.alive ? had : had.map((dot, id) => Math.min(dot, this.#history.lastKeptDot(id)));
+      const isStale = !missing.has(region) && required.some((dot, id) => dot > (seen[id] ?? 0));
+      if (isStale) return `fresh: ${process.title} reads what ${region} had as if it were not there`;
     }
     return undefined;
   }
 
+  /** Checks that `process` has no write that was reported lost, and records the losses that it reports itself. */
   #checkLost(process: Process): string | undefined {
-    // A node that is not known to all members can have writes that no barrier includes.
-    const knowsAllNodes = countMembers(process) >= this.#plan.nodes - 1;
+    // Skip the check until this process knows all nodes, because an unknown node may still have a "lost" write.
+    const knowsAllNodes = countOtherMembers(process) >= this.#plan.nodes - 1;
     if (this.#hasTwins || this.#losesMessages || !knowsAllNodes) return undefined;
     const seen = process.seen() ?? [];
     for (let id = 0; id < this.#history.processes.length; id++) {
@@ -108,6 +116,6 @@ export class ClientGuarantees {
   }
 }
 
-function countMembers({ replicator }: Process): number {
+function countOtherMembers({ replicator }: Process): number {
   return [...replicator.membership.members.others()].length;
 }

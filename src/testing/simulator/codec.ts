@@ -1,25 +1,26 @@
 /**
- * A simple compression for simulated worlds, whose messages are short: it omits zeros. Each group of eight bytes is
- * preceded by a bit mask of the non-zero ones. Heartbeats and comparisons are not compressed, because the simulator
- * identifies them by their first byte.
+ * The compression codec of the simulator. It only omits zero bytes, which works even for the short messages of a
+ * simulation. Each group of eight bytes is encoded as a bit mask of its non-zero bytes, followed by these bytes.
  *
- * Example: the bytes 5, 0, 0, 7, 0, 0, 0, 0 become three: the mask, 5 and 7.
+ * Example: the bytes 5, 0, 0, 7, 0, 0, 0, 0 become three: the mask 0b1001, 5 and 7.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Compression } from '../../sync/wire/compressed-message.js';
 import { unpack } from '../../sync/wire/compressed-message.js';
 import { DIGEST, HEARTBEAT } from '../../sync/wire/message.js';
 
-const GROUP = 8;
+const GROUP_BYTES = 8;
 
 export const CODEC: Compression = {
+  // Returning undefined leaves a message uncompressed. HEARTBEAT and DIGEST messages must stay uncompressed, because
+  // the simulator recognises them by their first byte.
   packer: () => (message) => (message[0] === HEARTBEAT || message[0] === DIGEST ? undefined : withoutZeros(message)),
   unpack(packed, length) {
     const message = new Uint8Array(length);
     let from = 0;
-    for (let at = 0; at < length; at += GROUP) {
+    for (let at = 0; at < length; at += GROUP_BYTES) {
       const nonZeroBits = packed[from++] ?? 0;
-      for (let i = 0; i < GROUP; i++) if ((nonZeroBits & (1 << i)) !== 0) message[at + i] = packed[from++] ?? 0;
+      for (let i = 0; i < GROUP_BYTES; i++) if ((nonZeroBits & (1 << i)) !== 0) message[at + i] = packed[from++] ?? 0;
     }
     if (from !== packed.length) throw new MerganserError('MALFORMED_MESSAGE', 'a compressed message cannot be read');
     return message;
@@ -28,8 +29,8 @@ export const CODEC: Compression = {
 
 function withoutZeros(message: Uint8Array): Uint8Array {
   const packed: number[] = [];
-  for (let at = 0; at < message.length; at += GROUP) {
-    const group = [...message.subarray(at, at + GROUP)];
+  for (let at = 0; at < message.length; at += GROUP_BYTES) {
+    const group = [...message.subarray(at, at + GROUP_BYTES)];
     let nonZeroBits = 0;
     for (const [i, byte] of group.entries()) if (byte !== 0) nonZeroBits |= 1 << i;
     packed.push(nonZeroBits, ...group.filter((byte) => byte !== 0));
@@ -37,7 +38,7 @@ function withoutZeros(message: Uint8Array): Uint8Array {
   return Uint8Array.from(packed);
 }
 
-/** Decompresses a message in transit; returns other messages as they are. */
+/** Returns the uncompressed bytes of a message, whether it was sent compressed or not. */
 export function plain(bytes: Uint8Array): Uint8Array {
   return unpack(bytes, CODEC);
 }

@@ -17,7 +17,10 @@ export const EXPECTED_CODES: ReadonlySet<string> = new Set([
   'DIVERGED_WRITES',
 ]);
 
-/** Makes the node start leaving. Returns false if it has ended, was evicted, leaves already, or is the only member. */
+/**
+ * Starts a graceful leave. The simulation then polls `isReadyToLeave`, and finally calls `finishLeaving`. Returns false
+ * if the process has ended, was evicted (`fenced`), is already leaving, or is the only member.
+ */
 export function beginLeaving(process: Process, deadline: number, now: number): boolean {
   const { membership } = process.replicator;
   const alone = [...membership.members.others()].length === 0;
@@ -28,18 +31,18 @@ export function beginLeaving(process: Process, deadline: number, now: number): b
   return true;
 }
 
-/**
- * An operator at one node evicts another one, running or not. Returns whether that was possible. Operators do not evict
- * from a node that is itself evicted, because two nodes that evicted each other refuse each other until one restarts.
- */
+/** Simulates an evict command at the node `operator`. `victim` may be up or down. Returns whether it was evicted. */
 export function evict(operator: Process, victim: Process, processes: readonly Process[], now: number): boolean {
   if (operator === victim || !operator.isRunning(now)) return false;
   const { membership } = operator.replicator;
+  // Never evict from a node that was evicted itself. Two nodes that have evicted each other would refuse each other
+  // until one of them restarts.
   if (processes.some((process) => hasEvicted(process, operator))) return false;
   const row = membership.table.get(victim.name);
   if (row === undefined || hasLeftOrWasEvicted(row)) return false;
   const force = true;
   membership.evict(victim.name, force, now);
+  // The operator's row may describe an earlier run (incarnation) of the node, rather than the process `victim`.
   victim.wasEvicted ||= row.incarnation === victim.store.replica.incarnation;
   return true;
 }
@@ -57,17 +60,21 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
 }
 
 /**
- * Whether the other nodes refuse a process as older than those that they have forgotten: they have never known it, or
- * have evicted it while it was isolated. An operator must then restart it (docs/cluster.md, "Ended members").
+ * Whether a process is locked out of the cluster until an operator restarts it (docs/cluster.md, "Ended members").
+ *
+ * Nodes eventually delete the rows of departed members, and keep only a cutoff time, `forgotten`. They refuse any
+ * process that has no row and started at or before the cutoff (`incarnation` is the start time). This can hit a running
+ * process that the others have never known, so that its member table is not `complete`, or a process that they evicted
+ * while it was isolated.
  */
 export function needsRestartToJoin(
   { rejected, wasEvicted, name, replicator }: Process,
   all: readonly Process[],
 ): boolean {
   const { incarnation, complete } = replicator.membership.own;
-  const excludes = ({ replicator: { membership } }: Process): boolean =>
+  const refusesAsForgotten = ({ replicator: { membership } }: Process): boolean =>
     membership.table.get(name) === undefined && membership.own.forgotten >= incarnation;
-  return rejected && (!complete || wasEvicted) && all.some(excludes);
+  return rejected && (!complete || wasEvicted) && all.some(refusesAsForgotten);
 }
 
 /** Announces that the node has left, and closes its links. */

@@ -1,7 +1,10 @@
 /**
- * Formats the content of a frame for people: the key and the dots of each cell, and the resulting version vector.
- * Frames contain the sender's numbers for cells and actors, so they are formatted when they are sent, with the sender's
- * tables.
+ * Formats a frame (a batch of replicated changes) for the transcript of a simulation. The text lists the writes that
+ * the frame covers, and the key and dots of each cell. A *dot* identifies a write: `n1@100:7` is write 7 of node `n1`
+ * in its incarnation 100.
+ *
+ * A frame refers to cells and actors (authors of writes) by numbers that are local to the sender. It must therefore be
+ * formatted at the moment of sending, and `replica` is always the sender's replica.
  */
 import type { Reader } from '../../base/bytes.js';
 import type { Crdt } from '../../crdt/crdt.js';
@@ -13,9 +16,13 @@ import { readDefinitions } from '../../sync/wire/actor-numbers.js';
 /** The longest name of a cell that is read. */
 const MAX_NAME_BYTES = 1 << 20;
 
-/** Example: `FRAME epoch 1 seq 4 covers n1@100:5–7; counter calls {n1@100:7}`. @param r positioned after the kind */
+/**
+ * Returns a line such as `FRAME epoch 1 seq 4 covers n1@100:5–7; counter calls {n1@100:7}`.
+ * @param r positioned after the first byte, which has the kind of the message
+ */
 export function describeFrame(r: Reader, replica: Replica): string {
   const { place, isFull } = readFrameStart(r);
+  // Skip the definitions of actor numbers, because `replica` knows the actors.
   readDefinitions(r);
   const ranges = describeRanges(r, replica).join(', ') || 'nothing new';
   // Skips the ghost floor, a version vector that only full frames have.
@@ -24,7 +31,10 @@ export function describeFrame(r: Reader, replica: Replica): string {
   return `FRAME ${place}${isFull ? ' full' : ''} covers ${ranges}; ${cells}`;
 }
 
-/** Reads the first fields of a frame (sync/wire/frame.ts): its place among the frames of a link, and its kind. */
+/**
+ * Reads the first fields of a frame (sync/wire/frame.ts). `place` is its epoch and sequence number as text. `isFull` is
+ * set if the frame has all cells of the sender, rather than only the changed ones.
+ */
 export function readFrameStart(r: Reader): { readonly place: string; readonly isFull: boolean } {
   r.uint(); // the partition
   const place = `epoch ${r.uint()} seq ${r.uint()}`;
@@ -32,12 +42,16 @@ export function readFrameStart(r: Reader): { readonly place: string; readonly is
   return { place, isFull: (r.byte() & 1) === 1 };
 }
 
-/** For each actor, the dots that the frame adds to those that the receiver must have. */
+/**
+ * Reads the range of dots for each actor: the receiver must have all dots up to `base`, and the frame brings it to
+ * `top`. An empty range is only a precondition, and is shown as "expected".
+ */
 function describeRanges(r: Reader, replica: Replica): string[] {
   const ranges: string[] = [];
   for (let left = r.uint(); left > 0; left--) {
     const actor = r.uint();
-    r.uint(); // the last dot, as a difference from the previous frame; the sender's version vector has it as well
+    // Skip `top`, which is encoded relative to the previous frame, and take it from the sender's version vector.
+    r.uint();
     const top = replica.vv.get(actor);
     const base = top - r.uint();
     ranges.push(
@@ -47,12 +61,13 @@ function describeRanges(r: Reader, replica: Replica): string[] {
   return ranges;
 }
 
-/** Reads the cells, which sync/wire/cell-encoder.ts has encoded. Those without a state are left out. */
+/** Reads and describes the cells of a frame (sync/wire/cell-encoder.ts). Omits cells that were sent without a state. */
 function describeCells(r: Reader, replica: Replica): string[] {
   const descriptions: string[] = [];
   let cell = 0;
   while (!r.done) {
-    // Two flags, and above them the difference from the number of the previous cell, in zigzag encoding.
+    // Bit 0: a definition of the cell follows. Bit 1: the cell has no state. The higher bits are the difference from
+    // the previous cell number, in zigzag encoding.
     const code = r.uint();
     const isDefinedHere = code % 2 === 1;
     const hasState = (code & 2) === 0;
@@ -65,7 +80,7 @@ function describeCells(r: Reader, replica: Replica): string[] {
   return descriptions;
 }
 
-/** Returns the tag of the cell's type. */
+/** Reads the definition of a cell (type tag, parent and name), and returns the type tag. */
 function readCellDefinition(r: Reader): number {
   const tag = r.byte();
   r.uint(); // the parent
@@ -73,7 +88,10 @@ function readCellDefinition(r: Reader): number {
   return tag;
 }
 
-/** Lists the dot of each slot of a state. crdt/slots.ts explains the kinds of slots. */
+/**
+ * Decodes the state of a cell, a linked list of *slots*, and lists their dots. Most slots belong to one actor. The slot
+ * CELL has data of the whole cell, and BASE + actor is an actor's second slot, as for a counter reset.
+ */
 function describeState(r: Reader, replica: Replica, type: Crdt): string {
   const slots = new Slots(replica.actors);
   const head = type.read(slots, r, { top: replica.vv, actor: (wire) => wire });

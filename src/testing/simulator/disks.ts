@@ -2,8 +2,8 @@
  * Data folders of simulated nodes: the real journal (sync/journal) in virtual time. A node that restarts reads its
  * folder, which can be older than its last state: the last records are torn off, or it is a copy from some time before.
  *
- * The writer is behind the store, as on a real disk, and begins new checkpoints now and then. Until one is complete, a
- * restart finds the files before it.
+ * The journal lags behind the store, as on a real disk. Now and then it begins a new *checkpoint*, a copy of all data.
+ * Until that checkpoint is complete, a restart reads the older files.
  *
  * Example: a node restarts with a folder that lacks the last two records. It must receive the writes in them from the
  * other nodes.
@@ -27,7 +27,7 @@ interface Folder {
   writer: JournalWriter;
   /** The process that writes. */
   readonly owner: Process;
-  /** The older files that the next restart finds instead; set by `age`. */
+  /** Set by `age`: an outdated state of the folder, which the next restart reads in place of `files` and `current`. */
   old?: File[];
 }
 
@@ -36,9 +36,11 @@ const NO_REMOVALS = new VersionVector();
 
 export class Disks {
   readonly #random: Random;
+  /** The replication options of the simulation, which include the size limits for journal messages. */
   readonly #times: Plan['times'];
+  /** The data folders, by node name. */
   readonly #folders = new Map<string, Folder>();
-  /** Copies of folders, taken at some time. */
+  /** The last backup that `copy` took of each folder, by node name. */
   readonly #copies = new Map<string, File[]>();
 
   constructor(random: Random, { times }: Plan) {
@@ -46,7 +48,7 @@ export class Disks {
     this.#times = times;
   }
 
-  /** Reads the node's folder into a new process and continues it. Returns whether it had data. */
+  /** Recovers a new process from its node's folder, and opens a new journal file. Returns whether there was data. */
   mount(process: Process): boolean {
     const { name, store } = process;
     const { replica } = store;
@@ -57,6 +59,7 @@ export class Disks {
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];
     for (const file of files) readFile(process, file);
     before?.writer.close();
+    // A real folder also has the member table. Here, it is taken directly from the previous process.
     if (isUsable)
       process.replicator.membership.savedMembers.load(before.owner.replicator.membership.savedMembers.tableToSave);
     const hasData = replica.vv.dots.some((n) => n > 0);
@@ -66,11 +69,14 @@ export class Disks {
     return hasData;
   }
 
-  /** Writes some of the changes. Returns how far removals may be dropped from memory; undefined without a disk. */
+  /**
+   * Appends up to five messages to the journal. Returns a version vector that covers the journaled removals: only their
+   * tombstones may be dropped from memory. Returns undefined if the process owns no folder.
+   */
   write(process: Process, now: number): VersionVector | undefined {
     const folder = this.#folders.get(process.name);
     if (folder?.owner !== process) return undefined;
-    // Now and then, a new checkpoint begins.
+    // In 2 % of the calls, begin a new checkpoint, unless one is still being written.
     if (folder.writer.isComplete && this.#random.chance(2)) {
       folder.files = readableFiles(folder);
       folder.current = [];
@@ -81,23 +87,26 @@ export class Disks {
     return folder.writer.isComplete ? folder.writer.top : NO_REMOVALS;
   }
 
-  /** Copies the folder of a node, for a later `age`. */
+  /** Takes a backup of a node's folder, which `age` may restore. Returns false if the node has no folder. */
   copy(node: string): boolean {
     const folder = this.#folders.get(node);
     if (folder !== undefined) this.#copies.set(node, readableFiles(folder));
     return folder !== undefined;
   }
 
-  /** Lets the next start of a node find an older state: that of the copy, or one without the last records. */
+  /** Makes the next start of a node read outdated data: either the backup from `copy`, or a truncated journal. */
   age(node: string): void {
     const folder = this.#folders.get(node);
     if (folder === undefined) return;
     const copy = this.#random.chance(50) ? this.#copies.get(node) : undefined;
-    folder.old = copy ?? this.#torn(readableFiles(folder));
+    folder.old = copy ?? this.#withTornTail(readableFiles(folder));
   }
 
-  /** Cuts off the end of the last file, but not of a checkpoint, which gets its name only when it is complete. */
-  #torn(files: File[]): File[] {
+  /**
+   * Simulates a torn write by truncating the last file at a random message. A checkpoint is never truncated, because a
+   * real checkpoint file gets its final name only when it is complete.
+   */
+  #withTornTail(files: File[]): File[] {
     const last = files.pop();
     if (last === undefined) return [];
     // The first file keeps at least its checkpoint, which ends with the first message other than BEGIN and CHUNK.
@@ -105,13 +114,14 @@ export class Disks {
     return [...files, last.slice(0, this.#random.between(minimum, last.length))];
   }
 
+  /** Deletes a node's folder and its backup, so that the node restarts empty. */
   forget(node: string): void {
     this.#folders.get(node)?.writer.close();
     this.#folders.delete(node);
     this.#copies.delete(node);
   }
 
-  /** Begins a file: one that continues after the version vector `base`, or else a checkpoint. */
+  /** Opens the writer for a new file. With `base`, it writes only later changes; without, it begins a checkpoint. */
   #open({ release, store }: Process, base?: VersionVector): JournalWriter {
     const { sliceCells, fragmentBytes } = this.#times;
     return release.journalWriter(store, { ...(base && { base }), sliceCells, chunkBytes: fragmentBytes });
@@ -135,7 +145,7 @@ function readFile({ release, store }: Process, file: File): void {
   store.replica.finishMerging();
 }
 
-/** The files that a restart reads. A checkpoint that is not complete is removed. */
+/** The files that a restart would read now. `current` is omitted while its checkpoint is incomplete. */
 function readableFiles({ files, current, writer }: Folder): File[] {
   return writer.isComplete ? [...files, [...current]] : [...files];
 }

@@ -1,10 +1,11 @@
 /**
- * Reintroduced bugs of the exchange between nodes: which changes a peer receives, when a frame may be applied, and
- * which writes count as acknowledged by all. Bugs of merging are in breaks.ts; break.ts explains the fields of an
- * entry.
+ * Known bugs of the replication protocol, which the simulator reintroduces to prove that its checks find them. In an
+ * entry, `introduce` patches a process, `bias` selects the kind of simulated cluster that exposes the bug, and `from`
+ * is the first seed to try. Bugs of merging are in breaks.ts.
  *
- * A frame is *parked* until the receiver has the writes that it builds on (its `base`). `selectJoint` returns how many
- * parked frames of each peer can be applied together; several bugs replace this function.
+ * A *frame* is a batch of changes that brings its receiver from the version vector `base` to `top`. It is *parked* in a
+ * queue per peer until the receiver has the writes up to `base`. `selectJoint` returns how many frames of each queue
+ * can be applied together; several bugs replace this function.
  */
 import { Reader } from '../../base/bytes.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -16,7 +17,7 @@ import type { Process } from './process.js';
 import type { Release } from './release.js';
 
 /** Four nodes with some slow links, so that frames often arrive before the writes that they build on. */
-const LAZY: Bias = {
+const SLOW_LINKS: Bias = {
   types: ['set', 'register', 'counter'],
   faults: ['slow link', 'pause'],
   shape: 'mesh',
@@ -33,7 +34,7 @@ const RESTARTING = {
   times: { maxGhosts: 1000, maxInFlight: 256, lateAfterMs: 200, parkMs: 200 },
 } as const satisfies Partial<Bias>;
 
-/** Changes the messages that a process sends; undefined drops a message. */
+/** Returns an `introduce` function that rewrites each outgoing message. `change` returns undefined to drop it. */
 function changingMessages(change: (bytes: Uint8Array) => Uint8Array | undefined): (process: Process) => void {
   return ({ replicator }) => {
     const outputs = replicator.outputs.bind(replicator);
@@ -46,29 +47,33 @@ function changingMessages(change: (bytes: Uint8Array) => Uint8Array | undefined)
   };
 }
 
-/** Attributes the version vector of an earlier incarnation to the current one. */
+/** Carries a peer's acknowledgements over its restarts, although the restarted peer may have lost those writes. */
 function joinVectorsOfIncarnations({ replicator }: Process): void {
   const { members } = replicator.membership;
-  const ofNodes = new Map<string, VersionVector>();
+  const acknowledgedByNode = new Map<string, VersionVector>();
   const receive = replicator.receive.bind(replicator);
   replicator.receive = (link, bytes, now) => {
     receive(link, bytes, now);
     for (const { node, acknowledged } of members.others()) {
-      const remembered = ofNodes.get(node) ?? new VersionVector();
+      const remembered = acknowledgedByNode.get(node) ?? new VersionVector();
       remembered.join(acknowledged);
       acknowledged.join(remembered);
-      ofNodes.set(node, remembered);
+      acknowledgedByNode.set(node, remembered);
     }
   };
 }
 
-/** Takes away both protections of removals that the journal lacks; either one is enough. */
+/**
+ * Drops tombstones (ghosts) before the journal has their removals. Two safeguards keep the journal from missing a
+ * removal. Either is sufficient alone, so both must be disabled.
+ */
 function dropBeforeDisk(process: Process): void {
   const { replicator, release } = process;
-  // 1. Ghosts no longer wait for the journal: without its second argument, everything counts as journaled.
+  // 1. Garbage collection normally waits for the journal. Omit the argument that reports the journal's progress.
   const collect = replicator.collectGhosts.bind(replicator);
   replicator.collectGhosts = (now) => collect(now);
-  // 2. After its checkpoint, the journal sees an empty ghost floor, and so writes no full frame for dropped ghosts.
+  // 2. The journal normally rewrites all cells if it has missed a removal. It detects that from `ghostFloor`, the
+  // version vector of the dropped ghosts. Show it an empty `ghostFloor` once its checkpoint is complete.
   const journalWriter: Release['journalWriter'] = (store, options) => {
     const writer = release.journalWriter(store, options);
     const next = writer.next.bind(writer);
@@ -100,13 +105,14 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
       if (bytes[0] !== WANT) return bytes;
       const r = new Reader(bytes);
       r.byte();
+      // A WANT message requests a peer to hold back all changes (`hold`) or some (`lazy`). Clear both requests.
       return writeWant({ ...readWant(r), hold: false, lazy: new Set() });
     }),
   },
   'never-apply-jointly': {
     hole: 'H3',
     bug: 'frames that wait for each other are neither applied together nor refused, so they wait for ever',
-    bias: LAZY,
+    bias: SLOW_LINKS,
     introduce(process) {
       process.replicator.receiver.applier.selectJoint = (queues) => queues.map(() => 0);
       changingMessages((bytes) => (bytes[0] === NACK ? undefined : bytes))(process);
@@ -115,7 +121,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'ignore-base': {
     hole: 'H3',
     bug: 'a frame is applied although the replica does not cover its base',
-    bias: LAZY,
+    bias: SLOW_LINKS,
     introduce({ replicator }) {
       replicator.receiver.applier.selectJoint = (queues) => queues.map((queue) => queue.length);
     },
@@ -123,7 +129,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'merge-one-by-one': {
     hole: 'H4',
     bug: 'frames that wait for each other are applied one after the other, so cells of the later ones count as removed',
-    bias: LAZY,
+    bias: SLOW_LINKS,
     from: 36,
     introduce({ store: { replica } }) {
       const apply = replica.apply.bind(replica);
@@ -135,7 +141,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'self-covering-frames': {
     hole: 'H5',
     bug: 'the changes that a parked frame contains count as covered, although changes before them are missing',
-    bias: LAZY,
+    bias: SLOW_LINKS,
     introduce({ replicator }) {
       // Begins with all frames, and drops each frame with an uncovered base, until no such frame is left. The bug is
       // that `cover` includes the top of each frame, so a frame can cover its own base.
@@ -169,23 +175,23 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     bias: { types: ['counter'], faults: [], shape: 'mesh' },
     from: 3,
     introduce({ replicator }) {
-      const last = new Map<number, Uint8Array>();
-      const due = new Set<number>();
+      const lastFrameByLink = new Map<number, Uint8Array>();
+      const linksToAnswer = new Set<number>();
       const receive = replicator.receive.bind(replicator);
       replicator.receive = (link, bytes, now) => {
         receive(link, bytes, now);
-        if (bytes[0] === FRAME) due.add(link);
+        if (bytes[0] === FRAME) linksToAnswer.add(link);
       };
       const outputs = replicator.outputs.bind(replicator);
       replicator.outputs = () => {
         const all = outputs();
         for (const output of all)
-          if (output.kind === 'send' && output.bytes[0] === FRAME) last.set(output.link, output.bytes);
-        for (const link of due) {
-          const bytes = last.get(link);
+          if (output.kind === 'send' && output.bytes[0] === FRAME) lastFrameByLink.set(output.link, output.bytes);
+        for (const link of linksToAnswer) {
+          const bytes = lastFrameByLink.get(link);
           if (bytes !== undefined) all.push({ kind: 'send', link, bytes });
         }
-        due.clear();
+        linksToAnswer.clear();
         return all;
       };
     },

@@ -14,9 +14,9 @@ export interface World {
   readonly random: Random;
   readonly now: number;
   readonly nodes: number;
-  /** Ends the process at once. By default its peers notice that. */
+  /** Kills the process. Its peers see their connections close, unless `ending` is `half-open`. */
   crash(node: number, ending?: Ending): boolean;
-  /** Stops the process in order. */
+  /** Shuts the process down gracefully. */
   stop(node: number): boolean;
   /**
    * Starts a second process of a running node. The first process continues until the world heals.
@@ -25,24 +25,24 @@ export interface World {
   twin(node: number, aloneMs: number): boolean;
   /** Starts to leave the cluster for good. The process ends when all members have its writes, or at `deadline`. */
   leave(node: number, deadline: number): boolean;
-  /** An operator at one node evicts another one, running or not. */
+  /** Simulates an operator's command at the node `by` to evict `node`, which may be up or down. */
   evict(by: number, node: number): boolean;
-  /**
-   * Saves the node's state. A later incarnation starts with it, after `startsToSkip` others that start without data.
-   */
+  /** Saves the node's state. Its next `startsToSkip` restarts are empty; the following restart restores the state. */
   takeSnapshot(node: number, startsToSkip: number): boolean;
-  /** Copies the node's data folder. */
+  /** Takes a backup of the node's data folder, which `crashWithOldDisk` may restore. */
   copyDisk(node: number): boolean;
-  /** Ends the process. The next one finds an older state of the data folder. */
+  /** Kills the process, and makes the node restart with an outdated state of its data folder. */
   crashWithOldDisk(node: number): boolean;
+  /** Freezes the process until the virtual time `until`. Its connections stay open. */
   pause(node: number, until: number): boolean;
+  /** Sets the error of the node's wall clock to `offset` milliseconds. */
   jumpClock(node: number, offset: number): void;
   /** Simulates backpressure: a process sends no frames over a connection that is not writable. */
   setWritable(end: ConnectionEnd, isWritable: boolean): void;
 }
 
 const HOUR = 3_600_000;
-/** When a snapshot is restored, as the number of starts to skip. */
+/** Values for `startsToSkip` of `World.takeSnapshot`. */
 const AT_NEXT_START = 0;
 const AFTER_ONE_EMPTY_START = 1;
 
@@ -99,11 +99,14 @@ export function applyFault(fault: Fault, world: World): boolean {
       world.jumpClock(random.below(world.nodes), random.pick([-HOUR, HOUR, 0]));
       return true;
     case 'rollback':
-      return false; // caused by the workload
+      return false; // workload.ts injects this fault, by throwing inside a transaction
   }
 }
 
-/** Blocks the sender of a chunk that is in transit, and ends about a third of the earlier stalls. */
+/**
+ * Stalls a bulk transfer (a large batch of changes, sent as CHUNK messages) by applying backpressure to its sender.
+ * First unblocks 30 % of all connection ends, so that earlier stalls end eventually.
+ */
 function stallInTransfer(world: World): boolean {
   const { network, random } = world;
   const ends = network.connections.flatMap((connection) => connection.ends);
@@ -119,15 +122,16 @@ function randomOpenEnd({ network, random }: World): ConnectionEnd | undefined {
   return ends.length === 0 ? undefined : random.pick(ends);
 }
 
-/** Blocks or unblocks `percent` % of the link directions. */
+/** Picks `percent` % of the connection ends, and turns backpressure on or off at random for each of them. */
 export function congest(world: World, percent: number): void {
   const { network, random } = world;
   for (const end of network.connections.flatMap(({ ends }) => ends))
     if (random.chance(percent)) world.setWritable(end, random.chance(50));
 }
 
-/** The number of messages in transit that belong to the handshake: HELLO, which may be replayed, and then PROOF. */
+/** Counts the messages at the front of `incoming` that belong to the handshake, which is HELLO followed by PROOF. */
 function handshakeInTransit({ incoming, arrived }: ConnectionEnd): number {
+  // The handshake is over once another message than HELLO has arrived. A replay can deliver HELLO more than once.
   if (arrived.some(([kind]) => kind !== HELLO)) return 0;
   const proofAt = incoming.findIndex(({ bytes }) => bytes[0] === PROOF);
   return proofAt < 0 ? incoming.length : proofAt + 1;
@@ -139,28 +143,29 @@ function disturbMessage(fault: Fault, world: World): boolean {
   const end = randomOpenEnd(world);
   if (end === undefined) return false;
   const { incoming, arrived } = end;
-  const spared = handshakeInTransit(end);
+  const handshakeMessages = handshakeInTransit(end);
   if (fault === 'replay') {
     if (arrived.length === 0) return false;
     incoming.push({ at: now, bytes: random.pick(arrived) });
     return true;
   }
-  if (incoming.length <= spared) return false;
-  const at = random.between(spared, incoming.length - 1);
+  if (incoming.length <= handshakeMessages) return false;
+  const at = random.between(handshakeMessages, incoming.length - 1);
   if (fault === 'duplicate') {
     incoming.splice(at, 0, incoming[at] as never);
     return true;
   }
+  // A real transport never continues after a lost or reordered message, so make the connection break soon.
   network.damage(end.connection, now);
   if (fault === 'drop') incoming.splice(at, 1);
   else {
     const [message] = incoming.splice(at, 1);
-    incoming.splice(random.between(spared, incoming.length), 0, message as never);
+    incoming.splice(random.between(handshakeMessages, incoming.length), 0, message as never);
   }
   return true;
 }
 
-/** Loses one frame on each link to a node, which then refuses all following frames at once. */
+/** Drops one frame on each link to a random node. The node sees the gaps, and sends NACKs on all these links. */
 function loseFrames({ network, random, nodes, now }: World): boolean {
   const node = random.below(nodes);
   let lost = false;
@@ -209,7 +214,7 @@ function breakConnection({ network, random }: World): boolean {
   return true;
 }
 
-/** Cuts or heals the way between two random nodes. Healing always affects both directions. */
+/** Creates or heals a network partition between two random nodes. Healing always affects both directions. */
 function cutOrHeal(fault: 'cut' | 'one-way cut', { network, random, nodes }: World): boolean {
   const from = random.below(nodes);
   const to = random.below(nodes);

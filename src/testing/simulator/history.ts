@@ -4,6 +4,9 @@
  *
  * Example: a node increments a counter when it has seen seven writes of another node. The history contains the
  * increment together with these seven writes, so that the models know what its author had seen.
+ *
+ * A *dot* is the sequence number of an operation, and an *actor* is the identity under which a node issues dots. A
+ * restarted node either creates a new actor, or *reuses* its earlier actor and continues that sequence of dots.
  */
 import type { Issuers } from '../../base/issuers.js';
 import type { TypeName } from '../../crdt/crdt.js';
@@ -12,11 +15,14 @@ import type { Event } from '../models/event.js';
 interface Commit {
   /** Virtual time in milliseconds. */
   readonly at: number;
-  /** The writes that the author had seen: the last dot of each incarnation, by its number. */
+  /** The author's version vector: the last dot that it had seen of each incarnation, indexed by `id`. */
   readonly context: readonly number[];
 }
 
-/** Stands for a commit at the dot before the first one of an incarnation, where a version vector may end as well. */
+/**
+ * A placeholder in `transactionEnds`, at the dot just before an incarnation's first write. The checks require every
+ * version vector to end at a transaction boundary, and "no write yet" must count as a boundary too.
+ */
 const BEFORE_FIRST_WRITE: Commit = { at: 0, context: [] };
 
 /**
@@ -29,9 +35,9 @@ export interface ProcessRecord {
   readonly transactionEnds: Map<number, Commit>;
   /** The dot of its last operation. */
   last: number;
-  /** The number of the incarnation that created its actor: its own number, unless it reuses an earlier actor. */
+  /** The `id` of the incarnation that created the actor. Equals this incarnation's `id`, unless the actor is reused. */
   actor: number;
-  /** The dot after which it continues a reused actor; otherwise 0. */
+  /** If the actor is reused, the actor's last dot before this incarnation took over; otherwise 0. */
   since: number;
 }
 
@@ -56,13 +62,14 @@ export interface Operation {
 export class History {
   readonly processes: ProcessRecord[] = [];
   readonly cells: Map<string, CellHistory> = new Map();
+  /** The number of committed transactions, for the statistics. */
   transactions = 0;
-  /** For each node, the highest dot per incarnation that any of its incarnations ever had. */
+  /** By node name: the maximum of all version vectors that the node ever had, even before a crash. */
   readonly everCovered: Map<string, number[]> = new Map();
-  /** `incarnation@node` → the number of the incarnation. */
+  /** `incarnation@node` → the `id` of the incarnation. */
   readonly #index = new Map<string, number>();
 
-  /** Records the start of an incarnation. Returns its number. */
+  /** Records the start of an incarnation. Returns its `id`. */
   begin(node: string, incarnation: number): number {
     // Only a reintroduced bug starts the same incarnation twice.
     const known = this.find(node, incarnation);
@@ -74,14 +81,14 @@ export class History {
     return id;
   }
 
-  /** Records that a process took a later incarnation before any other replica had its writes. */
+  /** Records that a running process has switched to a higher incarnation number. It keeps its `id` and its writes. */
   rename(id: number, incarnation: number): void {
     const own = this.processes[id] as ProcessRecord;
     this.#index.set(`${incarnation}@${own.node}`, id);
     this.processes[id] = { ...own, incarnation };
   }
 
-  /** Records that an incarnation, before its first commit, continues with another one's actor above `since`. */
+  /** Records that incarnation `id` reuses `actor`, starting at dot `since + 1`. Must precede its first commit. */
   noteReuse(id: number, actor: number, since: number): void {
     const own = this.processes[id] as ProcessRecord;
     own.transactionEnds.set(since, BEFORE_FIRST_WRITE);
@@ -89,10 +96,12 @@ export class History {
   }
 
   /**
-   * Divides the dots 1 to `n` of an actor among the incarnations that issued them. Returns the last dot of each by its
-   * number, or undefined if `known` names an incarnation that never existed. Example: incarnation 0 wrote the dots 1 to
-   * 5, and incarnation 3 reused its actor. For `n` = 8, the result is { 0 → 5, 3 → 8 }.
-   * @param known the issuers that a replica remembers; the history supplies earlier ones
+   * Attributes the dots 1 to `n` of an actor to the incarnations that issued them, its *issuers*. Returns a map from
+   * each issuer's `id` to its last dot, or undefined if `known` names an incarnation that never existed.
+   *
+   * Example: incarnation 0 wrote the dots 1 to 5, and incarnation 3 reused its actor. For `n` = 8, the result is { 0 →
+   * 5, 3 → 8 }.
+   * @param known the issuers that a replica remembers, oldest first; the history supplies any older issuers
    */
   issuersUpTo(actor: number, known: Issuers, n: number): Map<number, number> | undefined {
     const { node } = this.processes[actor] as ProcessRecord;
@@ -101,7 +110,7 @@ export class History {
       (process) => process.actor === actor && process.incarnation < oldestKnown && process.since < knownSince,
     );
     const issuers = new Map<number, number>();
-    // From the newest issuer to the oldest. Each has the dots above its `since` that no newer one has.
+    // Walk from the newest issuer to the oldest. Each owns the dots in (`since`, `until`], if that range is not empty.
     let until = n;
     for (const { incarnation, since } of [...forgotten, ...known].sort((a, b) => b.incarnation - a.incarnation)) {
       const id = this.find(node, incarnation);
@@ -113,20 +122,23 @@ export class History {
     return issuers;
   }
 
-  /** The dot after which a later incarnation has reused the actor of `id`. The later writes of `id` are lost. */
+  /**
+   * Returns the dot after which a later incarnation has continued the actor of `id`. Writes of `id` above that dot are
+   * lost, because their dots were reused. Returns Infinity if no later incarnation has reused the actor.
+   */
   lastKeptDot(id: number): number {
     const { actor } = this.processes[id] as ProcessRecord;
     const reusers = this.processes.filter((process, later) => later > id && process.actor === actor);
     return Math.min(...reusers.map(({ since }) => since));
   }
 
-  /** The number of an incarnation; undefined if it never existed. */
+  /** The `id` of an incarnation; undefined if it never existed. */
   find(node: string, incarnation: number): number | undefined {
     return this.#index.get(`${incarnation}@${node}`);
   }
 
   /**
-   * Records a transaction. Returns a description of any fault in its dots (P6 in checks.ts).
+   * Records a transaction. Returns a failure message unless it used exactly one dot per operation (check P6).
    * @param dot the last dot of the process after the transaction
    */
   commit(id: number, operations: readonly Operation[], dot: number, at: number): string | undefined {

@@ -1,8 +1,10 @@
 /**
- * Simulated connections between processes: one message queue per direction. Messages arrive after a delay, in order
- * unless a fault changes it. A cut delays messages until it is healed; a broken connection loses those in transit from
- * some point on. A connection that has lost or reordered messages breaks soon, because real transports never continue
- * after that.
+ * Simulated connections between processes, with one message queue per direction. Messages arrive in order after a
+ * delay, unless a fault interferes:
+ *
+ * - A *cut* is a network partition. It holds messages back until it is healed.
+ * - A *broken* connection delivers a prefix of the messages in transit, and then closes.
+ * - A *damaged* connection has lost or reordered a message. It soon breaks, as a real transport would.
  *
  * Example: the messages 1, 2 and 3 are in transit, and a fault drops the second one. The receiver gets 1 and 3, and a
  * moment later the connection breaks.
@@ -10,21 +12,24 @@
 import type { Process } from './process.js';
 
 interface Message {
-  /** The time of its arrival. */
+  /** The earliest virtual time at which the message is delivered. */
   readonly at: number;
   readonly bytes: Uint8Array;
 }
 
 /** One end of a connection, where the messages of the other end arrive. */
 export interface ConnectionEnd {
+  /** The number by which the replicator of `process` identifies the connection. */
   readonly link: number;
   readonly process: Process;
   readonly connection: Connection;
+  /** The messages in transit to this end, oldest first. */
   readonly incoming: Message[];
   /** `ending` after the other side has closed: the messages in transit still arrive. */
   state: 'open' | 'ending' | 'closed';
   /** Delivered messages, newest last; a fault can deliver them again. */
   readonly arrived: Uint8Array[];
+  /** The number of messages sent from this end. */
   sent: number;
 }
 
@@ -32,7 +37,7 @@ export interface Connection {
   /** The numbers of the dialling and the dialled node. */
   readonly dialled: readonly [number, number];
   readonly ends: readonly [ConnectionEnd, ConnectionEnd];
-  /** When the connection breaks, because a fault has damaged its messages. */
+  /** The time at which the connection breaks. Infinity until `Network.damage` sets it. */
   breaksAt: number;
 }
 
@@ -96,7 +101,7 @@ export class Network {
     );
   }
 
-  /** The end with this number at a process, if it is open. */
+  /** Finds the connection end of `process` with the number `link`. Undefined if that end is closed. */
   end(process: Process, link: number): ConnectionEnd | undefined {
     for (const { ends } of this.connections) {
       for (const end of ends) if (end.process === process && end.link === link && end.state !== 'closed') return end;
@@ -118,7 +123,7 @@ export class Network {
     incoming.push({ at: last === undefined ? at : Math.max(at, last.at), bytes });
   }
 
-  /** Whether the next message, or the end of the connection, has arrived. */
+  /** Whether `end` can receive something now: its next message or, after the last message, the notice of the close. */
   due(end: ConnectionEnd, now: number): boolean {
     if (end.state === 'closed' || !end.process.alive || end.process.pausedUntil > now) return false;
     if (this.isCut(this.other(end).process.index, end.process.index)) return false;
@@ -126,7 +131,7 @@ export class Network {
     return next === undefined ? end.state === 'ending' : next.at <= now;
   }
 
-  /** Takes the next message; undefined if the connection has ended. */
+  /** Dequeues the next message. Call it only if `due` is true; undefined then means that the connection has closed. */
   take(end: ConnectionEnd): Uint8Array | undefined {
     const next = end.incoming.shift();
     if (next === undefined) return undefined;
@@ -155,7 +160,7 @@ export class Network {
   }
 
   /**
-   * Handles the end of a process. Some of the messages that it had sent may still arrive.
+   * Closes the connections of a process that has exited. Some of the messages that it had sent may still arrive.
    * @param chooseCount chooses how many of the messages in transit arrive
    */
   abandon(process: Process, ending: Ending, chooseCount: (most: number) => number): void {
@@ -164,11 +169,12 @@ export class Network {
       const other = this.other(end);
       other.incoming.length = chooseCount(other.incoming.length);
       this.close(end);
+      // `close` has marked the other side as `ending`. Undo that if the peer must not notice the crash.
       if (ending === 'half-open' && other.state === 'ending') other.state = 'open';
     }
   }
 
-  /** Records that messages of a connection were lost or reordered. */
+  /** Schedules a connection to break, after a fault has lost or reordered its messages. `breakDamaged` breaks it. */
   damage(connection: Connection, now: number): void {
     connection.breaksAt = Math.min(connection.breaksAt, now + DAMAGED_MS);
   }
@@ -186,7 +192,7 @@ export class Network {
     }
   }
 
-  /** Whether only heartbeats are in transit. */
+  /** Whether only heartbeats are in transit, and no connection is about to close. */
   idle(isHeartbeat: (bytes: Uint8Array) => boolean): boolean {
     return this.connections.every(({ ends }) =>
       ends.every(
@@ -197,7 +203,7 @@ export class Network {
   }
 }
 
-/** Lets one side notice that the connection ends. */
+/** Starts to close one side: its process receives the messages in transit, and then the notice of the close. */
 export function beginEnd(end: ConnectionEnd): void {
   if (end.state === 'open') end.state = 'ending';
 }

@@ -1,8 +1,12 @@
 /**
- * Checks one replica against the history after every step. P1: it shows the result that the model computes from exactly
- * the transactions that its version vector covers. P2: the version vector never ends within a transaction. P3: it never
- * covers a transaction without everything that its author had seen. P6: every dot was issued exactly once. checks.ts
- * lists the other checks.
+ * Checks one replica against the *history*, the simulator's record of all operations. A *dot* is the sequence number of
+ * an operation. The *model* of a data type computes the correct value from a list of operations.
+ *
+ *   P1   the replica shows the model's result for exactly the transactions that its version vector covers
+ *   P2   the version vector never ends within a transaction
+ *   P3   the version vector never covers a transaction without all writes that its author had seen
+ *   P6   every dot was issued exactly once
+ *   P10  the node never overestimates which writes its peers have
  *
  * Example: the version vector of a replica covers three operations on a counter: two increments by 1 and 2, and a reset
  * that had seen only the first one. The replica must show 2.
@@ -18,7 +22,10 @@ import type { CellHistory, History, ProcessRecord } from './history.js';
 import type { Plan } from './plan.js';
 import { NAMES, type Process } from './process.js';
 
-/** A description of the fault; undefined if there is none. */
+/**
+ * Checks P1, P2, P3 and P6, and returns a failure message or undefined. Also records the replica's version vector in
+ * `history.everCovered`, which `checkCovered` reads.
+ */
 export function checkReplica(process: Process, history: History, plan: Plan): string | undefined {
   // The last visible dot of each incarnation, by its number in the history.
   const seen = process.seen();
@@ -38,7 +45,7 @@ export function checkReplica(process: Process, history: History, plan: Plan): st
   return new ReplicaCheck(process, history, seen).run(plan);
 }
 
-/** P10: a write is never reported to be in more regions than actually have it. */
+/** P10: the process does not report its last write (`store.dot`) in more regions than have ever received it. */
 export function checkCovered(process: Process, history: History, { regions }: Plan): string | undefined {
   const { index, title, id, store, replicator } = process;
   const regionsWithWrite = new Set<string>();
@@ -46,14 +53,15 @@ export function checkCovered(process: Process, history: History, { regions }: Pl
     if ((had[id] ?? 0) >= store.dot) regionsWithWrite.add(regions[NAMES.indexOf(node)] ?? '');
   regionsWithWrite.delete(regions[index] as string);
   const claimed = replicator.countRegionsCovering(store.dot);
+  // `since` is the dot at which this process started.
   const hasNotWritten = store.dot === (history.processes[id] as ProcessRecord).since;
   if (claimed <= regionsWithWrite.size || hasNotWritten) return undefined;
   return `P10: ${title} reports its write ${store.dot} in ${claimed} regions; ${regionsWithWrite.size} ever had it`;
 }
 
 /**
- * P10: a running peer has every write that this process counts as acknowledged by it. Tombstones are dropped on that
- * basis.
+ * P10: a running peer really has every write that this process believes it has acknowledged. Otherwise this process
+ * could drop a tombstone that the peer still needs.
  */
 export function checkAcknowledged(process: Process, processes: readonly Process[]): string | undefined {
   const { actors } = process.store.replica;
@@ -61,12 +69,12 @@ export function checkAcknowledged(process: Process, processes: readonly Process[
     const peer = processes.find(({ name, store }) => name === node && store.replica.incarnation === incarnation);
     if (peer?.alive !== true) continue;
     const theirs = peer.store.replica;
-    // Each replica has its own numbers for actors.
-    const lastDotThere = (actor: number): number => {
+    // Actor numbers are local to a replica, so look the actor up by name at the peer.
+    const lastDotAtPeer = (actor: number): number => {
       const same = theirs.actors.actorNamed(actors.get(actor));
       return same === undefined ? 0 : theirs.vv.get(same);
     };
-    if (acknowledged.dots.some((dot, actor) => dot > 0 && dot > lastDotThere(actor)))
+    if (acknowledged.dots.some((dot, actor) => dot > 0 && dot > lastDotAtPeer(actor)))
       return `P10: ${process.title} counts writes as acknowledged that ${peer.title} lacks`;
   }
   return undefined;
@@ -82,6 +90,7 @@ interface ExpectedKey {
 class ReplicaCheck {
   readonly #process: Process;
   readonly #history: History;
+  /** The replica's version vector: the last visible dot of each incarnation in `history.processes`. */
   readonly #seen: readonly number[];
   /** By type and name of a key: the histories of its cells. A set has one for each element. */
   readonly #cells = new Map<string, CellHistory[]>();
@@ -100,10 +109,11 @@ class ReplicaCheck {
 
   run(plan: Plan): string | undefined {
     const { store, title } = this.#process;
+    // `#hasExpired` sets the flag again if any key has an expiry.
     this.#process.hasExpiringKeys = false;
-    // Listings show an expired key a little longer. Access to the key hides it at once.
+    // Access every key first, which hides it if it has expired. Otherwise `store.keys()` could still list it.
     for (const { name } of plan.keys) store.type(name);
-    // Name → the types as which it exists, with their values. Regions can create one name as several types.
+    // The existing keys, by name. A name has several keys if regions have concurrently created it with different types.
     const live = new Map<string, ExpectedKey[]>();
     for (const { type, name } of plan.keys) {
       const shown = this.#process.shownValue(type, name);
@@ -127,8 +137,8 @@ class ReplicaCheck {
   }
 
   /**
-   * Checks what a reader sees under a name through the public handles. Of several types, a register wins, and otherwise
-   * the lowest tag.
+   * Checks the type and value that the public API returns for a name. If the name exists with several types, readers
+   * must see the register or, without a register, the type with the lowest numeric tag.
    */
   #checkName(name: string, keys: readonly ExpectedKey[]): string | undefined {
     const { store, title } = this.#process;
@@ -145,7 +155,7 @@ class ReplicaCheck {
     return `P1: a reader at ${title} sees ${type} ${name} = ${text(shown)}, not ${text(expected)} (${store.dot})`;
   }
 
-  /** Returns whether the key has expired by the clock of the replica, and records whether it can expire. */
+  /** Whether the key has expired by the replica's clock. Sets `Process.hasExpiringKeys` if the key has an expiry. */
   #hasExpired({ faults }: Plan, type: TypeName, name: string): boolean {
     const { store } = this.#process;
     // A register contains its expiry. Other types have a cell of the type `expiry` under the same name.
@@ -154,7 +164,8 @@ class ReplicaCheck {
     const until = onStoreOf(source).expiresAt?.(events) ?? NEVER;
     if (until === NEVER) return false;
     this.#process.hasExpiringKeys = true;
-    // After its clock has been set, a replica needs a moment to show keys again, so the replica's own answer counts.
+    // After its clock jumps back, a replica needs a moment to show expired keys again. The clock then does not predict
+    // whether a key is visible, so accept the replica's own answer in simulations with clock faults.
     if (faults.has('clock jump') || faults.has('clock refused'))
       return !this.#process.release.isLive(store, type, name);
     return until <= store.replica.expiryIndex.clock.now();
@@ -165,11 +176,13 @@ class ReplicaCheck {
     const cells = this.#cells.get(`${type} ${name}`) ?? [];
     const { combineElements, exists, elementExists } = onStoreOf(type);
     const events = cells.flatMap((cell) => this.#visible(cell));
+    // Only containers, such as sets, have `combineElements`. Their model is applied to each element separately.
     const expected =
       combineElements === undefined
         ? this.#model(subjectOf(type), events)
-        : combineElements(new Map(cells.map((cell) => [cell.element as string, this.#element(type, cell)])));
-    // Entries of a later incarnation replace those of an earlier one with the same actor.
+        : combineElements(new Map(cells.map((cell) => [cell.element as string, this.#modelOfElement(type, cell)])));
+    // The events name incarnations, but a restarted node can continue its earlier actor, and then overwrites that
+    // actor's entries. So decide by actor, not by incarnation, whether the key exists.
     const actorOf = (id: number): number => (this.#history.processes[id] as ProcessRecord).actor;
     if (elementExists !== undefined)
       return { expected, exists: cells.some((cell) => elementExists(this.#visible(cell), actorOf)) };
@@ -177,7 +190,7 @@ class ReplicaCheck {
     return { expected, exists: exists(expected, byActor) };
   }
 
-  #element(type: TypeName, cell: CellHistory): unknown {
+  #modelOfElement(type: TypeName, cell: CellHistory): unknown {
     return this.#model(subjectOfElement(type, cell.element as string), this.#visible(cell));
   }
 
@@ -185,7 +198,7 @@ class ReplicaCheck {
     return subject.model(events, this.#history.order, this.#hidden);
   }
 
-  /** Whether the entries of an incarnation are hidden in this replica's view. */
+  /** Whether the replica hides an incarnation's gauge shares and presences, because it considers it down or ended. */
   readonly #hidden = (id: number): boolean => {
     const { release, store } = this.#process;
     const { node, incarnation } = this.#history.processes[id] as ProcessRecord;

@@ -7,7 +7,7 @@ import type { TypeName } from '../../crdt/crdt.js';
 import type { Random } from '../random.js';
 import { onStoreOf } from '../subjects.js';
 
-/** faults.ts applies them. */
+/** The faults from which a plan draws at random. `applyFault` in faults.ts injects them. */
 export const FAULTS = [
   // One message is lost, arrives twice, arrives again much later, or changes its place.
   'drop',
@@ -32,7 +32,7 @@ export const FAULTS = [
   'crash after snapshot',
   // Each link to a node loses a frame at the same time.
   'nack storm',
-  // A clock is wrong by an hour. Peers tolerate that, or refuse the node.
+  // A clock is wrong by an hour. Peers tolerate the skew (`clock jump`), or refuse the node (`clock refused`).
   'clock jump',
   'clock refused',
   // A transaction throws.
@@ -48,12 +48,15 @@ export const OLD_DISK: Fault = 'old disk';
 /** Blocks a link in the middle of a bulk transfer, while other nodes bring the same changes to its receiver. */
 const STALL: Fault = 'stall in a transfer';
 
-const SNAPSHOTS = ['stale snapshot', 'crash after snapshot'] as const;
+const SNAPSHOT_FAULTS = ['stale snapshot', 'crash after snapshot'] as const;
 
 /** Faults that lose messages on a connection, which then breaks. */
 export const LOSSY = ['drop', 'nack storm'] as const;
 
-/** Faults after which a process can continue although the others consider it ended. */
+/**
+ * Faults that can bring back writes of a process that the cluster considers ended. If the restarted node has reused the
+ * sequence numbers of these writes, the replicas have *diverged*. Without these faults, divergence is a bug.
+ */
 export const DIVERGING = ['twin', 'stale snapshot', 'crash after snapshot', 'evict', 'leave', 'old disk'] as const;
 
 export type Fault = (typeof FAULTS)[number] | 'old disk' | 'stall in a transfer';
@@ -67,14 +70,14 @@ export interface Plan {
   readonly nodes: number;
   /** Region of each node. Some worlds have several nodes per region. */
   readonly regions: readonly string[];
-  /** Pairs of dialling and dialled node. */
+  /** The connections, as pairs of node numbers. The first node of a pair dials the second. */
   readonly edges: readonly (readonly [number, number])[];
   readonly keys: readonly Key[];
   /** Number of distinct elements per set. */
   readonly elements: number;
   readonly steps: number;
   readonly faults: ReadonlySet<Fault>;
-  /** Operations that do not occur. */
+  /** The kinds of operations that the workload omits, such as `delete`. */
   readonly without: ReadonlySet<string>;
   /** Probability of a write, per node and step. */
   readonly writePercent: number;
@@ -89,11 +92,14 @@ export interface Plan {
   /** Whether each direction of a connection is blocked half of the time. */
   readonly isCongested: boolean;
   readonly times: Times;
-  /** Probability that a starting node joins before it serves, so that it can reuse an earlier actor. */
+  /**
+   * Probability that a starting node waits for its peers before it serves clients. Waiting lets the node reuse its
+   * earlier actor (the identity under which it writes).
+   */
   readonly joinPercent: number;
 }
 
-/** The options of the replicators; sync/options.ts explains each of them. */
+/** The timeouts and size limits of replication. Passed unchanged to each node as part of its `ReplicatorOptions`. */
 export interface Times {
   readonly heartbeatMs: number;
   readonly silenceMs: number;
@@ -112,7 +118,8 @@ export interface Times {
 
 const HOUR = 3_600_000;
 /** Maximum number of types in one world. */
-const MANY_TYPES = 6;
+const MAX_TYPES = 6;
+
 /**
  * Properties of worlds in which a certain bug shows quickly. Example: a bug in the deletion of set elements shows in
  * worlds that have only sets, and a fault that delays messages.
@@ -127,21 +134,22 @@ export interface Bias {
   readonly isBusy?: true;
   /** Blocked connections are frequent. */
   readonly isCongested?: true;
-  /** This and the next three fields replace those of `Plan`. */
+  /** If set, `steps`, `writePercent`, `faultPercent` and `times` override the randomly drawn values of the plan. */
   readonly steps?: number;
   readonly writePercent?: number;
   readonly faultPercent?: number;
   readonly times?: Partial<Times>;
-  /** Operations that hide the bug. */
+  /** The kinds of operations to omit, because they would hide the bug. */
   readonly without?: readonly string[];
 }
 
 type Shape = 'mesh' | 'ring' | 'star' | 'line';
 
 /**
- * The order of the draws must not change, because the seeds of known bugs depend on it.
- * @param known types that every node supports
- * @param lightCells the option of the replicators
+ * Draws a plan. Do not add, remove or reorder calls of `random`: every seed would then produce another world, and the
+ * recorded seeds of known bugs would no longer expose them.
+ * @param known the data types that every node supports
+ * @param lightCells becomes `times.lightCells`: how many small cells count as one towards the size limit of a frame
  */
 export function drawPlan(random: Random, known: readonly TypeName[], lightCells: number, bias?: Bias): Plan {
   const isSmall = random.chance(50) || bias !== undefined;
@@ -149,13 +157,13 @@ export function drawPlan(random: Random, known: readonly TypeName[], lightCells:
   const faults = drawFaults(random, bias);
   const isFaultless = faults.size === 0;
   const isBusy = bias?.isBusy === true;
-  const regions = random.chance(75) ? nodes : random.between(2, nodes);
+  const regionCount = random.chance(75) ? nodes : random.between(2, nodes);
   const keys = drawKeys(random, isSmall, bias?.types ?? known);
   const kinds = new Set([...keys.flatMap(({ type }) => onStoreOf(type).kinds), 'delete', 'transaction']);
   const omitted = [...kinds].filter(() => random.chance(bias === undefined ? 20 : 0));
   return {
     nodes,
-    regions: Array.from({ length: nodes }, (_, i) => `r${i % regions}`),
+    regions: Array.from({ length: nodes }, (_, i) => `r${i % regionCount}`),
     edges: drawEdges(random, nodes, shape),
     keys,
     elements: isSmall ? 2 : 4,
@@ -190,10 +198,11 @@ function drawFaults(random: Random, bias: Bias | undefined): Set<Fault> {
   if (bias === undefined && random.chance(10)) return new Set();
   const faults = new Set<Fault>(bias?.faults ?? FAULTS.filter(() => random.chance(40)));
   if (faults.has('clock refused')) faults.delete('clock jump');
-  // The next two choices draw no random number, so that known seeds keep their worlds.
+  // STALL and OLD_DISK are derived from the other faults. Drawing them at random would change the world of every seed.
   if (bias === undefined && faults.has('crash in a transfer') && !faults.has('slow link')) faults.add(STALL);
-  // Nodes have either snapshots or data folders.
-  if (bias === undefined && faults.has('stop') && !SNAPSHOTS.some((fault) => faults.has(fault))) faults.add(OLD_DISK);
+  // A node restores its data from either a snapshot or a data folder, so never combine the two kinds of faults.
+  if (bias === undefined && faults.has('stop') && !SNAPSHOT_FAULTS.some((fault) => faults.has(fault)))
+    faults.add(OLD_DISK);
   return faults;
 }
 
@@ -216,27 +225,27 @@ function drawTimes(random: Random, isFaultless: boolean): Omit<Times, 'heartbeat
 function drawKeys(random: Random, isSmall: boolean, types: readonly TypeName[]): Key[] {
   const allowed = types.filter((type) => type !== 'expiry');
   const keys = drawNames(random, isSmall, allowed);
-  // The expiry of a key is a key of its own with the same name.
+  // The simulator treats the expiry of a key as a second key, with the same name and the type `expiry`.
   return types.includes('expiry') ? keys.flatMap((key) => [key, { type: 'expiry', name: key.name }]) : keys;
 }
 
 function drawNames(random: Random, isSmall: boolean, allowed: readonly TypeName[]): Key[] {
   const types = isSmall ? [random.pick(allowed), random.pick(allowed)] : drawTypes(random, allowed);
   // In a quarter of the worlds, keys of different types have the same names, and so conflict.
-  const shared = random.chance(25);
+  const sharesNames = random.chance(25);
   const keys: Key[] = [];
   types.forEach((type, i) => {
-    const name = shared ? `k${i % 2}` : `${type}:${i}`;
+    const name = sharesNames ? `k${i % 2}` : `${type}:${i}`;
     if (!keys.some((key) => key.type === type && key.name === name)) keys.push({ type, name });
   });
   const kept = isSmall ? keys : keys.filter(() => random.chance(70));
   return kept.length > 0 ? kept : keys;
 }
 
-/** Two keys for each of a few types. */
+/** Picks up to MAX_TYPES types, and lists each of them twice, so that a type can get two keys. */
 function drawTypes(random: Random, allowed: readonly TypeName[]): TypeName[] {
   const left = [...allowed];
-  while (left.length > MANY_TYPES) left.splice(random.below(left.length), 1);
+  while (left.length > MAX_TYPES) left.splice(random.below(left.length), 1);
   return [...left, ...left];
 }
 
@@ -246,7 +255,7 @@ function drawEdges(random: Random, nodes: number, shape: Shape): [number, number
     for (let j = i + 1; j < nodes; j++) {
       if (!areLinked(shape, nodes, i, j)) continue;
       edges.push(random.chance(50) ? [i, j] : [j, i]);
-      // If both nodes dial, two connections meet.
+      // Sometimes both nodes dial each other, so that they must resolve a duplicate connection.
       if (random.chance(20)) edges.push([j, i], [i, j]);
     }
   }

@@ -1,6 +1,10 @@
 /**
- * A process of a simulated node: the real store and replicator, and the data that the checks need. Each start of a node
- * is a new process with an incarnation of its own.
+ * A process of a simulated node: the real store and replicator, plus the bookkeeping of the simulator's checks.
+ * `Simulation` creates a new process, or *incarnation*, at each start of a node, and drives it step by step.
+ *
+ * A process writes under an identity, its *actor*, and numbers its writes with *dots*. It may reuse the actor of an
+ * earlier incarnation. Replicas count dots per actor, but the *history* (the simulator's record of all operations)
+ * counts them per incarnation. `seen` and `idOf` translate from the replica's numbering to that of the history.
  */
 import type { Issuers } from '../../base/issuers.js';
 import type { TypeName } from '../../crdt/crdt.js';
@@ -19,10 +23,10 @@ import { testIdentity } from '../identity.js';
 /** The wall-clock time at which each simulation begins. */
 export const EPOCH_MS = 1_700_000_000_000;
 
-/** Names by node number. Their order differs from that of the numbers. */
+/** The node names, by node number. They are shuffled, so sorting by name differs from sorting by number. */
 export const NAMES: readonly string[] = ['n2', 'n0', 'n3', 'n1', 'n4', 'n7', 'n5', 'n6'];
 
-/** The deviation of a node's clock, which can jump. */
+/** The error of a node's wall clock, in milliseconds. The clock faults change it. */
 export interface WallClock {
   offset: number;
 }
@@ -44,24 +48,30 @@ export interface ProcessOptions {
   readonly isFirst: (process: Process) => boolean;
 }
 
-/** The highest limit for tombstones in any plan. With a lower one, nodes drop some before all members have them. */
+/** The highest `maxGhosts` of any plan. With a lower limit, nodes drop tombstones before all members have them. */
 const MANY_GHOSTS = 1000;
 
 /** The longest time that a joining node waits for others. */
 const JOIN_MS = 400;
 
-/** Simulated shortage of memory: for LACK_MS in each LACK_INTERVAL_MS, shifted by LACK_OFFSET_MS from node to node. */
-const LACK_MS = 200;
-const LACK_INTERVAL_MS = 1000;
-const LACK_OFFSET_MS = 300;
-/** Shortages end at this time per step of the plan. A step takes 10 ms on average, so the last fifth has none. */
-const LACK_END_MS_PER_STEP = 8;
+/**
+ * A simulated memory shortage lasts for SHORTAGE_MS in each SHORTAGE_INTERVAL_MS. The shortages of consecutive nodes
+ * are staggered by SHORTAGE_OFFSET_MS.
+ */
+const SHORTAGE_MS = 200;
+const SHORTAGE_INTERVAL_MS = 1000;
+const SHORTAGE_OFFSET_MS = 300;
+/**
+ * Shortages stop at the virtual time `plan.steps` times this value. A step takes about 10 ms on average, so roughly the
+ * last fifth of a simulation has no shortages.
+ */
+const SHORTAGE_END_MS_PER_STEP = 8;
 
 export class Process {
   /** Number of the node. */
   readonly index: number;
   readonly name: string;
-  /** Number of this process in the history. */
+  /** The index of this process in `History.processes`. */
   readonly id: number;
   /** The version of the code that it runs. */
   readonly release: Release;
@@ -70,12 +80,13 @@ export class Process {
   readonly store: Engine;
   readonly replicator: Replicator;
 
-  // The life of the process.
+  // The life cycle. `noteEvent` sets `fenced`, `rejected`, `duplicate` and `diverged`. The simulation and its faults
+  // set the other public fields.
 
   alive = true;
   /** The latest time at which the process ends, if it is leaving for good. */
   leavesBy: number | undefined;
-  /** The version vector when it began to leave. */
+  /** The version vector when the process began to leave. It waits until all members have these writes. */
   vvAtLeaving: VersionVector = new VersionVector();
   /** An operator has evicted this process, which may not know it. */
   wasEvicted = false;
@@ -85,7 +96,7 @@ export class Process {
   rejected = false;
   /** Another process has the same name, so this one never serves. */
   duplicate = false;
-  /** Another incarnation has used the dots of its writes for other operations, so it must restart without data. */
+  /** This replica has writes with dots that another incarnation has reused, so the node must restart without data. */
   diverged = false;
   readonly #startedAt: number;
   readonly #otherNodes: number;
@@ -96,20 +107,22 @@ export class Process {
 
   // The state of the checks.
 
-  /** Whether the state may have changed since the last check. */
+  /** Whether the state may have changed since the last check. Set by `noteChange`, cleared by `Checks.run`. */
   changed = true;
+  /** The cached result of `digest`, until the next `noteChange`. */
   #digest: string | undefined;
   /** The result of `describeData` when the data was last checked. */
   checkedData: string | undefined;
-  /** Whether the passing of time changed or may change what the replica shows, according to the last check. */
+  /** Whether the last check found a key with an expiry. If so, the visible data can change without any write. */
   hasExpiringKeys = false;
-  /** The last recorded version vector, to detect forbidden changes. */
+  /** A copy of the version vector after the last write or merge. Any other change of the vector is a failure. */
   vv: VersionVector = new VersionVector([0]);
   /** By watched key: the last value, and whether the watcher was notified since. */
   readonly watched: Map<string, { value: string; notified: boolean }> = new Map();
+  /** Whether the process runs the older release, in a simulated rolling upgrade. */
   readonly #isPrevious: boolean;
   readonly #history: History;
-  /** Incarnation number in the history, by actor number in the replica. */
+  /** The cached results of `idOf`, by actor number. */
   #ids: number[] = [];
   readonly #handles = new Map<string, unknown>();
 
@@ -128,9 +141,11 @@ export class Process {
     this.id = history.begin(this.name, incarnation);
     const wall = (): number => EPOCH_MS + now() + clock.offset;
     const { lateAfterMs, maxGhosts } = plan.times;
-    // Nodes check the removals that new peers claim. That would refuse honest nodes in worlds that drop tombstones
-    // before all members have them, in which a node with old data serves without having joined, or in which twins
-    // divide the nodes into groups that do not know each other.
+    // For `newcomerMs`, a node distrusts a new peer that removes keys by omitting them from a frame. Disable this
+    // protection where it would refuse honest peers:
+    // - a node serves without having joined, possibly with the old data of a snapshot;
+    // - two processes of one node (twins) can split the cluster into groups that do not know each other;
+    // - tombstones are dropped before all members have them.
     const checksNewcomers = joining && !hasSnapshot && !plan.faults.has('twin') && maxGhosts >= MANY_GHOSTS;
     this.store = release.store({ node: this.name, incarnation, clock: wall });
     this.replicator = release.replicator(this.store, {
@@ -146,7 +161,7 @@ export class Process {
       postponeMs: lateAfterMs,
       maxAhead: 3,
       newcomerMs: checksNewcomers ? 10 * lateAfterMs : 0,
-      // In half of the worlds, members that have left or were evicted are forgotten at once.
+      // In clusters with an even number of nodes, members that have left or were evicted are forgotten at once.
       ...(plan.nodes % 2 === 0 && { keptMembers: 0 }),
     });
     if (release === CURRENT && plan.keys.some(({ type }) => type === 'bounded'))
@@ -155,10 +170,10 @@ export class Process {
     this.#otherNodes = plan.nodes - 1;
   }
 
-  /** In worlds with compression, each node is short of memory at times. */
+  /** Whether the node simulates a memory shortage now. Only plans with compression have shortages. */
   #lacksMemory({ isCompressed, steps }: Plan, now: number): boolean {
-    if (!isCompressed || now >= LACK_END_MS_PER_STEP * steps) return false;
-    return (now + LACK_OFFSET_MS * this.index) % LACK_INTERVAL_MS < LACK_MS;
+    if (!isCompressed || now >= SHORTAGE_END_MS_PER_STEP * steps) return false;
+    return (now + SHORTAGE_OFFSET_MS * this.index) % SHORTAGE_INTERVAL_MS < SHORTAGE_MS;
   }
 
   /** Records an event that the replicator reports. */
@@ -171,12 +186,12 @@ export class Process {
     if (event === 'diverged' && node === this.name) this.diverged = true;
   }
 
-  /** Whether users write at this node now. A few write before it serves. */
+  /** Decides whether the workload may write here now. A node that is still joining gets 3 % of its writes. */
   takesWrites(random: Random): boolean {
     return this.leavesBy === undefined && !this.rejected && (!this.isJoining || random.chance(3));
   }
 
-  /** Whether the store does its background work. */
+  /** Whether the store may run its background work, such as the removal of expired keys. */
   get hasBackgroundWork(): boolean {
     return this.leavesBy === undefined && !this.rejected;
   }
@@ -186,7 +201,10 @@ export class Process {
     return this.replicator.membership.own.state === 'joining';
   }
 
-  /** Lets the node serve if it has nothing more to wait for. */
+  /**
+   * Called in each step while the node is joining. Starts to serve clients once all peers are live or JOIN_MS has
+   * passed, unless the node still expects to reuse an earlier actor.
+   */
   serve(now: number): void {
     const { membership, actorReuse } = this.replicator;
     const live = this.replicator.peers(now).filter(({ state }) => state === 'live').length;
@@ -194,11 +212,11 @@ export class Process {
     if (!isWaiting && !actorReuse.shouldWait(now)) membership.announceServing(now);
   }
 
-  /** Records the reuse of an earlier incarnation's actor. Returns whether it has just happened. */
+  /** Detects that the replica has switched to an earlier actor, and updates the history. Returns true only once. */
   noteReuse(): boolean {
     const { self, vv } = this.store.replica;
     const actor = this.idOf(self);
-    // Number 0 is the actor that this process began itself.
+    // `self` is the actor under which the replica writes. Actor 0 is the actor that this process created at its start.
     const hasOwnActor = self === 0;
     const isRecorded = this.#history.processes[this.id]?.actor === actor;
     if (hasOwnActor || actor === undefined || isRecorded) return false;
@@ -206,11 +224,12 @@ export class Process {
     return true;
   }
 
+  /** The name of the process in messages, such as `n1@100`. */
   get title(): string {
     return `${this.name}@${this.store.replica.incarnation}${this.#isPrevious ? ' (previous)' : ''}`;
   }
 
-  /** Returns the value of a key read as this type, even if another type has won the name. */
+  /** Returns the value of the key with this type and name, even if a type conflict hides the key from readers. */
   shownValue(type: TypeName, name: string): unknown {
     return this.release.shown(this.store, type, name);
   }
@@ -218,13 +237,13 @@ export class Process {
   /** Records a possible change of the version vector. Returns false if it decreased. */
   noteVersionVector(): boolean {
     const { vv } = this.store.replica;
-    const hasGrown = vv.covers(this.vv);
+    const isMonotonic = vv.covers(this.vv);
     this.noteChange();
     this.vv = vv.clone();
-    return hasGrown;
+    return isMonotonic;
   }
 
-  /** Tells the checks that the process has started with data, from a disk or a snapshot. */
+  /** Called after a restore from a disk or snapshot. Brings `vv` and the shadow up to date with the restored data. */
   noteRestoredData(): void {
     this.vv = this.store.replica.vv.clone();
     this.shadow.follow(this.seen() ?? []);
@@ -235,7 +254,7 @@ export class Process {
     return this.alive && this.pausedUntil <= now;
   }
 
-  /** Opens a handle once and keeps it until the process ends. */
+  /** Returns the cached handle (the API object of a key) for `name`. Calls `open` on first use. */
   handleOf<Handle>(name: string, open: () => Handle): Handle {
     const kept = (this.#handles.get(name) as Handle | undefined) ?? open();
     this.#handles.set(name, kept);
@@ -254,9 +273,9 @@ export class Process {
     }
   }
 
-  /** Checks that `notifyWatchers` has notified the watchers of all changed values. */
+  /** Called after `store.notifyWatchers`. Returns a failure message if a value has changed without a notification. */
   checkWatchers(): string | undefined {
-    // Cells that are not merged yet cause notifications later.
+    // A large frame is merged over many steps. Postpone the check, because its notifications are still to come.
     if (this.release.unmergedCells(this.store) > 0) return undefined;
     for (const [key, watched] of this.watched) {
       const [type, name] = key.split(' ') as [TypeName, string];
@@ -282,7 +301,8 @@ export class Process {
   }
 
   /**
-   * Describes everything that determines what the replica shows, except for expiries and cells that are not merged yet.
+   * Returns a fingerprint of the visible data, with which `Checks` skips unchanged replicas. It does not reflect the
+   * expiry of keys, or received cells that await their merge.
    */
   describeData(): string {
     const { release, store, digest } = this;
@@ -291,9 +311,9 @@ export class Process {
   }
 
   /**
-   * The replica's version vector in the numbering of the history: the last visible dot of each incarnation. Undefined
-   * if the replica has dots of an unknown one.
-   * @param vv another version vector with the actors of this replica
+   * Translates a version vector for the history: returns the last covered dot of each incarnation, indexed by its `id`.
+   * Returns undefined if the vector has dots of an incarnation that never existed.
+   * @param vv must use the actor numbers of this replica
    */
   seen(vv: VersionVector = this.store.replica.vv): number[] | undefined {
     const seen = this.#history.processes.map(() => 0);
@@ -314,7 +334,7 @@ export class Process {
     return this.release.issuers(this.store, actor);
   }
 
-  /** Returns the history's number of the incarnation that created the actor with this number in the replica. */
+  /** Takes an actor number of this replica, and returns the `id` of the incarnation that created the actor. */
   idOf(actor: number): number | undefined {
     const known = this.#ids[actor];
     if (known !== undefined) return known;

@@ -1,27 +1,28 @@
 /**
  * Checks the cursors of `log.since` with simulated readers: one stays at each process, and one moves between the
- * processes with its cursor. No reader may receive an entry twice. A reader that stays must also receive every entry
+ * processes with its cursor. No reader may receive an entry twice. A stationary reader must also receive every entry
  * that its process shows, however late the entry arrived. The moving reader may miss entries, because a process that it
  * visits may have truncated them already.
  */
 import type { Plan } from './plan.js';
 import type { Process } from './process.js';
 
-/** Per log, the cursor and the entries received. */
+/** The state of a reader, by log name: its cursor, and the values that it has received. Logged values are unique. */
 type Reader = Map<string, { cursor: string | undefined; readonly entries: Set<unknown> }>;
 
 export class Readers {
-  readonly #own = new WeakMap<Process, Reader>();
+  readonly #stationary = new WeakMap<Process, Reader>();
   readonly #moving: Reader = new Map();
 
+  /** Lets the stationary and the moving reader read each log at `process`. Returns a failure message, or undefined. */
   check(process: Process, plan: Plan): string | undefined {
-    const own: Reader = this.#own.get(process) ?? new Map();
-    this.#own.set(process, own);
+    const stationary: Reader = this.#stationary.get(process) ?? new Map();
+    this.#stationary.set(process, stationary);
     for (const { type, name } of plan.keys) {
       if (type !== 'log' || process.store.type(name) !== 'log') continue;
-      const problem = readOn(process, name, own) ?? readOn(process, name, this.#moving);
+      const problem = readNewEntries(process, name, stationary) ?? readNewEntries(process, name, this.#moving);
       if (problem !== undefined) return problem;
-      const received = own.get(name)?.entries;
+      const received = stationary.get(name)?.entries;
       const shown = process.store.log(name).last(1000);
       const missed = shown.find(({ value }) => received?.has(value) !== true);
       if (missed !== undefined)
@@ -31,8 +32,8 @@ export class Readers {
   }
 }
 
-/** Reads the entries after the reader's cursor. Returns a failure message if the reader has received one before. */
-function readOn({ store, title }: Process, name: string, reader: Reader): string | undefined {
+/** Reads the entries after the reader's cursor, and advances the cursor. Returns a failure message for a duplicate. */
+function readNewEntries({ store, title }: Process, name: string, reader: Reader): string | undefined {
   const known = reader.get(name) ?? { cursor: undefined, entries: new Set<unknown>() };
   const page = store.log(name).since(known.cursor);
   for (const { value } of page.entries) {

@@ -18,12 +18,15 @@ import type { Operation } from './history.js';
 
 /** The state of a key or of an element. */
 interface Cell {
+  /** The reference implementation of the cell's data type. */
   readonly reference: ReferenceType<unknown>;
   readonly state: unknown;
   readonly element: string | undefined;
 }
 
+/** An immutable state of a whole shadow. */
 interface State {
+  /** The version vector: for each process, the sequence number of its last write that the state includes. */
   readonly seen: Seen;
   /** By type and name of the key (`idOf`), then by element: "" for types without elements. */
   readonly keys: ReadonlyMap<string, ReadonlyMap<string, Cell>>;
@@ -39,6 +42,7 @@ export class Reference {
     this.#order = order;
   }
 
+  /** Creates the empty shadow for a new process. */
   begin(): Shadow {
     return new Shadow(this.#order, this.#states);
   }
@@ -47,6 +51,7 @@ export class Reference {
 /** The simple replica beside a real one. */
 export class Shadow {
   readonly #order: ActorOrder;
+  /** Every state that any shadow has had, newest last. All shadows share this list, and `follow` merges from it. */
   readonly #states: State[];
   #state: State = { seen: [], keys: new Map() };
 
@@ -55,7 +60,10 @@ export class Shadow {
     this.#states = states;
   }
 
-  /** Executes the operations of one transaction in order. @param id the number of its author in the history */
+  /**
+   * Replays a transaction of the real replica. Skips operations on types without a reference implementation.
+   * @param id the index of the writing process in version vectors
+   */
   perform(id: number, operations: readonly Operation[]): void {
     const keys = new Map(this.#state.keys);
     const seen = this.#state.seen.slice();
@@ -69,11 +77,12 @@ export class Shadow {
       cells.set(element ?? '', { reference, state: after, element });
       keys.set(idOf(type, key), cells);
     }
-    this.#keep({ seen, keys });
+    this.#advanceTo({ seen, keys });
   }
 
   /**
-   * Merges recorded states, the newest first, until the shadow has exactly the writes in `seen`. False if it cannot.
+   * Catches up with the real replica: merges recorded states, newest first, until the shadow has exactly the writes in
+   * `seen`. Returns false, and changes nothing, if no combination of states has exactly these writes.
    */
   follow(seen: Seen): boolean {
     let state = this.#state;
@@ -84,7 +93,7 @@ export class Shadow {
       if (isWithinTarget && addsWrites) state = merge(state, other, this.#order);
     }
     if (!covers(state.seen, seen) || !covers(seen, state.seen)) return false;
-    if (state !== this.#state) this.#keep(state);
+    if (state !== this.#state) this.#advanceTo(state);
     return true;
   }
 
@@ -93,7 +102,10 @@ export class Shadow {
     return subjectOfElement(type, '').reference !== undefined;
   }
 
-  /** @param hidden whether entries of an incarnation are hidden in the real replica's view */
+  /**
+   * Returns the value that the real replica must show for a key.
+   * @param hidden whether the real replica hides the gauge shares and presences of a process, as down or ended
+   */
   shown(type: TypeName, key: string, hidden: (id: number) => boolean): unknown {
     const show = ({ reference, state }: Cell): unknown => reference.shown(state, this.#order, hidden);
     const cells = this.#state.keys.get(idOf(type, key)) ?? new Map<string, Cell>();
@@ -106,7 +118,7 @@ export class Shadow {
     return reference.shown(reference.nothing, this.#order, hidden);
   }
 
-  #keep(state: State): void {
+  #advanceTo(state: State): void {
     this.#state = state;
     this.#states.push(state);
   }
@@ -133,6 +145,7 @@ function merge(one: State, two: State, order: ActorOrder): State {
   return { seen: joinSeen(one.seen, two.seen), keys };
 }
 
+/** Whether the version vector `one` includes every write of `two`. */
 function covers(one: Seen, two: Seen): boolean {
   return two.every((n, id) => n <= (one[id] ?? 0));
 }

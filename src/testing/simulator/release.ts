@@ -1,7 +1,7 @@
 /**
- * The code that a simulated node runs: a store, a replicator, and functions that look into them. `CURRENT` is the code
- * of this checkout. A build of another release exports its own, so one world can run both releases, as a rolling
- * upgrade does (scripts/previous.ts).
+ * An adapter for the version of Merganser that a simulated node runs. It creates the store and the replicator, and
+ * reads their internals for the checks. `CURRENT` is the adapter of this checkout. The build of an older release
+ * exports its own `CURRENT`, so a simulation can mix both releases, as a rolling upgrade does (scripts/previous.ts).
  */
 import type { Issuers } from '../../base/issuers.js';
 import * as logs from '../../crdt/log.js';
@@ -29,20 +29,21 @@ export interface Release extends Inspector {
   journalWriter(store: Engine, options: JournalWriterOptions): JournalWriter;
   journalReader(store: Engine): JournalReader;
   /**
-   * Returns the value of a key read as this type, even if another type has won the name; for containers, all elements.
+   * Returns the value of the key with this type and name; for a container such as a set, all elements. Ignores type
+   * conflicts, in which a name exists with several types and readers see only one of them.
    */
   shown(store: Engine, type: TypeName, name: string): unknown;
-  /** Whether users see the key as this type, unless another type has won the name. */
+  /** Whether the key with this type and name exists and has not expired. Also ignores type conflicts. */
   isLive(store: Engine, type: TypeName, name: string): boolean;
-  /** The incarnations that issued the dots of an actor. */
+  /** The incarnations (runs of a node) that have written as this actor. A restarted node can reuse its actor. */
   issuers(store: Engine, actor: number): Issuers;
   /** Runs the store's background work. */
   runBackgroundWork(store: Engine, now: number): void;
-  /** Whether the gauge shares of an incarnation are hidden. */
+  /** Whether the store hides an incarnation's gauge shares and presences, because it considers it down or ended. */
   hidden(store: Engine, node: string, incarnation: number): boolean;
-  /** Number of cells of large frames that have not been merged yet. */
+  /** The number of received cells that await their merge. Large frames (batches of changes) are merged gradually. */
   unmergedCells(store: Engine): number;
-  /** Merges up to `cells` cells of large frames, and sends the next slices of others. */
+  /** Merges up to `cells` cells of received large frames, and sends the next slices of outgoing large frames. */
   runDeferredWork(store: Engine, replicator: Replicator, cells: number, now: number): void;
 }
 
@@ -69,6 +70,7 @@ export const CURRENT: Release = {
     const subject = subjectOf(type);
     const { cells, containers, slots } = store.replica;
     if (subject.onStore?.combineElements === undefined) return subject.value(slots, headOf(store, type, name));
+    // The key is a container, with a cell for each element. Merge pending changes (`resolveTree`), then read each cell.
     const root = cellOf(store, type, name);
     const elements = new Map<string, unknown>();
     store.replica.resolveTree(root);
@@ -84,7 +86,7 @@ export const CURRENT: Release = {
     const cell = cellOf(store, type, name);
     return cell !== NO_CELL && (store.replica.cells.flags(cell) & LIVE) !== 0;
   },
-  // The functions that the subjects of the types need (`Inspector`).
+  // The methods of `Inspector`, which read internals of logs and windows for the models of these types.
   cap: (store, name) => logs.capOf(store.replica.slots, headOf(store, 'log', name)),
   keep: (store, name) => windows.keepOf(store.replica.slots, headOf(store, 'window', name)),
   lift: (store, name) => logs.liftAt(store.replica.slots, headOf(store, 'log', name), Number.POSITIVE_INFINITY),
@@ -110,11 +112,12 @@ export const CURRENT: Release = {
   },
 };
 
+/** Returns the cell (storage record) of a top-level key, or NO_CELL. */
 function cellOf({ replica: { cells } }: Engine, type: TypeName, name: string): number {
   return cells.find(typeOfName(type)?.tag ?? 0, cells.encode(name, 0), 0);
 }
 
-/** Returns the head of a key's state; NO_SLOT if there is none. */
+/** Merges pending changes into a key, and returns the first slot of its state; NO_SLOT if the key has no cell. */
 function headOf(store: Engine, type: TypeName, name: string): number {
   const cell = cellOf(store, type, name);
   store.replica.resolveTree(cell);

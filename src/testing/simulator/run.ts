@@ -11,7 +11,7 @@ export interface Failure {
   readonly seed: number;
   /** Name of the failed check; undefined if the program threw another error. */
   readonly check: string | undefined;
-  /** The check and its finding. */
+  /** The message of the failed check, or the stack trace of another error. */
   readonly message: string;
   /** The parameters of the world, one per line. */
   readonly plan: readonly string[];
@@ -26,10 +26,12 @@ export function runSeed(seed: number, statistics: Statistics, options: Simulatio
   const failure = attempt(seed, statistics, { ...options, lines: 0 });
   const { lines = TRANSCRIPT_LINES } = options;
   if (failure === undefined || lines === 0) return failure;
+  // A seed is deterministic, so the second run should fail in the same way. Discard its statistics, which are repeats.
   return attempt(seed, newStatistics(), { ...options, lines }) ?? { ...failure, transcript: ['it did not fail again'] };
 }
 
-function attempt(seed: number, into: Statistics, options: SimulationOptions): Failure | undefined {
+/** Runs the simulation once, and adds its statistics to `totals`. Returns undefined if it passes. */
+function attempt(seed: number, totals: Statistics, options: SimulationOptions): Failure | undefined {
   const simulation = new Simulation(seed, options);
   let failure: Failure | undefined;
   try {
@@ -39,7 +41,7 @@ function attempt(seed: number, into: Statistics, options: SimulationOptions): Fa
     const message = check === undefined ? `crash: ${(error as Error).stack}` : (error as Error).message;
     failure = { seed, check, message, plan: describePlan(simulation.plan), transcript: simulation.transcript.lines };
   }
-  addStatistics(into, simulation.statistics);
-  into.transactions += simulation.history.transactions;
+  addStatistics(totals, simulation.statistics);
+  totals.transactions += simulation.history.transactions;
   return failure;
 }

@@ -1,5 +1,5 @@
 /**
- * Simulates one world, determined by its seed: real stores and replicators in virtual time, connected by a simulated
+ * Simulates the cluster (*world*) of one seed: real stores and replicators in virtual time, connected by a simulated
  * network, with the faults of the plan. Every replica that may have changed is checked after each step. At the end all
  * faults are healed; within a bounded time, all replicas must be equal and then silent.
  *
@@ -8,6 +8,7 @@
  *   history     all operations, with everything that their authors had seen (history.ts)
  *   shadow      a simple replica beside each real one (reference.ts)
  *   break       a known bug that a world reintroduces (break.ts); it can demand a kind of world, its `bias`
+ *   P1 to P10   the checked properties, with which failure messages begin (listed in checks.ts)
  */
 import type { TypeName } from '../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
@@ -61,11 +62,14 @@ const HEALING_STEP_MS = 10;
 /** The shortest time without messages after which the world counts as silent. */
 const QUIET_MS = 600;
 /**
- * The nodes of a healthy mesh link for this many steps before they write. If two nodes dial each other, the second link
- * can replace the first. That loses frames like a fault, and P9 measures transfers without faults.
+ * In a fault-free mesh, the nodes get this many steps to connect before the writes begin. If two nodes dial each other,
+ * the second link can replace the first, and frames in flight are lost. Resending them would distort check P9, which
+ * counts how often each change is transferred.
  */
 const LINKING_STEPS = 30;
-/** Distance between the incarnations of consecutive processes. A process can take a later one in between. */
+/**
+ * The gap between the incarnation numbers of consecutive processes. It leaves room for a process to renumber itself.
+ */
 const INCARNATION_STEP = 100;
 
 export class Simulation implements World {
@@ -78,6 +82,7 @@ export class Simulation implements World {
   readonly transcript: Transcript;
   readonly transfers: Transfers = new Transfers();
   readonly statistics: Statistics = newStatistics();
+  /** The virtual time in milliseconds. */
   now = 0;
   readonly #guarantees: ClientGuarantees;
   readonly #checks: Checks;
@@ -88,14 +93,16 @@ export class Simulation implements World {
   readonly #disks: Disks | undefined;
   /** The process that has received `merganser bootstrap`, which confirms that the cluster is new. */
   #founder: Process | undefined;
+  /** The latest process of each node, alive or not, by node number. */
   readonly #processes: Process[] = [];
   /** Processes that continue although their node was started again. */
   readonly #twins: Process[] = [];
   /** For each node, the time at which it restarts after its process ended. */
   readonly #restartsAt: number[] = [];
   #lastIncarnation = 0;
-  /** Whether the world is healing, so that no new faults occur. */
+  /** Whether the workload runs. False while the nodes first connect, and again during healing. */
   #mayWrite = false;
+  /** Whether the final phase has begun, in which no new faults occur and the replicas must converge. */
   #isHealing = false;
   /** Number of steps since the last message other than a heartbeat or a comparison. */
   #quietSteps = 0;
@@ -103,7 +110,8 @@ export class Simulation implements World {
   constructor(seed: number, options: SimulationOptions) {
     this.random = Random.seeded(seed);
     const { types, previous, breakage } = options;
-    // Half of the worlds have more bulk transfers. So do all with a known bug, whose seeds were found with this value.
+    // `lightCells` small cells count as one towards the size limit of a frame, so the value 1 causes more bulk
+    // transfers than 4. Odd seeds use 1. So do worlds with a known bug, because their seeds were found with that value.
     const lightCells = breakage === undefined && seed % 2 === 0 ? 4 : 1;
     this.plan = drawPlan(this.random, types ?? previous?.types ?? TYPE_NAMES, lightCells, breakage?.bias);
     this.nodes = this.plan.nodes;
@@ -124,7 +132,8 @@ export class Simulation implements World {
     for (let i = 0; i < this.plan.steps; i++) this.#step();
     this.#mayWrite = false;
     this.#heal();
-    // A node needs up to twice `lateAfterMs` to notice that a peer lacks a change.
+    // Wait for a silence of more than twice `lateAfterMs`. A node can need that long to notice that a peer lacks a
+    // change, and to send it.
     const quietMs = Math.max(QUIET_MS, 2.25 * this.plan.times.lateAfterMs);
     for (let i = 0; this.#quietSteps * HEALING_STEP_MS < quietMs; i++) {
       if (i === HEALING_STEPS)
@@ -171,7 +180,7 @@ export class Simulation implements World {
 
   twin(node: number, aloneMs: number): boolean {
     const process = this.#processes[node] as Process;
-    // Of two joining processes, the older one could consider itself the newer one.
+    // Do not duplicate a process that is still joining: it could mistake itself for the newer of the two processes.
     if (!process.alive || process.isJoining) return false;
     process.isolatedUntil = this.now + aloneMs;
     if (aloneMs > 0) this.network.breakAll(process, (most) => this.random.between(0, most));
@@ -206,7 +215,7 @@ export class Simulation implements World {
     end.process.replicator.writable(end.link, isWritable);
   }
 
-  /** Stops a process without a goodbye. Some of the messages that it has sent may still arrive. */
+  /** Kills a process and schedules the restart of its node. Some of the messages that it has sent may still arrive. */
   #stopProcess(process: Process, ending: Ending = 'noticed'): void {
     process.alive = false;
     this.#restartsAt[process.index] = this.now + this.random.between(5, 600);
@@ -243,6 +252,8 @@ export class Simulation implements World {
     const data = this.#restoreData(process);
     if (data !== undefined) this.#guarantees.noteRestore(process, this.#allProcesses());
     this.#note(() => `${process.title} starts${data === undefined ? '' : ` with ${data}`}`);
+    // Replication does not support restoring a lost increment after the tombstone of the counter's reset was dropped.
+    // Restart the node empty in that case.
     if (data !== undefined && hasIncrementBeforeForgottenReset(process, this.#allProcesses(), history))
       this.#stopAndDiscardData(process);
   }
@@ -267,15 +278,18 @@ export class Simulation implements World {
       if (!process.alive && this.now >= (this.#restartsAt[node] as number)) this.#start(node);
     }
     this.#dial();
-    for (const process of this.#allProcesses()) if (process.isRunning(this.now)) this.#run(process);
+    for (const process of this.#allProcesses()) if (process.isRunning(this.now)) this.#stepProcess(process);
     this.network.breakDamaged(this.now);
     this.#deliver();
     this.network.sweep();
     this.#failIf(this.#checks.run(this.#allProcesses(), this.now));
   }
 
-  /** One step of a process: it ends if it must, and otherwise writes, sends and does its background work. */
-  #run(process: Process): void {
+  /**
+   * Runs one step of a process. Ends the process if it has diverged, is refused as a duplicate or as too old, was
+   * evicted, or is ready to leave. Otherwise the process may write, send and do its background work.
+   */
+  #stepProcess(process: Process): void {
     const { random, plan } = this;
     if (process.diverged) return this.#stopAndDiscardData(process);
     if (process.duplicate || (this.#isHealing && needsRestartToJoin(process, this.#processes)))
@@ -291,7 +305,10 @@ export class Simulation implements World {
     if (this.#isHealing || random.chance(70)) this.#tick(process);
   }
 
-  /** Does what an operator must do with a node that has diverged writes: restart it without data. */
+  /**
+   * Restarts a node without its data, as an operator must if the node has *diverged*: it has old writes with sequence
+   * numbers that a later process has reused. Fails if no fault of the plan can explain the divergence.
+   */
   #stopAndDiscardData(process: Process): void {
     if (!DIVERGING.some((fault) => this.plan.faults.has(fault)))
       this.#fail(`H7: ${process.title} has diverged writes, though no process outlived its node`);
@@ -313,9 +330,11 @@ export class Simulation implements World {
   /** Opens each missing connection of the plan with a probability of 30 %. */
   #dial(): void {
     for (const [from, to] of this.plan.edges) {
-      const [dialler, answerer] = [this.#reachable(from), this.#reachable(to)];
+      const [dialler, answerer] = [this.#pickProcess(from), this.#pickProcess(to)];
       if (!dialler.isRunning(this.now) || !answerer.alive) continue;
       if (this.network.isCut(from, to) || this.network.isCut(to, from)) continue;
+      // Two nodes may dial each other, and then close the duplicate link. During healing, a link in either direction is
+      // enough, because endless redialling would keep the world from becoming silent.
       const linked =
         this.network.isLinked(dialler, answerer) || (this.#isHealing && this.network.isLinked(answerer, dialler));
       if (linked || !this.random.chance(30)) continue;
@@ -328,15 +347,15 @@ export class Simulation implements World {
     }
   }
 
-  /** Returns the process that a dialler reaches: sometimes the earlier one of a node that was started twice. */
-  #reachable(node: number): Process {
+  /** Picks the process that represents a node in a new connection: usually the latest process, sometimes a twin. */
+  #pickProcess(node: number): Process {
     const reachable = ({ index, alive, isolatedUntil }: Process): boolean =>
       alive && index === node && isolatedUntil <= this.now;
     const twin = this.#isHealing ? undefined : this.#twins.find(reachable);
     return twin !== undefined && this.random.chance(30) ? twin : (this.#processes[node] as Process);
   }
 
-  /** Runs one turn of writes of users. */
+  /** Performs the random client writes of one turn of the event loop. */
   #write(process: Process): void {
     const turn = new Turn(process, this.plan, this.random, this.now);
     turn.run(this.history);
@@ -359,7 +378,10 @@ export class Simulation implements World {
     this.#failIf(turn.problem);
   }
 
-  /** Does what the driver of a real node does in a step, and sometimes starts a fresh read. */
+  /**
+   * Does the periodic work of a real node: background work, sending changes, notifying watchers, writing the journal
+   * and collecting tombstones (ghosts). Sometimes also starts a fresh read, which `ClientGuarantees` checks later.
+   */
   #tick(process: Process): void {
     if (!this.#isHealing && this.random.chance(10)) this.#guarantees.begin(process, this.#allProcesses());
     if (process.hasBackgroundWork) this.#runBackgroundWork(process);
@@ -377,7 +399,7 @@ export class Simulation implements World {
     process.noteChange();
   }
 
-  /** Merges and sends further parts of large frames, after which waiting frames may be applied. */
+  /** Continues to merge and send large frames. This can unblock waiting frames, and so raise the version vector. */
   #advance(process: Process): void {
     const cells = this.random.between(1, this.#isHealing ? 100 : 20);
     process.release.runDeferredWork(process.store, process.replicator, cells, this.now);
@@ -392,17 +414,19 @@ export class Simulation implements World {
       this.#fail(`P4: the version vector of ${process.title} changed without a frame`);
   }
 
+  /** Performs the I/O that the replicator has queued. The replicator has no sockets of its own. */
   #handleOutputs(process: Process): void {
-    const seeds: Process[] = [];
+    // The peers from which the process wants to fetch eviction orders. They answer after all other outputs are handled.
+    const evictionSources: Process[] = [];
     for (const output of process.replicator.outputs()) {
       if (output.kind === 'event') this.#handleEvent(process, output);
       else if (output.kind === 'evict') this.#deliverEviction(process, output);
-      else if (output.kind === 'fetch-evictions') seeds.push(...this.#reachableAdministration(process, output.link));
+      else if (output.kind === 'fetch-evictions') evictionSources.push(...this.#peerIfReachable(process, output.link));
       else if (output.kind === 'close') this.#closeLink(process, output);
       else this.#send(process, output);
     }
-    for (const seed of seeds) {
-      process.replicator.membership.evictions.carryOutAll(seed.replicator.membership.evictions.orders, this.now);
+    for (const source of evictionSources) {
+      process.replicator.membership.evictions.carryOutAll(source.replicator.membership.evictions.orders, this.now);
       this.#handleOutputs(process);
     }
   }
@@ -432,16 +456,16 @@ export class Simulation implements World {
     this.network.send(end, output.bytes, this.now + this.random.between(1, this.#isHealing ? 5 : 40));
   }
 
-  /** Delivers an operator's order through the administration interface. */
+  /** Forwards an operator's eviction order to a peer. Real nodes use the peer's admin API for that, not the link. */
   #deliverEviction(from: Process, { link, node, incarnation, key, by }: OutputOf<'evict'>): void {
-    for (const to of this.#reachableAdministration(from, link)) {
+    for (const to of this.#peerIfReachable(from, link)) {
       to.replicator.membership.evictions.carryOut({ node, incarnation, key }, this.now, by);
       this.#handleOutputs(to);
     }
   }
 
-  /** The peer at a link if its administration interface is reachable, as it is whenever the node is; else nothing. */
-  #reachableAdministration(from: Process, link: number): Process[] {
+  /** Returns `[peer]` if the peer of `link` can answer an admin API request, and `[]` if it is down or unreachable. */
+  #peerIfReachable(from: Process, link: number): Process[] {
     const end = this.network.end(from, link);
     if (end === undefined) return [];
     const to = this.network.other(end).process;
@@ -455,11 +479,12 @@ export class Simulation implements World {
       const at = this.random.below(ends.length);
       const [end] = ends.splice(at, 1) as [ConnectionEnd];
       const most = this.#isHealing ? 100 : this.random.between(1, 4);
-      for (let i = 0; i < most && this.network.due(end, this.now); i++) this.#arrive(end);
+      for (let i = 0; i < most && this.network.due(end, this.now); i++) this.#deliverNext(end);
     }
   }
 
-  #arrive(end: ConnectionEnd): void {
+  /** Passes the next message to the process at `end`. If none is left, reports that the connection has closed. */
+  #deliverNext(end: ConnectionEnd): void {
     const { process, link } = end;
     const bytes = this.network.take(end);
     if (bytes === undefined) {
@@ -488,7 +513,7 @@ export class Simulation implements World {
     this.#quietSteps = 0;
   }
 
-  /** Adds a line to the transcript, after the time. */
+  /** Adds a line to the transcript, prefixed with the virtual time. */
   #note(line: () => string): void {
     this.transcript.note(() => `${String(this.now).padStart(6)} ${line()}`);
   }

@@ -22,22 +22,22 @@ interface StaleSnapshot {
   readonly members: readonly MemberRow[];
   /** The last write of each process that the data includes, by the number of the process in the history. */
   readonly seen: readonly number[];
-  /** The node first starts this many times without data, so the cluster continues without the snapshot's writes. */
+  /** The number of empty restarts before the snapshot is restored. Meanwhile, the cluster runs without its writes. */
   startsToSkip: number;
 }
 
 export class StaleSnapshots {
   readonly #byNode = new Map<string, StaleSnapshot>();
-  /**
-   * Only for the reintroduced bug `reuse-snapshot` (breaks.ts): a restored process is the same incarnation as before.
-   */
+  /** Set if the simulator injects a bug such as `reuse-snapshot`, in which a restart keeps the incarnation number. */
   readonly #keepsIncarnation: boolean;
 
   constructor(breakage: Break | undefined) {
     this.#keepsIncarnation = breakage?.sameIncarnation === true;
   }
 
-  /** Saves the current state of a node. Returns whether it had any. */
+  /**
+   * Takes a snapshot, which replaces the node's previous one. Returns false if the process is dead or has no writes.
+   */
   take(process: Process, startsToSkip: number, now: number): boolean {
     const { alive, name, release, store } = process;
     const hasWritten = store.dot > 0;
@@ -63,9 +63,10 @@ export class StaleSnapshots {
   }
 
   /**
-   * Restores a snapshot into a new incarnation. Returns whether there was one to restore. The snapshot can contain
-   * writes that the cluster has lost. These return, unless a later incarnation has used their dots for other writes;
-   * the process then learns that it has diverged.
+   * Called at each start of a node. Loads its snapshot into the new process if one is due, and returns whether it did.
+   *
+   * The snapshot can contain writes that the cluster has lost. They are replicated again, unless a later incarnation
+   * has reused their sequence numbers (dots). In that case, the process learns from its peers that it has diverged.
    */
   restore(process: Process, now: number): boolean {
     const snapshot = this.#byNode.get(process.name);
@@ -87,8 +88,13 @@ export class StaleSnapshots {
 }
 
 /**
- * Whether restored data has a lost increment of a sum, and the cluster has forgotten a reset of that sum. No replica
- * can tell which part of that sum was reset, so docs/replication.md assumes that such data does not return.
+ * Detects a restore that replication does not support (docs/replication.md). Both of these hold for one counter or
+ * other sum:
+ *
+ * - The restored process has an increment that no other running process has.
+ * - It lacks a reset, and another process has already dropped the tombstone of that reset.
+ *
+ * Without the tombstone, no replica can tell which part of the restored sum was reset.
  */
 export function hasIncrementBeforeForgottenReset(
   restored: Process,
@@ -96,20 +102,28 @@ export function hasIncrementBeforeForgottenReset(
   history: History,
 ): boolean {
   const others = all.filter((other) => other !== restored && other.alive);
-  const own = restored.seen() ?? [];
-  const had = others.map((other) => other.seen() ?? []);
-  const dropped = others.map((other) => other.seen(other.store.replica.ghostFloor) ?? []);
-  const isIn = (vectors: number[][], { actor, dot }: Event<unknown>): boolean =>
+  const restoredVector = restored.seen() ?? [];
+  const otherVectors = others.map((other) => other.seen() ?? []);
+  // A ghost floor is a version vector that covers all removals with dropped tombstones.
+  const ghostFloors = others.map((other) => other.seen(other.store.replica.ghostFloor) ?? []);
+  const anyCovers = (vectors: number[][], { actor, dot }: Event<unknown>): boolean =>
     vectors.some((vector) => dot <= (vector[actor] ?? 0));
   const isIncrement = ({ op }: Event<unknown>): boolean => (op as { kind?: string } | null)?.kind === 'increment';
   return [...history.cells.values()].some(
     ({ events }) =>
-      events.some((event) => isIncrement(event) && isIn([own], event) && !isIn(had, event)) &&
-      events.some((event) => !isIncrement(event) && !isIn([own], event) && isIn(dropped, event)),
+      events.some(
+        (event) => isIncrement(event) && anyCovers([restoredVector], event) && !anyCovers(otherVectors, event),
+      ) &&
+      events.some(
+        (event) => !isIncrement(event) && !anyCovers([restoredVector], event) && anyCovers(ghostFloors, event),
+      ),
   );
 }
 
-/** Lets a process take the snapshot's writes for its own, and for sent. Its next dots then repeat earlier ones. */
+/**
+ * Part of the injected bug: makes the process continue numbering after its last write in the snapshot, and treat the
+ * writes up to there as sent. Its new writes then reuse the dots of the writes that followed the snapshot.
+ */
 function continueAfterOwnWrites({ id, store: { replica } }: Process, { seen }: StaleSnapshot): void {
   const lastOwnDot = seen[id] ?? 0;
   replica.sentDot = lastOwnDot;

@@ -5,14 +5,15 @@ export interface Statistics {
   steps: number;
   messages: number;
   transactions: number;
-  /** Changes that reached a node in fault-free meshes of at least four regions. */
+  /** Number of changes that nodes received, duplicates included. Counted only in fault-free meshes of 4+ regions. */
   transferred: number;
-  /** The transferred changes that the receiving node lacked. */
+  /** Number of the `transferred` changes that were new to their receiver. */
   needed: number;
-  /** Number of restarted nodes that continued their previous actor. */
+  /** Number of restarted nodes that continued to write under their previous identity (actor). */
   reusedActors: number;
-  /** Number of nodes that restarted without data because of diverged writes. */
+  /** Number of times that a node had to discard its data, because its old writes conflicted with the cluster's. */
   emptyRestarts: number;
+  /** How often each fault was injected. */
   readonly faults: Map<Fault, number>;
 }
 

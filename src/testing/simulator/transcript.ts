@@ -17,7 +17,7 @@ import { readDefinitions } from '../../sync/wire/actor-numbers.js';
 export class Transcript {
   readonly #lines: string[] = [];
   readonly #maxLines: number;
-  /** Fragments of the current frame. */
+  /** The fragments sent so far of a frame (a batch of changes) that is too long for one message. */
   #fragments: Uint8Array[] = [];
 
   /** @param maxLines 0 disables the transcript */
@@ -25,7 +25,7 @@ export class Transcript {
     this.#maxLines = maxLines;
   }
 
-  /** Adds a line. It is a function, so that no text is built while the transcript is disabled. */
+  /** Adds a line. `line` is a callback, so that no text is built while the transcript is disabled. */
   note(line: () => string): void {
     if (this.#maxLines === 0) return;
     this.#lines.push(line());
@@ -33,21 +33,24 @@ export class Transcript {
   }
 
   /**
-   * Describes a message at the time of sending: a frame with its cells, and a frame in fragments when the last one is
-   * sent.
+   * Returns the description of an outgoing message, without adding a line. Unlike `describeMessage`, it also lists the
+   * cells of a frame. For a fragmented frame, it lists them with the last fragment.
+   * @param wireBytes the message, possibly compressed
+   * @param replica the sender's replica, which resolves the cell and actor numbers in the frame
    */
-  sent(carried: Uint8Array, replica: Replica): string {
-    const bytes = plain(carried);
-    const whole = bytes[0] === wire.FRAGMENT ? this.#joined(bytes) : bytes;
+  sent(wireBytes: Uint8Array, replica: Replica): string {
+    const bytes = plain(wireBytes);
+    const whole = bytes[0] === wire.FRAGMENT ? this.#addFragment(bytes) : bytes;
     const line = describeMessage(bytes);
     if (whole?.[0] !== wire.FRAME) return line;
     const r = new Reader(whole);
-    r.byte();
+    r.byte(); // the kind of the message
     try {
       const frame = describeFrame(r, replica);
       return bytes === whole ? frame : `${line}, the last: ${frame}`;
     } catch {
-      return line; // from another release, or encoded earlier
+      // Decoding can fail if another release has encoded the frame, or if `replica` has changed since the encoding.
+      return line;
     }
   }
 
@@ -55,10 +58,10 @@ export class Transcript {
     return this.#lines;
   }
 
-  /** Collects a fragment. Returns the whole frame with its last fragment, and undefined before. */
-  #joined(bytes: Uint8Array): Uint8Array | undefined {
+  /** Collects a fragment. Returns the reassembled frame if this was its last fragment, and undefined otherwise. */
+  #addFragment(bytes: Uint8Array): Uint8Array | undefined {
     const r = new Reader(bytes);
-    r.byte();
+    r.byte(); // the kind of the message
     const fragment = readFragment(r);
     if (fragment.index === 0) this.#fragments = [];
     this.#fragments.push(fragment.bytes);
@@ -67,28 +70,31 @@ export class Transcript {
   }
 }
 
-/** Describes a message between nodes in one line. Actors appear with the sender's numbers. */
-export function describeMessage(carried: Uint8Array): string {
-  const bytes = plain(carried);
+/**
+ * Describes a message between nodes in one line. Actors (authors of writes) appear with the sender's numbers. Each use
+ * of `r` consumes a field, so the expressions in the templates must stay in the order of the wire format.
+ */
+export function describeMessage(wireBytes: Uint8Array): string {
+  const bytes = plain(wireBytes);
   const r = new Reader(bytes);
   const kind = r.byte();
   switch (kind) {
     case wire.HELLO: {
       const hello = readHello(r);
-      const vv = hello.vv.map((has) => `${has.node}@${has.incarnation}${issuersOf(has.issuers)}:${has.n}`);
+      const vv = hello.vv.map((has) => `${has.node}@${has.incarnation}${describeIssuers(has.issuers)}:${has.n}`);
       return `HELLO ${hello.node}@${hello.incarnation} has ${vv.join(' ') || 'nothing'}`;
     }
     case wire.FRAME: {
       const { place, isFull } = readFrameStart(r);
-      return `FRAME ${place}${isFull ? ' full' : ''}${actors(r)} top ${top(r)} (${bytes.length} bytes)`;
+      return `FRAME ${place}${isFull ? ' full' : ''}${describeActors(r)} top ${describeTop(r)} (${bytes.length} bytes)`;
     }
     case wire.ACK: {
-      const defined = actors(r);
-      return `ACK${defined} knows ${r.uint()} actors, epoch ${r.uint()} next ${r.uint()}, has ${pairs(r)}`;
+      const defined = describeActors(r);
+      return `ACK${defined} knows ${r.uint()} actors, epoch ${r.uint()} next ${r.uint()}, has ${describeDots(r)}`;
     }
     case wire.NACK: {
-      const defined = actors(r);
-      return `NACK${defined} epoch ${r.uint()}, has ${pairs(r)}`;
+      const defined = describeActors(r);
+      return `NACK${defined} epoch ${r.uint()}, has ${describeDots(r)}`;
     }
     case wire.HEARTBEAT:
       return 'HEARTBEAT';
@@ -119,7 +125,7 @@ export function describeMessage(carried: Uint8Array): string {
       r.uint(); // the partition
       const place = `epoch ${r.uint()} seq ${r.uint()}`;
       const full = r.byte() === 1 ? ' full' : '';
-      return `BEGIN ${place}${full}${actors(r)} transfer ${r.uint()}, ${r.uint()} chunks kept, ${r.uint()} cells`;
+      return `BEGIN ${place}${full}${describeActors(r)} transfer ${r.uint()}, ${r.uint()} chunks kept, ${r.uint()} cells`;
     }
     case wire.CHUNK:
       return `CHUNK epoch ${r.uint()} seq ${r.uint()} index ${r.uint()} (${bytes.length} bytes)`;
@@ -135,28 +141,31 @@ export function describeMessage(carried: Uint8Array): string {
   }
 }
 
-/** Describes the actor definitions, if any. */
-function actors(r: Reader): string {
+/** Reads the actor numbers that a message introduces, and formats each as `number=node@incarnation`. */
+function describeActors(r: Reader): string {
   const defined = readDefinitions(r).definitions.map(
-    (one) => `${one.remote}=${one.actor.node}@${one.actor.incarnation}${issuersOf(one.issuers)}`,
+    (one) => `${one.remote}=${one.actor.node}@${one.actor.incarnation}${describeIssuers(one.issuers)}`,
   );
   return defined.length === 0 ? '' : ` (${defined.join(' ')})`;
 }
 
-/** Describes an actor's incarnations, if there are several. */
-function issuersOf(issuers: Issuers): string {
+/** If several incarnations have written as one actor, formats each as `incarnation>dot after which it took over`. */
+function describeIssuers(issuers: Issuers): string {
   return issuers.length < 2 ? '' : `[${issuers.map(({ incarnation, since }) => `${incarnation}>${since}`).join(' ')}]`;
 }
 
-/** Describes the version vector of a frame: `actor:+increase since the last frame(-distance of the base)`. */
-function top(r: Reader): string {
+/**
+ * Reads the version vector that a frame leads to. `2:+5(-3)` means that the last dot of actor 2 is 5 higher than in the
+ * previous frame, and that the receiver must already have all but the last 3 of its dots.
+ */
+function describeTop(r: Reader): string {
   const entries: string[] = [];
   for (let left = r.uint(); left > 0; left--) entries.push(`${r.uint()}:+${r.uint()}(-${r.uint()})`);
   return entries.join(' ');
 }
 
 /** Describes a list of `actor:dot`. */
-function pairs(r: Reader): string {
+function describeDots(r: Reader): string {
   const entries: string[] = [];
   for (let left = r.uint(); left > 0; left--) entries.push(`${r.uint()}:${r.uint()}`);
   return entries.join(' ') || 'nothing new';

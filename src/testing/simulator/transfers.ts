@@ -1,7 +1,7 @@
 /**
  * Measures how often a change is transferred. Every cell in a frame either contains something that the receiver lacked,
  * or was sent in vain. In a fault-free mesh each change should reach each node about once. If every node forwarded
- * everything, it would be transferred 1.6 times in a mesh of three nodes, and 6 times in one of eight (hole H2).
+ * everything, it would be transferred 1.6 times in a mesh of three nodes, and 6 times in one of eight.
  */
 import { counter } from '../../crdt/counter.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
@@ -16,7 +16,7 @@ const MAX_RATIO = 1.1;
 const MIN_CHANGES = 200;
 const MIN_NODES = 4;
 
-/** Whether P9 applies to a world: a mesh of regions without faults. */
+/** Whether the ratio is checked (property P9): in a large enough full mesh with one node per region and no faults. */
 export function isHealthyMesh({ faults, isMesh, nodes, regions }: Plan): boolean {
   return faults.size === 0 && isMesh && new Set(regions).size === nodes && nodes >= MIN_NODES;
 }
@@ -27,7 +27,7 @@ export class Transfers {
   /** Transferred changes, needed or not. */
   #transferred = 0;
 
-  /** Starts counting the frames that this process receives. */
+  /** Wraps `replica.apply` of a new process, to count the changes in every frame (batch of cells) that it receives. */
   meter({ store: { replica } }: Process): void {
     const apply = replica.apply.bind(replica);
     replica.apply = (frames) => {
@@ -40,29 +40,34 @@ export class Transfers {
     };
   }
 
-  /** P9, for a fault-free mesh of regions. Adds to `statistics`. */
+  /** Called at the end. Stores the counts in `statistics`, and returns a failure message if they exceed MAX_RATIO. */
   check(plan: Plan, statistics: Statistics): string | undefined {
     if (!isHealthyMesh(plan)) return undefined;
     statistics.transferred = this.#transferred;
     statistics.needed = this.#needed;
-    const times = this.#transferred / this.#needed;
-    if (this.#needed < MIN_CHANGES || times <= MAX_RATIO) return undefined;
-    return `P9: each change was transferred ${times.toFixed(2)} times to each node (${this.#needed} were needed)`;
+    const ratio = this.#transferred / this.#needed;
+    if (this.#needed < MIN_CHANGES || ratio <= MAX_RATIO) return undefined;
+    return `P9: each change was transferred ${ratio.toFixed(2)} times to each node (${this.#needed} were needed)`;
   }
 
-  /** Counts the changes in the received state of one cell. @param vv the receiver's version vector before the merge */
+  /**
+   * Counts the changes in the received state of one cell. The state is a linked list of *slots* that starts at `head`.
+   * Each slot has the sequence number (dot) of one actor's last write to the cell.
+   * @param tag identifies the data type of the cell
+   * @param vv the receiver's version vector before the merge
+   */
   #count(slots: Slots, head: number, tag: number, vv: VersionVector): void {
     /** For each slot, whether the receiver lacked it. */
     const areNew: boolean[] = [];
     let isWhole = tag !== counter.tag;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
       const actor = slots.actor(slot);
-      // Numbers from CELL on mark slots that contain other data than the last dot of an actor.
+      // Skip auxiliary slots, which have a pseudo actor number of CELL or above.
       if (actor < CELL) areNew.push(slots.dot(slot) > vv.get(actor));
       isWhole ||= actor === CELL;
     }
-    // A counter's delta consists of slots that the sender considers new. A type that is sent whole includes old
-    // entries, so the cell counts as one change.
+    // A counter is sent as a delta, with only the slots that the sender considers new, so each slot counts as a change.
+    // Other states include old slots by design, so the whole cell counts as one change, needed if any slot is new.
     const parts = isWhole ? [areNew.includes(true)] : areNew;
     this.#transferred += parts.length;
     this.#needed += parts.filter(Boolean).length;

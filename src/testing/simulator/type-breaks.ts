@@ -1,26 +1,32 @@
 /**
- * Reintroduced bugs of data types that only show between nodes or through a handle. Bugs of merging are in breaks.ts;
- * break.ts explains the fields of an entry.
+ * Known bugs of data types, which the simulator reintroduces to prove that its checks find them. These bugs show only
+ * between nodes or through a *handle*, the API object of a key. Bugs of merging are in breaks.ts.
+ *
+ * In an entry, `introduce` patches a process, `bias` selects the kind of simulated cluster that exposes the bug, and
+ * `from` is the first seed to try.
  */
 import { NO_SLOT } from '../../crdt/slots.js';
 import { EXPIRED } from '../../store/cells.js';
 import type { Break } from './break.js';
 import type { Process } from './process.js';
 
-/** Long enough for rights to be distributed, lost, taken over and used up. */
+/**
+ * The bias for bugs of bounded counters. A node may change such a counter only within its quota of *rights*. 400 steps
+ * are enough for rights to be distributed, lost in a crash, taken over and used up.
+ */
 const BOUNDED = { types: ['bounded'], shape: 'mesh', nodes: 3, steps: 400, without: ['delete'] } as const;
 
-/** Changes all handles of one type that the store creates. */
+/** Returns an `introduce` function that wraps `store.log` or `store.map`, so that `change` patches each new handle. */
 function changingHandles<Type extends 'log' | 'map'>(
   type: Type,
   change: (handle: ReturnType<Process['store'][Type]>, process: Process) => void,
 ): (process: Process) => void {
   return (process) => {
     const { store } = process;
-    const open = store[type].bind(store) as (...of: unknown[]) => ReturnType<Process['store'][Type]>;
+    const open = store[type].bind(store) as (...args: unknown[]) => ReturnType<Process['store'][Type]>;
     Object.assign(store, {
-      [type](...of: unknown[]) {
-        const handle = open(...of);
+      [type](...args: unknown[]) {
+        const handle = open(...args);
         change(handle, process);
         return handle;
       },
@@ -34,6 +40,7 @@ export const TYPE_BREAKS: Readonly<Record<string, Break>> = {
     bias: { ...BOUNDED, faults: ['crash'], writePercent: 70, faultPercent: 3 },
     from: 108,
     introduce: ({ store: { replica } }) => {
+      // Pretend that every local write has already reached another node.
       replica.cluster.ensureBackedUp = () => true;
     },
   },
@@ -64,8 +71,9 @@ export const TYPE_BREAKS: Readonly<Record<string, Break>> = {
     introduce: changingHandles('log', (log, { title }) => {
       const since = log.since.bind(log);
       log.since = (cursor) => {
-        const [issuer, own] = cursor?.split(' of ') ?? [];
-        const page = since(issuer === title ? own : undefined);
+        // Prefix each cursor with the name of the process, and ignore the cursors of other processes.
+        const [issuer, realCursor] = cursor?.split(' of ') ?? [];
+        const page = since(issuer === title ? realCursor : undefined);
         return { ...page, cursor: `${title} of ${page.cursor}` };
       };
     }),
@@ -79,6 +87,7 @@ export const TYPE_BREAKS: Readonly<Record<string, Break>> = {
         run(now);
         const { cells } = store.replica;
         cells.forEach((cell) => {
+          // Erase the state directly, instead of making a removal that would be replicated.
           if ((cells.flags(cell) & EXPIRED) !== 0) cells.setHead(cell, NO_SLOT);
         });
       };

@@ -1,6 +1,7 @@
 /**
- * The writes of users: single writes, several in one turn, and transactions, some of which throw. All operations use
- * public handles and are recorded in the history with the version vectors of their authors.
+ * Generates the random client writes of a simulation: single writes, batches, and transactions, some of which throw.
+ * All writes use the public API. Each is recorded in the *history*, together with its author's version vector, so that
+ * the checks can compute the correct values. `subjectOf` and `onStoreOf` supply the code for each data type.
  */
 import type { TypeName } from '../../crdt/crdt.js';
 import { register } from '../../crdt/register.js';
@@ -16,30 +17,35 @@ import type { History, Operation } from './history.js';
 import type { Key, Plan } from './plan.js';
 import { EPOCH_MS, type Process } from './process.js';
 
-/** Stands in the history for the hidden register in which nodes divide the initial rights of bounded counters. */
-const ASSIGNMENT: Key = { type: 'register', name: 'rights of new bounded counters' };
+/**
+ * Nodes divide the quotas (*rights*) of new bounded counters by writing to a hidden register. The history needs an
+ * operation for every write, so these writes are recorded as deletions of this placeholder key.
+ */
+const RIGHTS_PLACEHOLDER: Key = { type: 'register', name: 'rights of new bounded counters' };
 
 /** Thrown on purpose inside a transaction. */
 class Rollback extends Error {}
 
 /**
- * One turn of the event loop at one node. The store numbers its operations with dots, so the turn must record exactly
- * one operation for each dot that the store has used. Example: clearing a set of three elements uses three dots.
+ * One turn of the event loop at one node. Call either `run` or `runBackgroundWork` once, then read the public fields.
  *
- * `problem` describes the first violation: `dots` without an operation, a write of the wrong `type` that was accepted,
- * a valid write that was `refused`, a wrong result of `delete`, or a `rollback` that changed the store.
+ * The store gives each operation a sequence number, its *dot*; `store.dot` is the last one. The turn must record
+ * exactly one operation for each dot that the store has used. Example: clearing a set of three elements uses three
+ * dots.
  */
 export class Turn {
   /** The operations of the turn, one for each dot. */
   readonly made: Operation[] = [];
   /** The operations as text, for the transcript. */
   readonly lines: string[] = [];
+  /** The failure message of the first check that failed in this turn. */
   problem: string | undefined;
   wasRolledBack = false;
   readonly #process: Process;
   readonly #plan: Plan;
   readonly #random: Random;
   readonly #now: number;
+  /** The version vector of the process at the start of the turn. */
   readonly #seen: readonly number[];
 
   constructor(process: Process, plan: Plan, random: Random, now: number) {
@@ -64,6 +70,7 @@ export class Turn {
   /** Runs and records the store's background work. Each dot belongs to one change of a key. */
   runBackgroundWork(history: History): void {
     const { store, release } = this.#process;
+    // Before the work runs, get a function for each key that can tell afterwards which operation a dot performed on it.
     const keys = this.#plan.keys.flatMap((key) => {
       const operationAt = onStoreOf(key.type).describeBackgroundOp?.(store, key.name);
       return operationAt === undefined ? [] : [{ key, operationAt }];
@@ -71,18 +78,20 @@ export class Turn {
     const before = store.dot;
     release.runBackgroundWork(store, this.#now);
     for (let dot = before + 1; dot <= store.dot; dot++) {
-      const [done] = keys.flatMap(({ key, operationAt }) => {
+      const [match] = keys.flatMap(({ key, operationAt }) => {
         const operation = operationAt(dot);
         return operation === undefined ? [] : [{ key, operation }];
       });
-      if (done !== undefined) this.#recordOperation(done.key, done.operation, dot);
-      else if (dot === lastAssignment(store)) this.#recordOperation(ASSIGNMENT, { op: { kind: 'delete' } }, dot);
+      if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
+      else if (dot === lastAssignment(store))
+        this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
         this.problem ??= `dots: the background work used ${store.dot - before} dots, of which ${dot} belongs to no key`;
     }
     this.#commit(history);
   }
 
+  /** Adds the turn to the history as one transaction, and checks invariants such as the bounds of a bounded counter. */
   #commit(history: History): void {
     const { store, id } = this.#process;
     this.problem ??= history.commit(id, this.made, store.dot, this.#now);
@@ -123,7 +132,7 @@ export class Turn {
   #performOperation(): void {
     const key = this.#random.pick(this.#plan.keys);
     const { store } = this.#process;
-    // The type that readers see under this name. A write of another type must be refused.
+    // If the name already exists with another type, the store must refuse the write. An expiry fits every type.
     const winner = store.type(key.name);
     const mustBeRefused = winner !== undefined && winner !== key.type && key.type !== 'expiry';
     if (this.#random.chance(8) && this.#allows('delete')) {
@@ -143,15 +152,17 @@ export class Turn {
       this.problem ??= `type: ${key.name} is a ${winner} and was written as a ${key.type}`;
   }
 
+  /** Deletes a key and records the removals. @param winner the type that readers see; undefined for an absent key */
   #delete(key: Key, winner: TypeName | undefined): void {
     const { store } = this.#process;
-    // Deleting an absent key can clear the bounds that a refused operation on a bounded counter has stored.
+    // Even deleting an absent key can use a dot: a refused operation on a bounded counter may have stored its bounds
+    // without creating the key, and the deletion clears them. So treat an absent key as a bounded counter.
     const type = winner ?? 'bounded';
     const removed = onStoreOf(type).deletionOps(store, key.name);
     const dot = store.dot;
     const existed = store.delete(key.name);
     if (existed !== (winner !== undefined)) this.problem ??= `delete: returned ${existed} for ${key.name}, a ${winner}`;
-    // One more dot than removals means that the key had an expiry, which was removed last.
+    // If the deletion used one dot more than `removed` explains, the key had an expiry, which the store removes last.
     const hadExpiry = store.dot - dot === removed.length + 1 && winner !== 'expiry';
     const lastRemovalDot = hadExpiry ? store.dot - 1 : store.dot;
     this.#recordOperations({ type, name: key.name }, removed, dot, lastRemovalDot);
@@ -160,18 +171,21 @@ export class Turn {
 
   #performRandom(key: Key): void {
     const { store } = this.#process;
-    const remains = this.#removalsOfExpired(key);
+    const possibleRemovals = this.#removalsOfExpired(key);
     const dot = store.dot;
     const operations = performRandom(subjectOf(key.type), this.#sceneOf(key), key.name);
-    // A write to an expired key first removes what is left of it: the expiry, and then the content.
-    const removed = store.dot - dot > operations.length ? remains : [];
+    // Extra dots mean that the key had expired. Before the write, the store then removed the expiry and the old
+    // content.
+    const removed = store.dot - dot > operations.length ? possibleRemovals : [];
     removed.forEach((operation, i) =>
       this.#recordOperation({ type: i === 0 ? 'expiry' : key.type, name: key.name }, operation, dot + 1 + i),
     );
     this.#recordOperations(key, operations, dot + removed.length, store.dot);
   }
 
-  /** The operations that remove what is left of a key without a visible value: its expiry, and its content. */
+  /**
+   * Predicts the removals that precede a write to an expired key: the expiry, then the content. Empty for other keys.
+   */
   #removalsOfExpired({ type, name }: Key): readonly RecordedOp<unknown>[] {
     const { store } = this.#process;
     const { cells, slots } = store.replica;
@@ -182,6 +196,7 @@ export class Turn {
     return [REMOVE_EXPIRY, ...(hasContent ? onStoreOf(type).deletionOps(store, name) : [])];
   }
 
+  /** Collects the inputs with which a data type draws and performs a random operation. */
   #sceneOf(key: Key): Scene {
     const { store, release } = this.#process;
     return {
@@ -196,7 +211,7 @@ export class Turn {
     };
   }
 
-  /** Records one operation for each dot after `dot`, up to `lastDot`. */
+  /** Records `operations` under the dots `dot + 1` to `lastDot`. Records nothing for a no-op, which uses no dots. */
   #recordOperations(key: Key, operations: readonly RecordedOp<unknown>[], dot: number, lastDot: number): void {
     const usedDots = lastDot - dot;
     if (usedDots === 0) return;
@@ -206,6 +221,7 @@ export class Turn {
   }
 
   #recordOperation(key: Key, { op, element }: RecordedOp<unknown>, dot: number): void {
+    // The author has seen all writes from before the turn, and its own earlier writes in this turn.
     const context = this.#seen.slice();
     context[this.#process.id] = dot - 1;
     const ofElement = element === undefined ? {} : { element };
@@ -214,7 +230,7 @@ export class Turn {
   }
 }
 
-/** The last own dot of a store at which it assigned the rights of new bounded counters. */
+/** The dot of this node's last write to the hidden register that divides the rights of new bounded counters. */
 function lastAssignment(store: Engine): number {
   return lastOwnDot(store, register.tag, INITIAL_RIGHTS);
 }
