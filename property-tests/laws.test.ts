@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { checkLaws } from '../src/testing/laws.js';
 import { expirySubject } from '../src/testing/models/expiry.js';
 import { detectByLaws, MUTANTS } from '../src/testing/mutants/known-bugs.js';
-import { merging } from '../src/testing/mutants/mutant.js';
+import { withMergeBug } from '../src/testing/mutants/mutant.js';
 import { Random } from '../src/testing/random.js';
 import { SUBJECTS } from '../src/testing/subjects.js';
 import { extent, runs } from './runs.js';
@@ -30,7 +30,7 @@ describe('the laws detect', () => {
   });
 
   it('no bug in a type that throws an unrelated exception', () => {
-    const typo = merging(SUBJECTS.counter, () => {
+    const typo = withMergeBug(SUBJECTS.counter, () => {
       throw new TypeError('a typo');
     });
     expect(() => detectByLaws(typo)).toThrow(new TypeError('a typo'));

@@ -5,7 +5,7 @@ import { PROTO } from '../../src/base/storable.js';
 import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
 import { toValue } from '../../src/base/value.js';
-import { encodeJson } from '../../src/store/export/json-encoder.js';
+import { parseJsonInSteps } from '../../src/store/export/json-encoder.js';
 import { jsonPieces } from '../../src/store/export/json-text.js';
 import { BYTES, fromJson, OBJECT, toJson } from '../../src/store/export/json-value.js';
 import { runs } from '../runs.js';
@@ -48,7 +48,7 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', () =>
   const examples = long.map((value): [string] => [JSON.stringify(toJson(value))]);
   fc.assert(
     fc.property(jsonTexts(), (text) => {
-      const pieces = [...jsonPieces(finish(encodeJson(text)))];
+      const pieces = [...jsonPieces(finish(parseJsonInSteps(text)))];
       expect(Buffer.concat(pieces).toString()).toBe(JSON.stringify(JSON.parse(text)));
     }),
     { ...runs(100), examples },
@@ -58,7 +58,7 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', () =>
 test('a JSON text is encoded as the value that JSON.parse returns', () => {
   fc.assert(
     fc.property(jsonTexts(), (text) => {
-      expect(finish(encodeJson(text)).decode()).toEqual(fromJson(JSON.parse(text)));
+      expect(finish(parseJsonInSteps(text)).decode()).toEqual(fromJson(JSON.parse(text)));
     }),
     runs(100),
   );
@@ -74,7 +74,7 @@ test('a damaged JSON text is refused if JSON.parse refuses it', () => {
       // `JSON.parse` rounds long integers, which the encoder refuses.
       fc.pre(!/\d{16}/.test(damaged));
       const expected = resultOf(() => toValue(fromJson(JSON.parse(damaged))));
-      expect(resultOf(() => finish(encodeJson(damaged)).decode())).toEqual(expected);
+      expect(resultOf(() => finish(parseJsonInSteps(damaged)).decode())).toEqual(expected);
     }),
     runs(3000),
   );

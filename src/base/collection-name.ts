@@ -5,7 +5,7 @@
 import { describeValue } from './argument.js';
 import { fitsInBytes } from './text.js';
 import { MerganserError } from './error.js';
-import { checkText } from './key.js';
+import { checkKeyEncoding } from './key.js';
 import { MAX_NAME_BYTES } from './limits.js';
 
 const SEPARATOR = ':';
@@ -24,7 +24,7 @@ export interface BackingRequest {
 export function checkCollectionName(name: string): string {
   if (typeof name !== 'string' || name === '' || name.includes(SEPARATOR) || name.startsWith('\u0000'))
     throw new MerganserError('BAD_KEY', `a collection needs a name without "${SEPARATOR}", not ${describeValue(name)}`);
-  if (fitsInBytes(checkText(name), MAX_NAME_BYTES)) return name;
+  if (fitsInBytes(checkKeyEncoding(name), MAX_NAME_BYTES)) return name;
   throw new MerganserError('KEY_TOO_LONG', `the name of a collection takes at most ${MAX_NAME_BYTES} bytes`);
 }
 

@@ -9,7 +9,7 @@ export const AN_ELEMENT = 'an element or field';
 
 /** Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
 export function checkElement(text: unknown, name: string = AN_ELEMENT): string {
-  if (fitsInBytes(checkName(name, text), MAX_ELEMENT_BYTES)) return text as string;
+  if (fitsInBytes(checkWellFormed(name, text), MAX_ELEMENT_BYTES)) return text as string;
   throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${MAX_ELEMENT_BYTES} bytes`);
 }
 
@@ -18,7 +18,7 @@ export function checkElement(text: unknown, name: string = AN_ELEMENT): string {
  * replace it, and the string would then select other data. Errors: BAD_ARGUMENT.
  * @param name the name of the argument in the error message
  */
-export function checkName(name: string, text: unknown): string {
+export function checkWellFormed(name: string, text: unknown): string {
   if (isWellFormed(checkString(name, text))) return text as string;
   throw wrongArgument(`${name} must not contain a lone surrogate`, text);
 }

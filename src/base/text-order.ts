@@ -1,11 +1,11 @@
 /** Compares strings by their UTF-16 units. Unlike "localeCompare", this gives the same order on every machine. */
-export function compareText(a: string, b: string): number {
+export function compareUtf16(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }
 
 /** Compares two strings by their bytes in UTF-8, which is the order of their code points. */
-export function compareStrings(a: string, b: string): number {
+export function compareUtf8(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) {
     const [x, y] = [a.charCodeAt(i), b.charCodeAt(i)];

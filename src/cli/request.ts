@@ -27,8 +27,8 @@ import { DEFAULT_HOST } from '../node/config.js';
 import { isLoopback } from '../node/reachability.js';
 import type { NodeStatus } from '../node/status.js';
 import { chooseNode, forgetNode } from './node-choice.js';
-import { readPrivateFile } from './settings/settings-file.js';
-import { NoAnswer, SilenceLimit, timeoutMs } from './silence.js';
+import { readTextFile } from './settings/settings-file.js';
+import { NoAnswer, RequestWatchdog, timeoutMs } from './silence.js';
 
 export const DEFAULT_ADDRESS: string = `${DEFAULT_HOST}:${DEFAULT_PORT}`;
 /** The default port of http:// URLs. */
@@ -259,7 +259,7 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
     const port = isEncrypted ? undefined : url.port || HTTP_PORT;
     return secret && administratorHeader(secret, { method, target, channel, port, body });
   };
-  const limit = new SilenceLimit(url, workMs, (signal) => probeLiveness(url, signal));
+  const limit = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url, signal));
   const signal = AbortSignal.any([limit.signal, ...(request.signal === undefined ? [] : [request.signal])]);
   const onSocket = (socket: Socket): void => limit.watch(socket);
   const lookup = chooseNode(url, signal);
@@ -296,7 +296,7 @@ export async function trustedAuthorities(
   // fixed host name `NODE_NAME`.
   if (secret !== undefined && isLoopback(url.hostname))
     return { ca: await authorityCertificates(secret), servername: NODE_NAME };
-  if (file !== undefined) return { ca: readPrivateFile(file) };
+  if (file !== undefined) return { ca: readTextFile(file) };
   return secret === undefined ? {} : { ca: [...rootCertificates, await authorityCertificates(secret)] };
 }
 
@@ -312,7 +312,7 @@ export function tokenInEnvironment(): string | undefined {
 export function secretInEnvironment(): ClusterSecret | undefined {
   const { MERGANSER_SECRET: secret, MERGANSER_SECRET_FILE: file } = process.env;
   if (secret === undefined && file === undefined) return undefined;
-  return new ClusterSecret(file === undefined ? splitSecrets(`${secret}`) : secretsOfFile(file, readPrivateFile(file)));
+  return new ClusterSecret(file === undefined ? splitSecrets(`${secret}`) : secretsOfFile(file, readTextFile(file)));
 }
 
 function parseAnswer(text: string): Answer {

@@ -36,7 +36,7 @@ export class NoAnswer extends MerganserError {
 }
 
 /** The watchdog of one request. Pass `signal` to the request, and call `watch` once the request has a socket. */
-export class SilenceLimit {
+export class RequestWatchdog {
   readonly #url: URL;
   readonly #workMs: number;
   readonly #sendProbe: (signal: AbortSignal) => Promise<unknown>;

@@ -26,7 +26,7 @@ import { isShare, Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { ON_DISK } from '../protocol/request.js';
 import { type Call, PendingCalls } from './pending.js';
-import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, WriteRecord } from './shares.js';
+import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, ReplayState } from './shares.js';
 import type { Target } from './target.js';
 
 export class PendingWrites extends PendingCalls {
@@ -37,11 +37,11 @@ export class PendingWrites extends PendingCalls {
    * The session's *shares*: its contributions to gauges and presences. This record and the next two accumulate the
    * effect of executed writes, so that the session can restore it at a node after a reconnect (shares.ts).
    */
-  readonly shareRecord: WriteRecord = new WriteRecord(applyShare);
+  readonly shareRecord: ReplayState = new ReplayState(applyShare);
   /** The collection policies that the session has declared. */
-  readonly #policyRecord = new WriteRecord(applyPolicy);
+  readonly #policyRecord = new ReplayState(applyPolicy);
   /** The sum of the session's increments of each counter. Set by `beginSession`, so only with `exactlyOnce`. */
-  #sumRecord: WriteRecord | undefined;
+  #sumRecord: ReplayState | undefined;
   /** For each policy declaration that a node has refused: its promise (`Target.declaration`) → the error. */
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
@@ -118,7 +118,7 @@ export class PendingWrites extends PendingCalls {
    * shares are safe to resend and therefore stay, because the shares of the old session end with it.
    */
   beginSession(): void {
-    this.#sumRecord = new WriteRecord(applySum);
+    this.#sumRecord = new ReplayState(applySum);
     this.highestAnswered = 0;
     const message = 'the nodes have ended the session; the write may be done';
     this.drop('SESSION_EXPIRED', message, ({ sent, operation }) => sent && !isShare(operation.code));

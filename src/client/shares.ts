@@ -28,7 +28,7 @@ export type Repetition = readonly [target: Target, operation: Operation];
 type Repetitions = Map<string, Repetition>;
 
 /** Accumulates one kind of state. A write enters with `noteCalled`, and takes effect with `noteExecuted`. */
-export class WriteRecord {
+export class ReplayState {
   readonly #repetitions: Repetitions = new Map();
   /** The writes that may not be executed yet, by number, oldest first. */
   readonly #waiting = new Map<number, Call>();

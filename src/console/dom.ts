@@ -27,13 +27,13 @@ export function svg<K extends keyof SVGElementTagNameMap>(
 }
 
 function withContent<E extends Element>(element: E, attributes: Attributes, children: readonly Child[]): E {
-  attribute(element, attributes);
+  setAttributes(element, attributes);
   for (const child of children) if (child !== undefined) element.append(child);
   return element;
 }
 
 /** Sets the given attributes, and removes those that are undefined or false. */
-export function attribute(element: Element, attributes: Attributes): void {
+export function setAttributes(element: Element, attributes: Attributes): void {
   for (const [name, value] of Object.entries(attributes)) {
     if (value === undefined || value === false) element.removeAttribute(name);
     else element.setAttribute(name, value === true ? '' : String(value));
@@ -51,7 +51,7 @@ export function setText(element: Element, text: string): void {
  */
 export function stackingTable(titles: readonly string[], attributes: Attributes, rows: HTMLElement): HTMLElement {
   const head = titles.map((title) => h('th', { role: 'columnheader', scope: 'col' }, title));
-  attribute(rows, { role: 'rowgroup' });
+  setAttributes(rows, { role: 'rowgroup' });
   return h(
     'table',
     { role: 'table', ...attributes, class: `stacking ${attributes['class'] ?? ''}`.trimEnd() },
@@ -66,7 +66,7 @@ export function stackingRow(
   attributes: Attributes,
   ...cells: readonly HTMLElement[]
 ): HTMLElement {
-  for (const [at, cell] of cells.entries()) attribute(cell, { role: 'cell', 'data-title': titles[at] });
+  for (const [at, cell] of cells.entries()) setAttributes(cell, { role: 'cell', 'data-title': titles[at] });
   return h('tr', { role: 'row', ...attributes }, ...cells);
 }
 

@@ -1,5 +1,5 @@
 /** The head of the page: the region, and the figures of its node. */
-import { attribute, h, setText } from './dom.js';
+import { setAttributes, h, setText } from './dom.js';
 import { bytes, count, duration } from './format.js';
 import { colour } from './hue.js';
 import type { Status } from './status.js';
@@ -30,7 +30,7 @@ export class Head {
       ...cacheFacts(memory),
     ];
     // Read by the browser tests, to notice that the node has restarted.
-    attribute(this.#facts, { 'data-incarnation': incarnation });
+    setAttributes(this.#facts, { 'data-incarnation': incarnation });
     this.#facts.replaceChildren(...facts.map((fact) => h('span', {}, fact)));
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { DemoState, HealReport, Direction } from '../cli/demo/demo-state.js';
 import type { Demo } from './demo.js';
-import { attribute, card, h, setText, stackingTable, stackingRow } from './dom.js';
+import { setAttributes, card, h, setText, stackingTable, stackingRow } from './dom.js';
 import { bytes, count, lag } from './format.js';
 
 const TITLES = ['from → to', 'missing writes', 'cells', 'frames', 'sent', 'one by one'] as const;
@@ -44,11 +44,11 @@ export class HealCard {
       const written = Object.entries(currentCut.writes).map(([region, n]) => `${region} ${count(n)}`);
       setText(this.#statusLine, `Cut for ${lag(currentCut.forMs)}; written since: ${written.join(', ')}`);
     } else setText(this.#statusLine, healed === undefined ? INTRO_TEXT : headline(healed));
-    attribute(this.#statusLine, { 'data-apart': currentCut === undefined ? 'no' : 'yes' });
+    setAttributes(this.#statusLine, { 'data-apart': currentCut === undefined ? 'no' : 'yes' });
     // The table and the bars change only with a new report.
     if (healed === undefined || healed.at === this.#shownReport?.at) return;
     this.#shownReport = healed;
-    attribute(this.#table, { hidden: false });
+    setAttributes(this.#table, { hidden: false });
     this.#rows.replaceChildren(
       ...healed.directions.filter(({ lacked, cells }) => lacked + cells > 0).map(directionRow),
     );

@@ -3,7 +3,7 @@
  * reports, each with a link to its remedy.
  */
 import type { DemoState } from '../cli/demo/demo-state.js';
-import { attribute, h, setText } from './dom.js';
+import { setAttributes, h, setText } from './dom.js';
 import { count } from './format.js';
 import { remedyOf } from './remedies.js';
 import type { Status } from './status.js';
@@ -50,7 +50,7 @@ export class Health {
   #update(): void {
     const verdict = verdictOn(this.#status, this.#demo);
     const { mood, text } = this.#isSlow && this.#status !== undefined ? withDelay(verdict) : verdict;
-    attribute(this.element, { class: `health ${mood}`, 'data-mood': mood });
+    setAttributes(this.element, { class: `health ${mood}`, 'data-mood': mood });
     setText(this.#sentence, text);
     this.#showProblems(this.#status?.problems ?? []);
   }
@@ -59,7 +59,7 @@ export class Health {
   #showProblems(problems: readonly string[]): void {
     const shown = [...this.#problems.children].map((item) => item.getAttribute('data-problem'));
     if (shown.length === problems.length && problems.every((problem, at) => problem === shown[at])) return;
-    attribute(this.#problems, { hidden: problems.length === 0 });
+    setAttributes(this.#problems, { hidden: problems.length === 0 });
     this.#problems.replaceChildren(
       ...problems.map((problem) =>
         h('li', { 'data-problem': problem }, problem, ' ', h('a', { href: remedyOf(problem) }, 'What to do')),

@@ -4,7 +4,7 @@
  */
 import uPlot from 'uplot';
 import type { HistoryReport, NodeHistory } from '../node/history-report.js';
-import { attribute, card, h } from './dom.js';
+import { setAttributes, card, h } from './dom.js';
 import { bytes, lag } from './format.js';
 import { hueOf } from './hue.js';
 import { Rates } from './rates.js';
@@ -95,7 +95,7 @@ export class HistoryCard {
       // A `remote` peer has no link to this node, so its lag is not measured here.
       lagMs: peer.state === 'remote' ? undefined : peer.lagMs,
       memoryShare: peer.memory?.share,
-      bytesPerSecond: this.#rates.of(peer.node, peer.sentBytes + peer.receivedBytes, performance.now()),
+      bytesPerSecond: this.#rates.addSample(peer.node, peer.sentBytes + peer.receivedBytes, performance.now()),
     }));
     const bytesPerSecond = others.reduce((sum, other) => sum + (other.bytesPerSecond ?? 0), 0);
     const own = { node, region, memoryShare: memory.usedBytes / memory.limitBytes, bytesPerSecond };
@@ -132,7 +132,7 @@ class Chart {
     const { title, explanation, name } = measure;
     const caption = h('figcaption', {}, h('b', {}, title), `: ${explanation}`);
     this.element = h('figure', { 'data-chart': name }, caption, this.#container);
-    attribute(this.#container, { role: 'img', 'aria-label': `${title} during the last hour` });
+    setAttributes(this.#container, { role: 'img', 'aria-label': `${title} during the last hour` });
     const fit = (): void => this.#plot?.setSize({ width: this.#container.clientWidth, height: HEIGHT });
     new ResizeObserver(fit).observe(this.#container);
   }

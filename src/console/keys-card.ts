@@ -3,7 +3,7 @@
  * shows its whole value and the changes that are possible (key-dialog.ts).
  */
 import { type Database, MerganserError } from '../client/index.js';
-import { attribute, card, h, setText, stackingTable, stackingRow } from './dom.js';
+import { setAttributes, card, h, setText, stackingTable, stackingRow } from './dom.js';
 import { brief, duration, reasonOf } from './format.js';
 import { showKey } from './key-dialog.js';
 import { KeyValues } from './key-values.js';
@@ -66,8 +66,8 @@ export class KeysCard {
   }
 
   show({ keys }: Status): void {
-    attribute(this.#instructions, { hidden: keys > 0 });
-    attribute(this.#list, { hidden: keys === 0 });
+    setAttributes(this.#instructions, { hidden: keys > 0 });
+    setAttributes(this.#list, { hidden: keys === 0 });
   }
 
   /** Shows another page. @param earlierPages the last key of each page before it */
@@ -88,14 +88,14 @@ export class KeysCard {
       if (keys.length === 0 && earlierPages.length > 0) return await this.#turnTo(earlierPages.slice(0, -1));
       this.#lastKey = keys[PAGE_KEYS - 1] ?? '';
       this.#showRows(rows);
-      attribute(this.#previous, { hidden: earlierPages.length === 0 });
-      attribute(this.#next, { hidden: keys.length <= PAGE_KEYS });
+      setAttributes(this.#previous, { hidden: earlierPages.length === 0 });
+      setAttributes(this.#next, { hidden: keys.length <= PAGE_KEYS });
       const none = prefix === '' ? 'There are no keys.' : 'No key begins with this text.';
       setText(this.#note, keys.length === 0 ? none : '');
     } catch (error) {
       if (prefix !== this.#prefix.value) return;
       this.#showRows([]);
-      for (const button of [this.#previous, this.#next]) attribute(button, { hidden: true });
+      for (const button of [this.#previous, this.#next]) setAttributes(button, { hidden: true });
       setText(this.#note, reasonOf(error) + hintFor(error));
     }
   }

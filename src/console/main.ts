@@ -9,7 +9,7 @@ import { ActionsCard } from './actions-card.js';
 import { CallCentre, hasCalls } from './call-centre.js';
 import type { DemoState } from '../cli/demo/demo-state.js';
 import { Demo } from './demo.js';
-import { attribute, h } from './dom.js';
+import { setAttributes, h } from './dom.js';
 import { Head } from './head.js';
 import { HealCard } from './heal-card.js';
 import { Health } from './health.js';
@@ -77,7 +77,7 @@ class Page {
   /** Updates the cards. `status` is undefined if the node does not answer, which marks the old content as stale. */
   #showStatus(status: Status | undefined, isSlow: boolean): void {
     this.#health.show(status, isSlow);
-    attribute(this.#body, { 'data-stale': status === undefined });
+    setAttributes(this.#body, { 'data-stale': status === undefined });
     if (status === undefined) return;
     this.#head.show(status);
     this.#region = status.region;
@@ -93,7 +93,7 @@ class Page {
   #showDemo(demo: Demo, state: DemoState | undefined): void {
     this.#health.showDemo(state);
     for (const card of [this.#regions, this.#heal])
-      if (card !== undefined) attribute(card.element, { 'data-stale': state === undefined });
+      if (card !== undefined) setAttributes(card.element, { 'data-stale': state === undefined });
     if (state === undefined || this.#region === undefined) return;
     if (this.#regions === undefined) {
       this.#regions = new RegionsCard(demo, this.#region);

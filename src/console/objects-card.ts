@@ -2,7 +2,7 @@
  * Shows the node's object storage: its size, its hit rate, and for each bucket the changes that still wait for their
  * upload to the backing store (S3 or a folder). The card is hidden while object storage is unused.
  */
-import { attribute, card, h, setText, stackingRow, stackingTable } from './dom.js';
+import { setAttributes, card, h, setText, stackingRow, stackingTable } from './dom.js';
 import { bytes, count } from './format.js';
 import type { Status } from './status.js';
 
@@ -21,8 +21,8 @@ export class ObjectsCard {
   show({ objects }: Status): void {
     const { bytesInMemory, bytesOnDisk, hits, misses, uploads } = objects;
     const buckets = Object.entries(uploads);
-    attribute(this.element, { hidden: bytesInMemory + bytesOnDisk + misses === 0 && buckets.length === 0 });
-    attribute(this.#table, { hidden: buckets.length === 0 });
+    setAttributes(this.element, { hidden: bytesInMemory + bytesOnDisk + misses === 0 && buckets.length === 0 });
+    setAttributes(this.#table, { hidden: buckets.length === 0 });
     this.#rows.replaceChildren(
       ...buckets.map(([bucket, { waiting, oldest, problem = '' }]) => {
         const since = oldest === undefined ? '' : new Date(oldest).toLocaleTimeString('en-GB');

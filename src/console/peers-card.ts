@@ -2,7 +2,7 @@
  * Shows a table of the node's peers. For each direction of a link, it shows up to which time the receiver has the
  * sender's writes, how many keys are still to be sent, and the traffic.
  */
-import { attribute, card, glossary, h, setText, stackingTable, stackingRow } from './dom.js';
+import { setAttributes, card, glossary, h, setText, stackingTable, stackingRow } from './dom.js';
 import { ago, bytes, count, duration, lag } from './format.js';
 import { Rates } from './rates.js';
 import type { Member, Peer, Status } from './status.js';
@@ -71,8 +71,8 @@ export class PeersCard {
   show({ node, peers, members }: Status): void {
     const others = members.filter((member) => member.node !== node && !peers.some((peer) => peer.node === member.node));
     setText(this.#others, others.map(memberText).join(' · '));
-    attribute(this.#alone, { hidden: peers.length + others.length > 0 });
-    for (const element of [this.#table, this.#words]) attribute(element, { hidden: peers.length === 0 });
+    setAttributes(this.#alone, { hidden: peers.length + others.length > 0 });
+    for (const element of [this.#table, this.#words]) setAttributes(element, { hidden: peers.length === 0 });
     this.#rows.replaceChildren(...peers.map((peer) => this.#row(peer)));
   }
 
@@ -101,7 +101,7 @@ export class PeersCard {
 
   /** A table cell with a byte total and its current rate. `name` identifies the total's samples in `#rates`. */
   #traffic(name: string, total: number): HTMLElement {
-    const rate = this.#rates.of(name, total, performance.now());
+    const rate = this.#rates.addSample(name, total, performance.now());
     const perSecond = rate === undefined || rate < 1 ? undefined : h('small', {}, `${bytes(Math.round(rate))}/s`);
     return h('td', { 'data-cell': 'traffic' }, bytes(total), perSecond);
   }
@@ -143,7 +143,7 @@ function silence({ state, lagMs }: Peer): HTMLElement | undefined {
 /** The time up to which one node has the writes of the other, and the number of keys that are still to be sent. */
 function upToCell(ageMs: number | undefined, keys: number | undefined): HTMLElement {
   const cell = h('td', { 'data-cell': 'through' }, ageMs === undefined ? '—' : ago(ageMs));
-  if (ageMs !== undefined && ageMs > LATE_MS) attribute(cell, { class: 'warn' });
+  if (ageMs !== undefined && ageMs > LATE_MS) setAttributes(cell, { class: 'warn' });
   if (keys !== undefined && keys > 0)
     cell.append(h('small', {}, `${count(keys)} ${keys === 1 ? 'key' : 'keys'} to go`));
   return cell;

@@ -15,7 +15,7 @@ export class Rates {
    * that has decreased must have been reset, so its earlier samples are dropped.
    * @param now the time in milliseconds
    */
-  of(name: string, total: number, now: number): number | undefined {
+  addSample(name: string, total: number, now: number): number | undefined {
     let samples = this.#samples.get(name) ?? [];
     if (total < (samples.at(-1)?.total ?? 0)) samples = [];
     samples.push({ at: now, total });

@@ -7,7 +7,7 @@
  */
 import type { DemoState, LinkState, RegionState } from '../cli/demo/demo-state.js';
 import type { Demo } from './demo.js';
-import { attribute, card, h, setText, svg } from './dom.js';
+import { setAttributes, card, h, setText, svg } from './dom.js';
 import { count } from './format.js';
 import { colour } from './hue.js';
 import { layoutOf, type Place } from './layout.js';
@@ -93,7 +93,7 @@ export class RegionsCard {
   /** Creates the picture, the table rows and the buttons. Called once, with the first state. */
   #draw({ links, regions }: DemoState): void {
     const { width, height, places } = layoutOf(regions.length);
-    attribute(this.#picture, { viewBox: `0 0 ${width} ${height}` });
+    setAttributes(this.#picture, { viewBox: `0 0 ${width} ${height}` });
     const placeOf = (name: string): Place => places[regions.findIndex(({ region }) => region === name)] as Place;
     for (const [at, link] of links.entries())
       this.#drawLink(link, at + 1, placeOf(link.ends[0]), placeOf(link.ends[1]));
@@ -158,8 +158,8 @@ export class RegionsCard {
     if (drawn === undefined) return;
     drawn.link = link;
     const action = `${link.cut ? 'Heal' : 'Cut'} ${link.ends.join('–')}`;
-    attribute(drawn.group, { class: link.cut ? 'link cut' : isDown ? 'link down' : 'link' });
-    attribute(drawn.button, { class: link.cut ? 'cut' : undefined, 'data-cut': String(link.cut) });
+    setAttributes(drawn.group, { class: link.cut ? 'link cut' : isDown ? 'link down' : 'link' });
+    setAttributes(drawn.button, { class: link.cut ? 'cut' : undefined, 'data-cut': String(link.cut) });
     setText(drawn.button.lastElementChild as Element, action);
     setText(drawn.group.lastElementChild as Element, link.cut ? 'cut' : isDown ? 'down' : `${link.roundTripMs} ms`);
   }
@@ -167,12 +167,12 @@ export class RegionsCard {
   #showRegion({ region, running, calls, lacks, digest }: RegionState): void {
     const drawn = this.#regions.get(region);
     if (drawn === undefined) return;
-    attribute(drawn.group, { class: running ? 'region' : 'region away' });
-    attribute(drawn.row, { class: running ? undefined : 'away' });
+    setAttributes(drawn.group, { class: running ? 'region' : 'region away' });
+    setAttributes(drawn.row, { class: running ? undefined : 'away' });
     setText(drawn.calls, calls === undefined || !running ? '—' : count(calls));
     setText(drawn.lacks, lacks === undefined || !running ? '—' : lacks === 0 ? 'nothing' : `${count(lacks)} writes`);
     setText(drawn.digest, running ? (digest?.slice(0, 8) ?? '—') : 'down');
-    attribute(drawn.lacks, { class: lacks !== undefined && lacks > 0 ? 'warn' : undefined });
+    setAttributes(drawn.lacks, { class: lacks !== undefined && lacks > 0 ? 'warn' : undefined });
   }
 
   #handleShortcut(event: KeyboardEvent): void {

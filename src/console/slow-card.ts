@@ -1,6 +1,6 @@
 /** The last slow commands of clients, the newest first. The card is hidden until there are any. */
 import type { SlowCommand, SlowCommands } from '../node/clients/slow-commands.js';
-import { attribute, card, h, setText, stackingRow, stackingTable } from './dom.js';
+import { setAttributes, card, h, setText, stackingRow, stackingTable } from './dom.js';
 import { brief, count } from './format.js';
 import { fetchJson, type Status } from './status.js';
 
@@ -30,7 +30,7 @@ export class SlowCard {
     const slow = await fetchJson<SlowCommands>('./v1/admin/slowlog');
     // The node is unreachable, or the access token lacks the permission `admin`.
     if (slow === undefined) return;
-    attribute(this.element, { hidden: slow.count === 0 });
+    setAttributes(this.element, { hidden: slow.count === 0 });
     this.#rows.replaceChildren(...slow.commands.slice(0, MAX_ROWS).map(rowOf));
     setText(this.#note, `${count(slow.count)} commands took ${slow.thresholdMs} ms or longer since the node started.`);
   }

@@ -1,5 +1,5 @@
 /** A bar chart that scales with its card. */
-import { attribute, svg } from './dom.js';
+import { setAttributes, svg } from './dom.js';
 
 const WIDTH = 600;
 const HEIGHT = 96;
@@ -38,7 +38,7 @@ export class Sparkline {
       // A small value must be distinguishable from 0.
       const minHeight = values[at] === 0 ? 1 : 3;
       const height = Math.max(minHeight, ((values[at] ?? 0) / highest) * HEIGHT);
-      attribute(bar, { y: HEIGHT - height, height, class: at === this.#bars.length - 1 ? 'now' : undefined });
+      setAttributes(bar, { y: HEIGHT - height, height, class: at === this.#bars.length - 1 ? 'now' : undefined });
     }
   }
 }

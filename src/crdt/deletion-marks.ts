@@ -75,7 +75,7 @@ export function isGhost(slots: Slots, head: number): boolean {
 }
 
 /** The slots of one side of a merge, and the version vector of its replica. */
-export interface Side {
+export interface MergeSide {
   readonly slots: Slots;
   readonly head: number;
   readonly context: VersionVector;
@@ -89,8 +89,8 @@ export interface Side {
  * @param onDeleted called with each actor that has lost local writes, so that the caller can remove their content
  */
 export function mergeMarks(
-  { slots, head, context }: Side,
-  other: Side,
+  { slots, head, context }: MergeSide,
+  other: MergeSide,
   scope: 'seen writes' | 'whole run',
   onDeleted: (actor: number) => void,
 ): number {
@@ -175,7 +175,7 @@ export function writeLastWrites(slots: Slots, head: number, w: Writer): void {
  */
 export function objectWithMarks<T>(
   copy: (object: T) => T,
-  merge: (local: Side, other: Side) => number,
+  merge: (local: MergeSide, other: MergeSide) => number,
 ): ReturnType<typeof objectInCell> & Pick<Crdt, 'hasGhosts' | 'merge'> {
   return {
     ...objectInCell(copy),

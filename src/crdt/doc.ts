@@ -24,7 +24,7 @@
  */
 import { addObject, cellObject } from './cell-object.js';
 import type { Crdt } from './crdt.js';
-import { markOf, mergeMarks, objectWithMarks, recordChange, recordWrite, type Side } from './deletion-marks.js';
+import { markOf, mergeMarks, objectWithMarks, recordChange, recordWrite, type MergeSide } from './deletion-marks.js';
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './doc-codec.js';
 import {
   addUpdate,
@@ -77,7 +77,7 @@ export function update(slots: Slots, head: number): Uint8Array {
   return mergedUpdate(logs(slots, head));
 }
 
-function merge(local: Side, other: Side): number {
+function merge(local: MergeSide, other: MergeSide): number {
   const { slots, context } = local;
   let mine = cellObject<DocState>(slots, local.head);
   // Apply the other side's deletions: when a founder's writes are deleted, all logs of that founder go with them.

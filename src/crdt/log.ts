@@ -37,7 +37,7 @@ import type { LazyValue } from '../base/value.js';
 import { addObject, cellObject } from './cell-object.js';
 import { hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { clear, isGhost, markOf, mergeMarks, objectWithMarks, recordWrite, type Side } from './deletion-marks.js';
+import { clear, isGhost, markOf, mergeMarks, objectWithMarks, recordWrite, type MergeSide } from './deletion-marks.js';
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts } from './log-entries.js';
 import {
@@ -164,7 +164,7 @@ export function lastDropped(slots: Slots, head: number): readonly number[] {
   return cellObject<LogState>(slots, head)?.droppedByCap.dots.slice() ?? [];
 }
 
-function merge(local: Side, other: Side): number {
+function merge(local: MergeSide, other: MergeSide): number {
   const { slots } = local;
   let mine = cellObject<LogState>(slots, local.head);
   const theirs = cellObject<LogState>(other.slots, other.head);
@@ -191,13 +191,13 @@ function merge(local: Side, other: Side): number {
 }
 
 /** For each actor, keeps the cap of its later write. */
-function mergeCaps(local: Side, mine: LogState, other: Side, theirs: LogState): void {
+function mergeCaps(local: MergeSide, mine: LogState, other: MergeSide, theirs: LogState): void {
   theirs.caps.forEach((cap, actor) => {
     if (lastDot(other, actor) > lastDot(local, actor) || mine.caps[actor] === undefined) mine.caps[actor] = cap;
   });
 }
 
-function lastDot({ slots, head }: Side, actor: number): number {
+function lastDot({ slots, head }: MergeSide, actor: number): number {
   const slot = slots.find(head, actor);
   return slot === NO_SLOT ? 0 : slots.dot(slot);
 }

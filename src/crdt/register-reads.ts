@@ -42,7 +42,7 @@ export function values(slots: Slots, head: number): Value[] {
 }
 
 /** Whether the register has no value, or shows an integer, as a number or as a text in its shortest form. */
-export function isNumber(slots: Slots, head: number): boolean {
+export function isIncrementable(slots: Slots, head: number): boolean {
   const shown = valueOnce(slots, head);
   return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
 }

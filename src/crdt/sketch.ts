@@ -19,7 +19,7 @@ import { addObject, cellObject } from './cell-object.js';
 import { joinDotsInto } from './chain.js';
 import { writeActor } from './chain-codec.js';
 import type { Crdt, TypeName, WireContext } from './crdt.js';
-import { markOf, mergeMarks, objectWithMarks, readMarks, type Side, writeMarks } from './deletion-marks.js';
+import { markOf, mergeMarks, objectWithMarks, readMarks, type MergeSide, writeMarks } from './deletion-marks.js';
 import type { Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
@@ -74,7 +74,7 @@ function sketchOf<P>(parts: Map<number, P>): Sketch<P> {
   return { parts, cachedResult: undefined };
 }
 
-function merge<P>(local: Side, other: Side, type: PartType<P>): number {
+function merge<P>(local: MergeSide, other: MergeSide, type: PartType<P>): number {
   const { slots } = local;
   const mine = cellObject<Sketch<P>>(slots, local.head);
   if (mine !== undefined) mine.cachedResult = undefined;

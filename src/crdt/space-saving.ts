@@ -15,7 +15,7 @@
  * Cost: about 100 bytes per item; counting is a lookup and a few moves in a heap, which only the writer has.
  */
 import { ownText, utf8Length } from '../base/text.js';
-import { compareText } from '../base/text-order.js';
+import { compareUtf16 } from '../base/text-order.js';
 
 /** The memory of a tracked item without its text. */
 export const TRACKED_BYTES: number = 100;
@@ -29,12 +29,12 @@ export interface TrackedItem {
   /** The dot of the item's last change. A received item has the last dot of its table instead, which may be later. */
   dot: number;
   /** Position in the heap of its table, if the table has a heap. */
-  at: number;
+  heapIndex: number;
 }
 
 /** Orders items by count, then by name. Negative if (`count`, `item`) comes before `other`. */
 function compare(count: number, item: string, other: TrackedItem): number {
-  return count - other.count || compareText(item, other.item);
+  return count - other.count || compareUtf16(item, other.item);
 }
 
 /** The approximate memory of a tracked item, in bytes. */
@@ -76,14 +76,14 @@ export class Table {
     if (existing !== undefined) {
       existing.count += n;
       existing.dot = dot;
-      if (this.#heap !== undefined) siftDown(this.#heap, existing.at);
+      if (this.#heap !== undefined) siftDown(this.#heap, existing.heapIndex);
       if (this.#items.size > capacity) this.#shrinkTo(capacity);
       return;
     }
     if (this.#items.size >= capacity) this.#shrinkTo(capacity - 1);
     // Copy the string, because it may be a slice that would keep a much longer string in memory.
     const copy = ownText(item);
-    const tracked: TrackedItem = { item: copy, count: this.floorCount + n, error: this.floorCount, dot, at: 0 };
+    const tracked: TrackedItem = { item: copy, count: this.floorCount + n, error: this.floorCount, dot, heapIndex: 0 };
     this.#items.set(copy, tracked);
     this.bytes += itemBytes(copy);
     if (this.#heap === undefined) return;
@@ -167,7 +167,7 @@ export class Table {
     if (this.#heap !== undefined) return this.#heap;
     const heap = [...this.#items.values()].sort((a, b) => compare(a.count, a.item, b));
     heap.forEach((tracked, at) => {
-      tracked.at = at;
+      tracked.heapIndex = at;
     });
     this.#heap = heap;
     return heap;
@@ -177,7 +177,7 @@ export class Table {
 /** Places an item in the heap. */
 function put(heap: TrackedItem[], tracked: TrackedItem, at: number): void {
   heap[at] = tracked;
-  tracked.at = at;
+  tracked.heapIndex = at;
 }
 
 /** Moves an item towards the top of the heap, to its place. */
@@ -241,6 +241,6 @@ export function largestOf(tables: readonly Table[], n: number): Estimate[] {
     }
   }
   const order = (a: Estimate, b: Estimate): number =>
-    b.count - a.count || a.error - b.error || compareText(a.item, b.item);
+    b.count - a.count || a.error - b.error || compareUtf16(a.item, b.item);
   return [...estimates.values()].sort(order).slice(0, n);
 }

@@ -65,7 +65,7 @@ function readTable(r: Reader, dot: number): Table {
     const item = r.string(MAX_ELEMENT_BYTES);
     const count = r.uint();
     const error = r.uint();
-    table.mergeItem({ item, count, error, dot, at: 0 });
+    table.mergeItem({ item, count, error, dot, heapIndex: 0 });
     // The table has fewer than `i` items if an item is repeated, or is not above the floor.
     if (count > table.total || error >= count || table.size !== i) {
       throw new MerganserError('MALFORMED_MESSAGE', 'invalid count of an item');

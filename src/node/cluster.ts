@@ -6,7 +6,7 @@
  * member until it leaves or is evicted, so the other nodes keep the tombstones that it has not seen.
  */
 import type { NodeLog } from './log.js';
-import { compareText } from '../base/text-order.js';
+import { compareUtf16 } from '../base/text-order.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Engine } from '../store/engine.js';
 import { isDownFor, type Member } from '../sync/membership/member.js';
@@ -89,7 +89,7 @@ export class ClusterAdmin {
         missingWrites: missingWrites.get(node) ?? 0,
       };
     });
-    return all.sort((a, b) => compareText(a.region, b.region) || compareText(a.node, b.node));
+    return all.sort((a, b) => compareUtf16(a.region, b.region) || compareUtf16(a.node, b.node));
   }
 
   /** The other members, including those that this node knows only from its disk. */
@@ -150,7 +150,7 @@ export class ClusterAdmin {
     const longest = formatDuration(Math.max(...down.map(({ downAt }) => now - downAt)));
     const names = down
       .map(({ node }) => node)
-      .sort(compareText)
+      .sort(compareUtf16)
       .join(', ');
     const have = down.length === 1 ? 'member has' : 'members have';
     return [`${down.length} ${have} been down for ${longest}: evict ${names} if they will not return`];

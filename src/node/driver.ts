@@ -45,7 +45,7 @@ export interface DriverOptions {
   readonly flushMs: number;
   readonly journal: Journal | undefined;
   /** Saves the member table; undefined without a data folder. */
-  readonly members: MemberFile | undefined;
+  readonly memberFile: MemberFile | undefined;
   readonly transport: Transport;
   /** Receives the replicator's reports to the operator. */
   readonly onEvent: (event: ReplicatorEvent) => void;
@@ -382,7 +382,7 @@ export class Driver implements TransportEvents {
 
   /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
-    const { members, replicator, store } = this.#options;
+    const { memberFile: members, replicator, store } = this.#options;
     const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
     if (hasLargeWork && !this.#isStopped)
       this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());

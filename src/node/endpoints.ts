@@ -107,7 +107,7 @@ export class Endpoints implements Transport {
   }
 
   /** The reason why another node of the cluster and this one cannot link, if they tried recently. */
-  get exclusion(): Refusal | undefined {
+  get recentLinkRefusal(): Refusal | undefined {
     return this.#transport?.refusals.exclusion;
   }
 
@@ -222,7 +222,7 @@ export class Endpoints implements Transport {
       ));
     // Load the modules now if S3 clients are likely. A later import could fail for lack of file descriptors, and
     // Node.js never retries a failed import of an ES module.
-    if (options.s3Port !== undefined || (options.objects ?? []).length > 0) internalErrors.watch(load());
+    if (options.s3Port !== undefined || (options.objects ?? []).length > 0) internalErrors.reportRejection(load());
     return (request, response, sender) => {
       load()
         .then((s3) => s3.answer(request, response, sender))
@@ -314,7 +314,7 @@ export class Endpoints implements Transport {
 
   /** Like `disconnectClients`, but only until `resumeClients`. */
   suspendClients(): void {
-    this.#gateway?.suspend();
+    this.#gateway?.refuseClients();
     this.#data?.endStreams();
     this.#redis?.stop();
   }

@@ -70,7 +70,7 @@ export class InternalErrors {
   }
 
   /** Reports the error of a promise that no caller awaits. An unhandled rejection would end the process. */
-  watch(work: Promise<unknown>): void {
+  reportRejection(work: Promise<unknown>): void {
     work.catch((error: unknown) => this.report(error));
   }
 

@@ -181,7 +181,7 @@ export class NodeExit {
    */
   async #endWrites(error: MerganserError): Promise<void> {
     const { digests, engine, waits } = this.#parts;
-    waits.stop();
+    waits.rejectPending();
     digests.stop();
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
@@ -192,7 +192,7 @@ export class NodeExit {
 
   /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
   async #releaseResources(isSaved: boolean): Promise<void> {
-    const { access, endpoints, memory, objects, replicator, stored } = this.#parts;
+    const { access, endpoints, memory, objects, replicator, dataFolder: stored } = this.#parts;
     const isEvicted = replicator.membership.own.state === 'evicted';
     // Refuse new links first, because closing the folder can take seconds. A peer that reconnected meanwhile would
     // assume that this node is running again.
@@ -441,7 +441,7 @@ export class NodeExit {
 
   /** Writes all data to the disk, and returns whether the disk has it. A disk that does not answer counts as failed. */
   async #saveToDisk(): Promise<boolean> {
-    const { stored, waits } = this.#parts;
+    const { dataFolder: stored, waits } = this.#parts;
     if (stored === undefined) return false;
     const { journal } = stored;
     let isSaved: boolean | undefined;

@@ -88,7 +88,7 @@ export class NodeParts {
   readonly replicator: Replicator;
   readonly driver: Driver;
   readonly endpoints: Endpoints;
-  readonly stored: StoredData | undefined;
+  readonly dataFolder: StoredData | undefined;
 
   readonly objects: Objects;
   readonly memory: MemoryControl;
@@ -152,7 +152,7 @@ export class NodeParts {
     const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
     this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
     this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);
-    this.stored = folder && this.#makeStoredData(folder);
+    this.dataFolder = folder && this.#makeStoredData(folder);
     const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
     this.backups = new Backups({
       store: engine,
@@ -194,9 +194,9 @@ export class NodeParts {
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
     this.departure = new Departure({ store: engine, replicator, driver, waits: this.waits, log, dropAfterMs });
     this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
-      this.internalErrors.watch(this.endpoints.dialMembers(urls)),
+      this.internalErrors.reportRejection(this.endpoints.dialMembers(urls)),
     );
-    this.#awaitedMembers = new AwaitedMembers(replicator.membership, this.stored?.members);
+    this.#awaitedMembers = new AwaitedMembers(replicator.membership, this.dataFolder?.members);
     this.readiness = this.#makeReadiness();
     this.history = this.#makeHistory();
   }
@@ -266,7 +266,7 @@ export class NodeParts {
       wall: Date.now,
       compression: new Deflation(compress),
       memory: this.memory.limit,
-      ...(this.stored && { disk: this.stored.journal }),
+      ...(this.dataFolder && { disk: this.dataFolder.journal }),
     });
   }
 
@@ -402,8 +402,8 @@ export class NodeParts {
     return new Driver({
       store: this.engine,
       replicator: this.replicator,
-      journal: this.stored?.journal,
-      members: this.stored?.members,
+      journal: this.dataFolder?.journal,
+      memberFile: this.dataFolder?.members,
       flushMs,
       transport: {
         send: (link, bytes) => this.endpoints.send(link, bytes),
@@ -413,8 +413,8 @@ export class NodeParts {
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
-      relayEviction: (order) => this.internalErrors.watch(this.endpoints.relayEviction(order)),
-      fetchEvictions: (link) => this.internalErrors.watch(this.endpoints.fetchEvictions(link)),
+      relayEviction: (order) => this.internalErrors.reportRejection(this.endpoints.relayEviction(order)),
+      fetchEvictions: (link) => this.internalErrors.reportRejection(this.endpoints.fetchEvictions(link)),
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
     });
@@ -453,7 +453,7 @@ export class NodeParts {
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
-      refusal: () => this.endpoints.exclusion,
+      refusal: () => this.endpoints.recentLinkRefusal,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
       untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
@@ -470,7 +470,7 @@ export class NodeParts {
         this.driver.changeMembership((_, now) => membership.announceServing(now));
         const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
         // Defer these tasks to a later turn, because this callback runs inside a step of the driver.
-        realTimers.after(0, () => this.internalErrors.watch(this.objects.resume(areAllMembersUp)));
+        realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
         realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
       },
     });

@@ -45,7 +45,7 @@ import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js'
 import { exportKeys, ImportMemory, type ImportOptions, importKeys } from './storage/export.js';
 import { membersOf } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
-import { type Fresh, type Verification, type VerifyOptions, WAIT, type WaitOptions } from './waits.js';
+import { type Fresh, type Verification, type VerifyOptions, WAIT_OPTION_KEYS, type WaitOptions } from './waits.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 const HAND_OVER_MS = 30_000;
@@ -167,7 +167,7 @@ export class MerganserNode {
 
   /** Where and how the node keeps its data on disk; undefined: it is in memory only. */
   get storage(): StorageStatus | undefined {
-    return this.#parts.stored?.status;
+    return this.#parts.dataFolder?.status;
   }
 
   /** The http URL of the listener, if there is one. */
@@ -203,7 +203,7 @@ export class MerganserNode {
    * on no node; TIMEOUT, which names the missing writes; BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async waitFor(token: string, options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForToken(token, checkKnown(options, WAIT));
+    await this.#parts.waits.waitForToken(token, checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -211,7 +211,7 @@ export class MerganserNode {
    * timeout. The result names the regions for which this is uncertain. Errors: BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async fresh(options: WaitOptions = NO_OPTIONS): Promise<Fresh> {
-    return this.#parts.waits.fresh(checkKnown(options, WAIT));
+    return this.#parts.waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -219,7 +219,7 @@ export class MerganserNode {
    * the disk of this node has it. Errors: TOO_FEW_REGIONS, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async durable(copies: number | 'disk', options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForCopies(copies, checkKnown(options, WAIT));
+    await this.#parts.waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -228,7 +228,10 @@ export class MerganserNode {
    * Errors: INSUFFICIENT_RIGHTS and all errors of `work`; SHUTTING_DOWN.
    */
   async acquire<T>(work: (store: Store) => Synchronous<T>, options: WaitOptions = NO_OPTIONS): Promise<T> {
-    return this.#parts.waits.retryWithRights(() => this.store.transaction<T>(work), checkKnown(options, WAIT));
+    return this.#parts.waits.retryWithRights(
+      () => this.store.transaction<T>(work),
+      checkKnown(options, WAIT_OPTION_KEYS),
+    );
   }
 
   /** Saves and loads the documents of a collection whose policy names a bucket. Errors: BAD_KEY. */
@@ -248,7 +251,7 @@ export class MerganserNode {
    * Errors: BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async verify(options: VerifyOptions = NO_OPTIONS): Promise<Verification[]> {
-    const { repair = false, ...wait } = checkKnown(options, { ...WAIT, repair: true });
+    const { repair = false, ...wait } = checkKnown(options, { ...WAIT_OPTION_KEYS, repair: true });
     return auditCall(this.#log, 'verify', () => this.#parts.waits.verify(repair, wait));
   }
 
@@ -380,7 +383,7 @@ export class MerganserNode {
 
   /** Reads the data folder, if there is one. Errors: BAD_DATA_FOLDER; BAD_CONFIG if the memory is too small for it. */
   async #readFolder(): Promise<void> {
-    const { engine, memory, stored } = this.#parts;
+    const { engine, memory, dataFolder: stored } = this.#parts;
     if (stored === undefined) return;
     const saved = await stored.read().catch((error: unknown) => {
       const isOutOfMemory = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
@@ -446,7 +449,7 @@ export class MerganserNode {
    * includes the writes of other nodes. Errors: DISK_FAILED, SHUTTING_DOWN.
    */
   async #waitForDisk(): Promise<void> {
-    const { driver, engine, stored, waits } = this.#parts;
+    const { driver, engine, dataFolder: stored, waits } = this.#parts;
     driver.wake();
     if (stored === undefined) return;
     const { journal } = stored;

@@ -29,7 +29,7 @@ const BYTES_PER_CACHED = 16_384;
 const SLICES_PER_CACHED = 4;
 /** The pause between two rounds of maintenance, which fetch missing contents of objects and remove unused ones. */
 const MAINTENANCE_MS = 60_000;
-/** The pause between calls of `Objects.follow`, which takes over lost nodes' uploads and saves changed documents. */
+/** The pause between calls of `Objects.tick`, which takes over lost nodes' uploads and saves changed documents. */
 const FOLLOW_MS = 1_000;
 
 export interface OpenedStorage {
@@ -63,9 +63,9 @@ export async function openObjectStorage(options: ResolvedOptions): Promise<Opene
  * @param isReady whether the node has the data of its cluster
  */
 export function runObjectStorage(objects: Objects, errors: InternalErrors, isReady: () => boolean): () => void {
-  errors.watch(objects.start());
+  errors.reportRejection(objects.start());
   const stopFollowing = repeat(FOLLOW_MS, errors, async () => {
-    if (isReady()) await objects.follow();
+    if (isReady()) await objects.tick();
   });
   const stopMaintaining = repeat(MAINTENANCE_MS, errors, async () => {
     if (isReady()) await objects.maintain(performance.now());
@@ -82,7 +82,7 @@ function repeat(pauseMs: number, errors: InternalErrors, task: () => Promise<voi
   let isStopped = false;
   let cancelPause = realTimers.after(pauseMs, run);
   function run(): void {
-    errors.watch(task().finally(pause));
+    errors.reportRejection(task().finally(pause));
   }
   function pause(): void {
     if (!isStopped) cancelPause = realTimers.after(pauseMs, run);

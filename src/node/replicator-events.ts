@@ -51,7 +51,7 @@ function stopAsEvicted({ membership, endpoints, internalErrors, log, ended }: Ev
   const { unsynced } = membership;
   log.error({ code: 'EVICTED', unsynced }, message);
   endpoints.disconnectClients();
-  internalErrors.watch(endpoints.disconnectPeers());
+  internalErrors.reportRejection(endpoints.disconnectPeers());
   // Defer the callback, because the application may close the node in it, which must not happen during a driver step.
   setImmediate(() => ended?.({ reason: 'evicted', unsynced }));
 }

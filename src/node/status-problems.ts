@@ -8,7 +8,7 @@ import type { NodeParts } from './node-parts.js';
 import {
   type DialledPeer,
   isRedundant,
-  LASTING_MS,
+  REPORT_DIAL_FAILURE_AFTER_MS,
   type NodeStatus,
   type SeedStatus,
   type StorageStatus,
@@ -96,7 +96,7 @@ function linkProblems({ state, dialFailure }: DialledPeer, name: string): string
   if (state === 'down') return [`${name} is down${reason}`];
   // A `remote` peer was never linked to this node. That is not reported, because their networks may be separate.
   if (state === 'remote') return [];
-  const hasFailedForLong = dialFailure !== undefined && dialFailure.forMs > LASTING_MS;
+  const hasFailedForLong = dialFailure !== undefined && dialFailure.forMs > REPORT_DIAL_FAILURE_AFTER_MS;
   return hasFailedForLong ? [`${name} has no link to this node${reason}`] : [];
 }
 

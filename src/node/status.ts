@@ -99,7 +99,7 @@ export function isRedundant({ code }: SeedStatus): boolean {
 }
 
 /** Attempts to connect that fail for longer than this are reported in the log and as a problem. */
-export const LASTING_MS = 3_000;
+export const REPORT_DIAL_FAILURE_AFTER_MS = 3_000;
 
 /** Why this node cannot connect to a peer. */
 export interface DialFailure {

@@ -25,7 +25,7 @@ export interface WaitOptions {
 }
 
 /** The keys of `WaitOptions`, with which `checkKnown` rejects unknown options. */
-export const WAIT: Readonly<Record<keyof WaitOptions, true>> = { timeoutMs: true, signal: true };
+export const WAIT_OPTION_KEYS: Readonly<Record<keyof WaitOptions, true>> = { timeoutMs: true, signal: true };
 
 export interface VerifyOptions extends WaitOptions {
   /** Also repairs differences whose cause can only be guessed. */
@@ -120,7 +120,7 @@ export class Waits {
         throw new MerganserError('LOST_WRITES', `no node has ${describeMissing(coverage.missing)}`);
       // If the process that made a missing write has ended, the write may be lost. `coverage` can decide that only from
       // the current version vectors of all members, so request them with a barrier.
-      const mayBeLost = covered === 'not yet' && coverage.lacksEnded;
+      const mayBeLost = covered === 'not yet' && coverage.lacksWriteOfEndedIncarnation;
       if (mayBeLost && performance.now() - requestedAt >= BARRIER_MS) {
         requestedAt = performance.now();
         if (barrier !== undefined) this.#replication.endBarrier(barrier);
@@ -254,14 +254,14 @@ export class Waits {
   }
 
   /** Rejects the present waits because the node stops. */
-  stop(): void {
+  rejectPending(): void {
     for (const { fail } of this.#waiting) fail(stoppingError());
   }
 
-  /** Like `stop`, but also rejects later waits, because the driver has stopped and no longer checks conditions. */
+  /** Like `rejectPending`, but also rejects later waits, because the driver has stopped and no longer checks conditions. */
   close(): void {
     this.#isClosed = true;
-    this.stop();
+    this.rejectPending();
   }
 
   /**
@@ -294,7 +294,7 @@ export class Waits {
         removeAbortListener?.();
       };
       const waiting: Waiting = {
-        // A wait with its own interval ignores `check`. It is registered only so that `stop` can reject it.
+        // A wait with its own interval ignores `check`. It is registered only so that `rejectPending` can reject it.
         attempt: interval === undefined ? attempt : () => false,
         succeed: () => {
           cleanUp();

@@ -29,7 +29,7 @@ import { MerganserError } from '../base/error.js';
 import { hashText } from '../base/hash.js';
 import { BackedCache, type BackedCacheOptions, type CacheStorage } from './backed-cache.js';
 import type { BackedPart } from './backing/backing-store.js';
-import { describeFailure } from './backing/failure.js';
+import { toBackingError } from './backing/failure.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { chooseNode, otherUploaders } from './copies.js';
 import type { Condition } from './object-store.js';
@@ -200,7 +200,7 @@ export class BackedBucket {
    * @param isDocument whether the object holds a document of a collection. Such an object is queued instead, because no
    * client waits for it, and the document could expire while the store is down
    */
-  needsSecondCopy(isDocument: boolean): boolean {
+  mustAwaitStore(isDocument: boolean): boolean {
     return !(this.#options.isUnsafe || isDocument) || this.#storage.hasMembers();
   }
 
@@ -394,7 +394,7 @@ export class BackedBucket {
         // The other node deletes the change record after its upload.
         const anyRecordChanged = new Promise<void>((resolve) => this.#waitingForOthers.push(resolve));
         if ((await within(deadline - performance.now(), anyRecordChanged)) === 'timeout')
-          throw describeFailure(new Error(`${change.uploader} has not written ${key} yet; its status says why`));
+          throw toBackingError(new Error(`${change.uploader} has not written ${key} yet; its status says why`));
       }
     }
   }
@@ -418,7 +418,7 @@ export class BackedBucket {
       // Cache nothing after a race with another change: answers arrive in any order, so the winner is unknown here.
       this.#finishChange(key, record, running.isOvertaken ? undefined : stored);
     } catch (error) {
-      const failure = describeFailure(error);
+      const failure = toBackingError(error);
       // The condition has failed, so the cached version may be stale. Refresh it before the client rereads the object.
       if (failure.code === 'VERSION_CHANGED' && cached !== undefined) await this.cache.refresh(key, cached);
       throw failure;

@@ -21,7 +21,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import type { BackedContent, BackedInfo, BackingStore } from './backing/backing-store.js';
-import { describeFailure } from './backing/failure.js';
+import { toBackingError } from './backing/failure.js';
 import { readPartSizes, readSize } from './backing/part-sizes.js';
 import { readWhole, type StoredObject } from './backing/whole-object.js';
 import { expectChecksum } from './expected-checksum.js';
@@ -260,7 +260,7 @@ export class BackedCache {
         throw new Error(`it sent no bytes for ${key}, whose checksum needs some`);
     } catch (error) {
       request.abort();
-      throw describeFailure(error);
+      throw toBackingError(error);
     } finally {
       removeAbortListener();
     }
@@ -371,7 +371,7 @@ export class BackedCache {
       const page = await this.#limited(() => this.#options.backing.list(options, this.#closed));
       return { ...page, objects: page.objects.map((info) => ({ ...info, headers: withoutTimestamp(info.headers) })) };
     } catch (error) {
-      throw describeFailure(error);
+      throw toBackingError(error);
     }
   }
 }

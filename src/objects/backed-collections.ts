@@ -110,7 +110,7 @@ export class BackedCollections {
   readonly #requested = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
   #changes: ChangedKeys | undefined;
-  /** Further documents for the next `follow`: their saved record has changed, or their expiry is in doubt. */
+  /** Further documents for the next `queueUnsaved`: their saved record has changed, or their expiry is in doubt. */
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
@@ -127,7 +127,7 @@ export class BackedCollections {
   #nodes: readonly string[] = [];
   /** By bucket: the nodes that can upload to it, among which the owners of its documents are chosen. */
   readonly #uploaders = new Map<string, readonly string[]>();
-  /** The last call of `follow`. The calls run one after the other. */
+  /** The last call of `queueUnsaved`. The calls run one after the other. */
   #following: Promise<void> = Promise.resolve();
   /** The tail of the promise chain with which `#run` serialises the work on large documents. */
   #lastLargeWork: Promise<unknown> = Promise.resolve();
@@ -232,7 +232,7 @@ export class BackedCollections {
       const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The cluster has a newer change than the backing store, so keep the document.
       if (found === 'changed') break;
-      const doubt = places?.judge(key, found);
+      const doubt = places?.compareWithSaved(key, found);
       // `doubt` is an error if this node may be reading the wrong backing store, so that loading could destroy data.
       // Let `check` try once to confirm the backing store, then fail. If neither side has the document, nothing can be
       // lost.
@@ -343,7 +343,7 @@ export class BackedCollections {
   }
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
-  follow(): Promise<void> {
+  queueUnsaved(): Promise<void> {
     const followed = this.#following.then(() => this.#followAndFinishRestore());
     this.#following = followed.catch(() => undefined);
     return followed.catch((error: unknown) => {
@@ -351,13 +351,13 @@ export class BackedCollections {
     });
   }
 
-  /** Like `follow`, but also shortens the retry backoff, because the node is about to stop. */
+  /** Like `queueUnsaved`, but also shortens the retry backoff, because the node is about to stop. */
   async hasten(): Promise<void> {
-    await this.follow();
+    await this.queueUnsaved();
     for (const queue of this.#queues.values()) queue.hasten();
   }
 
-  /** Removes the deletion markers that all members have received. Call it after `follow`. */
+  /** Removes the deletion markers that all members have received. Call it after `queueUnsaved`. */
   async forgetDeletions(): Promise<void> {
     const { records } = this.#storage;
     const delivered = await this.#markers.take();
@@ -396,7 +396,7 @@ export class BackedCollections {
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
-    // Do not await the checks, because a hanging backing store must not delay the next `follow`.
+    // Do not await the checks, because a hanging backing store must not delay the next `queueUnsaved`.
     if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
   }
 
@@ -536,7 +536,7 @@ export class BackedCollections {
     // and the expiry clock can differ after a clock jump. To be safe, assume an expiry if either has passed the expiry
     // time.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
-    const isInOwnCache = store.replica.caches?.holds(key) === true;
+    const isInOwnCache = store.replica.caches?.isCacheKey(key) === true;
     const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
     return !versions.every(isMarker) && !mayBeEvicted && !mayBeExpired;
@@ -578,10 +578,10 @@ export class BackedCollections {
   #restoredTimestamp(bucket: string, key: string, { object }: Version): number | undefined {
     const { records, hasMembers } = this.#storage;
     const old = this.#restored?.documents;
-    if (old === undefined || hasMembers() || !old.has(key)) return undefined;
+    if (old === undefined || hasMembers() || !old.isUnchanged(key)) return undefined;
     const saved = records.saved(bucket, key);
     // A deleted document may have left no trace for `old.has`, so check that its saved record is from the backup too.
-    if (object === undefined && !old.has(saved.key)) return undefined;
+    if (object === undefined && !old.isUnchanged(saved.key)) return undefined;
     return Math.max(old.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
 
@@ -605,7 +605,7 @@ export class BackedCollections {
       const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) {
-        // Decide at a later `follow` whether the document has expired or was deleted.
+        // Decide at a later `queueUnsaved` whether the document has expired or was deleted.
         this.#toExamine.add(key);
         return undefined;
       }

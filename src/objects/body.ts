@@ -12,7 +12,7 @@ import { countMemory, HeldSlices, type SliceReaders } from './held-memory.js';
 import type { BodyOptions } from './object-store.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, type SentBlob, SLICE_BYTES, sliceCount, sliceName } from './slices/slice.js';
-import type { Upload } from './slow-uploads.js';
+import type { IncomingBody } from './slow-uploads.js';
 
 /** The most bytes that a reader receives at once. */
 export const CHUNK_BYTES: number = 64 << 10;
@@ -64,11 +64,11 @@ export interface BodySink {
   /**
    * The uploads in flight. `storeBody` registers here, so that slow-uploads.ts can abort an upload that is too slow.
    */
-  readonly uploads: Set<Upload>;
+  readonly uploads: Set<IncomingBody>;
 }
 
 /** The slices that an upload has passed to its sink. They are stored one at a time. */
-class StoredSlices implements Upload {
+class StoredSlices implements IncomingBody {
   /** The size of the slices that the sink has received and not discarded. */
   storedBytes = 0;
   /** The size of the slice that is being stored; 0 if there is none. */

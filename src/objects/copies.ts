@@ -135,7 +135,7 @@ export class Copies {
    * The fallback if `send` has stored no copy: sends the slice to one node in another region. Does nothing if only one
    * copy is configured, or no other node is reachable. Errors: NO_SECOND_COPY.
    */
-  async sendFurther(blob: Blob, name: string, bytes: Buffer): Promise<void> {
+  async sendToOtherRegion(blob: Blob, name: string, bytes: Buffer): Promise<void> {
     const others = this.#reachable();
     if (this.#ownerCount === 1 || others.length === 0) return;
     // If this node is alone in its region, `send` has already tried the other regions.

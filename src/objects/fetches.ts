@@ -12,7 +12,7 @@
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
-import { describeFailure } from './backing/failure.js';
+import { toBackingError } from './backing/failure.js';
 import type { SliceReaders } from './held-memory.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, sliceCount, sliceLength, sliceName, SLICE_BYTES } from './slices/slice.js';
@@ -163,7 +163,7 @@ class Fetch {
       } catch (error) {
         attempts = this.#position > positionBefore ? 1 : attempts + 1;
         const mayRetry = attempts < MAX_ATTEMPTS && !this.#ended.signal.aborted && !isPermanent(error);
-        if (!mayRetry) return this.end(describeFailure(error));
+        if (!mayRetry) return this.end(toBackingError(error));
       }
     }
     this.#isOver = true;
@@ -250,7 +250,7 @@ class Fetch {
   /** Whether a reader is still busy with one of the preceding slices, and so may want the next slice later. */
   #hasReaderBehind(): boolean {
     for (let index = Math.max(0, this.#index - MAX_SLICES_BEHIND); index < this.#index; index++)
-      if (this.#readers.hold(sliceName(this.#blob.id, index))) return true;
+      if (this.#readers.isHeld(sliceName(this.#blob.id, index))) return true;
     return false;
   }
 }

@@ -40,12 +40,12 @@ export class SliceReaders {
   }
 
   /** Whether any reader holds the slice, to send it to its client now or next. Changes nothing. */
-  hold(name: string): boolean {
+  isHeld(name: string): boolean {
     return this.#counts.has(name);
   }
 
   /** Called by `HeldSlices` when a reader acquires (1) or drops (-1) a slice. */
-  count(name: string, change: 1 | -1): void {
+  adjustCount(name: string, change: 1 | -1): void {
     const count = (this.#counts.get(name) ?? 0) + change;
     if (count === 0) this.#counts.delete(name);
     else this.#counts.set(name, count);
@@ -72,7 +72,7 @@ export class HeldSlices {
   add(name: string, bytes: Buffer): void {
     if (this.#isClosed || this.#slices.has(name)) return;
     this.#slices.set(name, bytes);
-    this.#readers.count(name, 1);
+    this.#readers.adjustCount(name, 1);
     readerCounts.set(bytes, (readerCounts.get(bytes) ?? 0) + 1);
   }
 
@@ -80,7 +80,7 @@ export class HeldSlices {
     const bytes = this.#slices.get(name);
     if (bytes === undefined) return;
     readerCounts.set(bytes, (readerCounts.get(bytes) as number) - 1);
-    this.#readers.count(name, -1);
+    this.#readers.adjustCount(name, -1);
     this.#slices.delete(name);
   }
 

@@ -5,7 +5,7 @@
  *
  * Cost: proportional to the page, however many keys are joined, because the listing skips to the end of such keys.
  */
-import { compareStrings } from '../base/text-order.js';
+import { compareUtf8 } from '../base/text-order.js';
 import { setImmediate } from 'node:timers/promises';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from './object-store.js';
@@ -77,16 +77,14 @@ export function isCommonPrefix(name: string, prefix: string, delimiter: string):
 /** Merges the pages that two sources returned for the same options. If both list the same key, `first` wins. */
 export function mergePages(first: ObjectPage, second: ObjectPage, limit: number): ObjectPage {
   // A source may have further names after its `next`. So the merged page must not extend beyond the smaller `next`.
-  const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareStrings);
+  const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareUtf8);
   // The value of a common prefix is undefined.
   const merged = new Map<string, ObjectInfo | undefined>();
   for (const { objects, prefixes } of [second, first]) {
     for (const name of prefixes) merged.set(name, undefined);
     for (const info of objects) merged.set(info.key, info);
   }
-  const names = [...merged.keys()]
-    .filter((name) => end === undefined || compareStrings(name, end) <= 0)
-    .sort(compareStrings);
+  const names = [...merged.keys()].filter((name) => end === undefined || compareUtf8(name, end) <= 0).sort(compareUtf8);
   const next = names.length > limit ? names[limit - 1] : end;
   const page = names.slice(0, limit);
   return {

@@ -18,7 +18,11 @@ function checksumIn(bucket: string, key: string): NamedChecksum | undefined {
 }
 
 /** Wraps a body so that it throws BAD_ARGUMENT at its end if the key is a checksum and the bytes do not match it. */
-export function matchingKey(bucket: string, key: string, body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+export function verifyBodyAgainstKey(
+  bucket: string,
+  key: string,
+  body: AsyncIterable<Uint8Array>,
+): AsyncIterable<Uint8Array> {
   const checksum = checksumIn(bucket, key);
   return checksum === undefined ? body : matching(checksum, body);
 }

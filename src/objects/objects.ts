@@ -30,7 +30,7 @@ import { type BlobSource, Fetches } from './fetches.js';
 import { Garbage } from './garbage.js';
 import { SliceReaders } from './held-memory.js';
 import { listNames, mergePages } from './listing.js';
-import { matchingKey } from './named-blobs.js';
+import { verifyBodyAgainstKey } from './named-blobs.js';
 import type {
   BodyOptions,
   Bucket,
@@ -72,7 +72,7 @@ import {
 } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import { type HandoverOptions, type OwnSlice, SliceHandover } from './slice-handover.js';
-import { endSlowUploads, type Upload } from './slow-uploads.js';
+import { endSlowUploads, type IncomingBody } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
 import { WorkQueue } from './work-queue.js';
@@ -153,7 +153,7 @@ export class Objects implements ObjectStore {
   readonly #problems = new RecordProblems((bucket) => this.#isBackedAnywhere(bucket));
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
-  /** Describes the other nodes that were up at the last call of `follow`, so that the next call can detect a change. */
+  /** Describes the other nodes that were up at the last call of `queueUnsaved`, so that the next call can detect a change. */
   #clusterFingerprint = '';
   readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
   /** Set by `handOver`. From then on, this node refuses slices from other nodes. */
@@ -161,7 +161,7 @@ export class Objects implements ObjectStore {
   /** The unfinished writes of `keepSlice`. */
   readonly #keeping = new Set<Promise<void>>();
   /** The bodies that clients send now. */
-  readonly #arriving = new Set<Upload>();
+  readonly #arriving = new Set<IncomingBody>();
   /**
    * By `BUCKET/KEY`: the blobs of each object that has changed since startup. When a record is replaced or deleted, its
    * old value is gone, so only this map tells which blobs to release.
@@ -252,7 +252,7 @@ export class Objects implements ObjectStore {
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
     await this.#takeOverUploads();
-    if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobAndReport(note));
+    if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobThenAwaitWatcher(note));
   }
 
   /** Queues all changes that this node must upload to backing stores, including the changes of lost nodes. */
@@ -318,16 +318,16 @@ export class Objects implements ObjectStore {
    * saves the documents that have changed, and follows up deletions. Call it every second, while this node has all
    * records.
    */
-  async follow(): Promise<void> {
+  async tick(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
     const fingerprint = describeUploaders(this.#cluster, this.#backed.keys());
     // A hash over the running nodes assigns the uploads of a lost node, so a new node changes the assignment too.
     const haveNodesChanged = fingerprint !== this.#clusterFingerprint;
     this.#clusterFingerprint = fingerprint;
     if (haveNodesChanged) await this.#takeOverUploads();
-    await this.collections.follow();
+    await this.collections.queueUnsaved();
     await this.collections.forgetDeletions();
-    for (const backed of this.#backed.values()) await backed.tombstones.follow();
+    for (const backed of this.#backed.values()) await backed.tombstones.tick();
   }
 
   /** Begins to write all changes to the backing stores, also those of lost nodes. `status` shows what still waits. */
@@ -462,7 +462,7 @@ export class Objects implements ObjectStore {
   async maintain(now: number): Promise<void> {
     const earlierFailure = this.#copyQueue.failure;
     const search = (note: (blob: Blob) => void): Promise<void> =>
-      this.#records.eachBlobAndReport(
+      this.#records.eachBlobThenAwaitWatcher(
         (blob, isBacked) => {
           note(blob);
           // The backing store has the blob, so release it again: a late slice from another node may have been kept
@@ -889,7 +889,7 @@ export class Objects implements ObjectStore {
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.
     if (typeof key === 'string' && !this.#backed.has(bucket)) this.#checkCondition(bucket, key, condition);
     // In the bucket `blobs`, a key can be a checksum, which the body must match.
-    const checked = typeof key === 'string' ? matchingKey(bucket, key, body) : body;
+    const checked = typeof key === 'string' ? verifyBodyAgainstKey(bucket, key, body) : body;
     return this.#storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
@@ -928,7 +928,7 @@ export class Objects implements ObjectStore {
         if (isSaved) return;
         // The slice is only in this node's memory. Its second copy goes to the backing store, or to another region.
         if (backed !== undefined) areBytesUnsaved = true;
-        else await this.#copies.sendFurther(blob, name, bytes);
+        else await this.#copies.sendToOtherRegion(blob, name, bytes);
       },
       discard: (received: Blob) => {
         // The client need not wait for the other nodes.
@@ -981,7 +981,7 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
-    const areBytesAtRisk = areBytesUnsaved && backed?.needsSecondCopy(isDocument) === true;
+    const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
     const mustWriteDirectly =
       backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
     if (mustWriteDirectly) {
@@ -1068,7 +1068,7 @@ export class Objects implements ObjectStore {
     if (backed === undefined) return;
     backed.noteChange(key, /* isNew */ true);
     // Without a disk or another node, only the backing store can make the change survive a crash.
-    const mustAwaitUpload = backed.isWriteThrough || (!isSaved && backed.needsSecondCopy(isDocument));
+    const mustAwaitUpload = backed.isWriteThrough || (!isSaved && backed.mustAwaitStore(isDocument));
     if (mustAwaitUpload) await backed.uploadAndWait(key);
   }
 

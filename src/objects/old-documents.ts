@@ -11,7 +11,7 @@
  *
  * Invariant: dots (the sequence numbers of writes) decide whether a document has changed, not clocks, so no new write
  * counts as old.
- * Cost: `has` visits the cells of the document.
+ * Cost: `isUnchanged` visits the cells of the document.
  */
 import { readDocumentKey } from '../base/collection-name.js';
 import { hasDotsBeyond } from '../crdt/chain.js';
@@ -43,7 +43,7 @@ export class OldDocuments {
   }
 
   /** Whether the document with this key is unchanged since the restore. Always false after `close`. */
-  has(key: string): boolean {
+  isUnchanged(key: string): boolean {
     if (this.#changed === undefined || this.#changed.has(key)) return false;
     const cells = this.#replica.cells.cellsOfKey(key);
     // First merge the changes from peers that are still pending for these cells.
@@ -68,7 +68,7 @@ export class OldDocuments {
   readonly #noteGhost = (cell: number): void => {
     const { cells, slots } = this.#replica;
     if (!hasDotsBeyond(slots, cells.head(cell), this.#backupVersion)) return;
-    const key = cells.name(this.#replica.keyOf(cell));
+    const key = cells.name(this.#replica.keyCellOf(cell));
     const isDocument = readDocumentKey(key) !== undefined;
     if (!isDocument || this.#changed === undefined) return;
     this.#changed.add(key);

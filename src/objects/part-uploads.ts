@@ -8,7 +8,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
-import { compareText } from '../base/text-order.js';
+import { compareUtf16 } from '../base/text-order.js';
 import type {
   BodyOptions,
   CompleteOptions,
@@ -122,7 +122,7 @@ export class PartUploads implements Uploads {
       const record = this.#records.upload(bucket, id).get();
       return record === undefined ? [] : { id, key: record.key, created: record.created };
     });
-    return uploads.sort((a, b) => compareText(a.key, b.key) || compareText(a.id, b.id));
+    return uploads.sort((a, b) => compareUtf16(a.key, b.key) || compareUtf16(a.id, b.id));
   }
 
   async putPart(

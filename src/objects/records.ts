@@ -312,7 +312,10 @@ export class Records {
    * Like `eachBlob`, but then waits until `watchObjects` has reported all changes made during the scan. The scan misses
    * a record that is written behind its position, so each blob reaches either `visit` or the watcher.
    */
-  async eachBlobAndReport(visit: (blob: Blob, isBacked: boolean) => void, visitObject?: RecordVisitor): Promise<void> {
+  async eachBlobThenAwaitWatcher(
+    visit: (blob: Blob, isBacked: boolean) => void,
+    visitObject?: RecordVisitor,
+  ): Promise<void> {
     await this.eachBlob(visit, visitObject);
     const last = this.#unreported.at(-1);
     while (this.#unreported.some((batch) => batch === last)) await nextTurn();

@@ -13,7 +13,7 @@ const SLOW_MS = 30_000;
 /** The share is small, because this node also stores copies for the slow uploads that other nodes receive. */
 const ROOM_SHARE = 1 / 4;
 
-export interface Upload {
+export interface IncomingBody {
   /** The size of the slices that it has stored. */
   readonly storedBytes: number;
   /** For how long it has waited for the rest of its next slice, in milliseconds. */
@@ -23,12 +23,12 @@ export interface Upload {
 }
 
 /**
- * Aborts the slow uploads that exceed the share. `Objects.follow` calls it every second.
+ * Aborts the slow uploads that exceed the share. `Objects.tick` calls it every second.
  * @param roomBytes the most bytes of slices that the node can keep
  */
-export async function endSlowUploads(uploads: Iterable<Upload>, roomBytes: number): Promise<void> {
+export async function endSlowUploads(uploads: Iterable<IncomingBody>, roomBytes: number): Promise<void> {
   const slow = [...uploads].filter(({ waitedMs }) => waitedMs >= SLOW_MS).sort((a, b) => a.storedBytes - b.storedBytes);
-  const beyondShare: Upload[] = [];
+  const beyondShare: IncomingBody[] = [];
   let totalBytes = 0;
   for (const upload of slow) {
     totalBytes += upload.storedBytes;

@@ -92,7 +92,7 @@ export class StorePlaces {
       // The read proves nothing if the object has a pending upload, or has changed meanwhile. Keep the sample.
       if (found === 'changed' || !isDeepStrictEqual(origin, this.#originOf(key))) continue;
       keys.delete(key);
-      this.judge(key, found);
+      this.compareWithSaved(key, found);
     }
   }
 
@@ -102,7 +102,7 @@ export class StorePlaces {
    * it is.
    * @param found the object in this node's backing store; undefined if there is none
    */
-  judge(key: string, found: StoredObject | undefined): MerganserError | undefined {
+  compareWithSaved(key: string, found: StoredObject | undefined): MerganserError | undefined {
     const place = this.#placeInDoubt(key);
     if (place === undefined) return undefined;
     if (found !== undefined) {

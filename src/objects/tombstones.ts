@@ -85,7 +85,7 @@ export class Tombstones {
   }
 
   /** Queues the tombstones that all members have received. Call it every second, while this node has all records. */
-  async follow(): Promise<void> {
+  async tick(): Promise<void> {
     // `take` also catches up with all members. If one of them has uploaded the object again, this node therefore has
     // the cached metadata (the `backed` record) of that upload, which `#deleteAgain` must delete too.
     const timestamps = await this.#deliveries.take();
@@ -107,7 +107,7 @@ export class Tombstones {
     const timestamp = this.#due.get(key);
     const isUnchanged = (): boolean => this.timestampOf(key) === timestamp;
     const hasWaitingChange = records.object(this.#bucket, key).get() !== undefined;
-    // If a change of the object waits for its upload, postpone the tombstone to a later `follow`. The deletion would
+    // If a change of the object waits for its upload, postpone the tombstone to a later `tick`. The deletion would
     // race with the upload, and a store that ignores conditions could delete the new object.
     if (hasWaitingChange) this.noteRecord(key);
     else if (timestamp !== undefined && isUnchanged()) {
@@ -117,7 +117,7 @@ export class Tombstones {
       if (isDeletedWriteCached) records.forgetBacked(this.#bucket, key);
       if (isUnchanged()) records.tombstone(this.#bucket, key).delete();
     }
-    // Keep the entry if `follow` has queued a newer tombstone meanwhile.
+    // Keep the entry if `tick` has queued a newer tombstone meanwhile.
     if (this.#due.get(key) === timestamp) this.#due.delete(key);
   }
 }

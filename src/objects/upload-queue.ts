@@ -12,7 +12,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { MerganserError } from '../base/error.js';
-import { describeFailure } from './backing/failure.js';
+import { toBackingError } from './backing/failure.js';
 import type { QueueStatus } from './status.js';
 
 /** The most writes in flight. Not all of them transfer bytes: each begins with a HEAD request (write-order.ts). */
@@ -213,7 +213,7 @@ export class UploadQueue {
       entry.round = roundAtStart;
       this.#noteSuccess(key, entry, waitingAtStart);
     } catch (error) {
-      const failure = describeFailure(error);
+      const failure = toBackingError(error);
       if (!signal.aborted) {
         this.#retryLater(key, entry);
         this.#noteFailure(key, entry, failure);

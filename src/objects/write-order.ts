@@ -21,7 +21,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import type { BackedInfo, BackedPart, BackingStore } from './backing/backing-store.js';
-import { describeFailure, UnreadableObjectError } from './backing/failure.js';
+import { toBackingError, UnreadableObjectError } from './backing/failure.js';
 import type { Condition, StoredHeaders } from './object-store.js';
 
 const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
@@ -148,7 +148,7 @@ export class WriteOrder {
     const hasAllRecords = await caughtUp();
     if (storedTimestamp <= now()) return true;
     if (hasAllRecords) return false;
-    throw describeFailure(new Error('its object has a timestamp in the future, and a member does not answer'));
+    throw toBackingError(new Error('its object has a timestamp in the future, and a member does not answer'));
   }
 
   /**
@@ -170,7 +170,7 @@ export class WriteOrder {
       const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
       const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
       // If the object has changed between the attempts, the refusals were justified, so the condition must stay.
-      if (isLastAttempt && versionsSeen.size > 1) throw describeFailure(new Error(`others keep changing ${key}`));
+      if (isLastAttempt && versionsSeen.size > 1) throw toBackingError(new Error(`others keep changing ${key}`));
       if (isLastAttempt || this.#isPaused(conditionName)) {
         const result = await request.send({});
         if (isLastAttempt)

@@ -20,7 +20,7 @@ import {
 import type { Writer } from '../base/bytes.js';
 import { fitsInBytes } from '../base/text.js';
 import { isBytes } from '../base/byte-array.js';
-import { AN_ELEMENT, checkElement, checkName } from '../base/element.js';
+import { AN_ELEMENT, checkElement, checkWellFormed } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -122,7 +122,7 @@ const FIELDS: Operand = {
     // replaces lone surrogates, so different names would collide.
     for (const [name, value] of Object.entries(fields)) {
       checkElement(name);
-      if (Array.isArray(value)) for (const item of value) if (typeof item === 'string') checkName(name, item);
+      if (Array.isArray(value)) for (const item of value) if (typeof item === 'string') checkWellFormed(name, item);
     }
     return toOperand(fields);
   },
@@ -148,7 +148,7 @@ const TEXT: Operand = {
   field: 'value',
   label: 'text',
   check(text = '', label) {
-    if (fitsInBytes(checkName(label, text), MAX_OPERAND_BYTES)) return text;
+    if (fitsInBytes(checkWellFormed(label, text), MAX_OPERAND_BYTES)) return text;
     throw new MerganserError('MESSAGE_TOO_LARGE', `${label} may have at most ${MAX_OPERAND_BYTES} bytes`);
   },
   write: writeString,

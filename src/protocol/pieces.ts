@@ -7,7 +7,7 @@ import { Writer } from '../base/bytes.js';
 export type Pieces = readonly Uint8Array[];
 
 /** The total length of the pieces. */
-export function bytesOf(pieces: Pieces): number {
+export function totalLength(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 

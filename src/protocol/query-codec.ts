@@ -4,7 +4,7 @@
  * query accepts bytes.
  */
 import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
-import { checkName } from '../base/element.js';
+import { checkWellFormed } from '../base/element.js';
 import { checkDefined } from '../base/query-options.js';
 
 /** Prepares a query for sending. Errors: BAD_ARGUMENT. */
@@ -48,7 +48,7 @@ function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown 
  */
 export function toSentSelection(query: object): unknown {
   return mapLeaves(query, (leaf) => {
-    if (typeof leaf === 'string') checkName('a query', leaf);
+    if (typeof leaf === 'string') checkWellFormed('a query', leaf);
     return isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf;
   });
 }

@@ -21,7 +21,7 @@
  * another type with the same name, or NO_CELL.
  *
  * A cell has flags. LIVE: readers see a value in it. CONTESTED: a cell of another type has the same name. EXPIRES: the
- * key has an expiry. The mask CHECKED is CONTESTED | EXPIRES, the flags that require a check before each use.
+ * key has an expiry. The mask NEEDS_CHECK is CONTESTED | EXPIRES, the flags that require a check before each use.
  *
  * A `tag` is the number of a data type. While `replica.overlay` is defined, a large frame from a peer is only partly
  * merged, and its changes to a cell must be merged before the cell is used (frames/overlay.ts).
@@ -36,7 +36,7 @@ import { checkElement } from '../base/element.js';
 import { MerganserError } from '../base/error.js';
 import { NEVER } from '../base/expiry-time.js';
 import { toMilliseconds } from '../base/hlc.js';
-import { checkKey, checkStart, checkText } from '../base/key.js';
+import { checkKey, checkKeyStart, checkKeyEncoding } from '../base/key.js';
 import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES } from '../base/limits.js';
 import * as counters from '../crdt/counter.js';
 import { FIRST_REGISTERED_TAG, type TypeName } from '../crdt/crdt.js';
@@ -48,7 +48,7 @@ import { register } from '../crdt/register.js';
 import { typeOfTag } from '../crdt/registry.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import { checkCapacity } from './capacity.js';
-import { CHECKED, CONTESTED, EXPIRES, homeOf, isReservedName, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { NEEDS_CHECK, CONTESTED, EXPIRES, homeOf, isReservedName, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import { PARENT_BYTES } from './name-buffer.js';
 import type { DefaultExpiry } from './expiry/default-expiry.js';
 import { usesExpiryCell } from './expiry/expiry-index.js';
@@ -162,7 +162,7 @@ export class Access {
     const cell = cells.findSole(tag, this.#encodeKey(key), fields);
     if (overlay !== undefined) return NO_CELL;
     if (cell === NO_CELL) return cells.rival === NO_CELL ? UNUSED_NAME : NO_CELL;
-    return (cells.flags(cell) & (CHECKED | LIVE)) === LIVE ? cell : NO_CELL;
+    return (cells.flags(cell) & (NEEDS_CHECK | LIVE)) === LIVE ? cell : NO_CELL;
   }
 
   /**
@@ -173,8 +173,8 @@ export class Access {
     const { cells, expiryIndex, overlay } = this.replica;
     if (overlay !== undefined) return false;
     const flags = cells.flags(cell);
-    if ((flags & CHECKED) === 0) return true;
-    const needsOnlyExpiryCheck = (flags & (CHECKED | LIVE)) === (EXPIRES | LIVE);
+    if ((flags & NEEDS_CHECK) === 0) return true;
+    const needsOnlyExpiryCheck = (flags & (NEEDS_CHECK | LIVE)) === (EXPIRES | LIVE);
     return needsOnlyExpiryCheck && !expiryIndex.expireIfDue(cell);
   }
 
@@ -215,7 +215,7 @@ export class Access {
    * The cell of a map's field for a write, which is created if necessary. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
    * TYPE_CONFLICT.
    */
-  fieldCell(tag: number, parent: number, name: string): number {
+  writableFieldCell(tag: number, parent: number, name: string): number {
     const { cells } = this.replica;
     this.guard.checkWritable();
     this.guard.checkMemory();
@@ -256,9 +256,9 @@ export class Access {
   /**
    * The fast path of an increment, which touches only the cell's record. Returns false without changing anything if the
    * cell needs any of the checks in `mutate`.
-   * @param obstacles cell flags that rule out the fast path: CHECKED, or only CONTESTED if the expiry was just checked
+   * @param obstacles cell flags that rule out the fast path: NEEDS_CHECK, or only CONTESTED if the expiry was just checked
    */
-  incrementFast(cell: number, n: number, obstacles: number = CHECKED): boolean {
+  incrementFast(cell: number, n: number, obstacles: number = NEEDS_CHECK): boolean {
     const { guard } = this;
     const { cells, changes, self, slots, vv } = this.replica;
     // Once any sum is large, the total of a counter could overflow, which only the slow path checks.
@@ -274,7 +274,7 @@ export class Access {
     return true;
   }
 
-  /** Adds to a counter whose cell `writableCell` or `fieldCell` has returned. Errors: COUNTER_OVERFLOW. */
+  /** Adds to a counter whose cell `writableCell` or `writableFieldCell` has returned. Errors: COUNTER_OVERFLOW. */
   incrementCell(cell: number, n: number): void {
     // The caller has checked the expiry while it found the cell.
     if (this.incrementFast(cell, n, CONTESTED)) return;
@@ -371,7 +371,7 @@ export class Access {
 
   // Names with several cells.
 
-  /** Like `writableCell` and `fieldCell`, for a name that may have several cells, or belong to an expired key. */
+  /** Like `writableCell` and `writableFieldCell`, for a name that may have several cells, or belong to an expired key. */
   #examinedWritableCell(tag: number, name: string, length: number, parent: number): number {
     const named = this.#examineForType(tag, name, length, parent);
     const cell = cellOfType(this.replica, named, tag);
@@ -402,10 +402,10 @@ export class Access {
 
   /** Encodes a key for a lookup. Returns its length in bytes. Errors: BAD_KEY, KEY_TOO_LONG. */
   #encodeKey(key: string): number {
-    // `checkStart` and `checkText` run only for an invalid key, to throw the right error.
-    if (typeof key !== 'string') checkStart(key);
+    // `checkKeyStart` and `checkKeyEncoding` run only for an invalid key, to throw the right error.
+    if (typeof key !== 'string') checkKeyStart(key);
     const length = this.replica.cells.encode(key, NO_PARENT);
-    if (length > (isReservedName(key) ? MAX_RESERVED_KEY_BYTES : MAX_KEY_BYTES)) checkText(key);
+    if (length > (isReservedName(key) ? MAX_RESERVED_KEY_BYTES : MAX_KEY_BYTES)) checkKeyEncoding(key);
     return length;
   }
 
@@ -445,5 +445,5 @@ const RESERVED_TYPES: readonly number[] = [register.tag, presence.tag, map.tag, 
 
 /** Validates a key that has no usable cell. Only RESERVED_TYPES may have reserved names. Errors: BAD_KEY. */
 function checkNewKey(tag: number, key: string): void {
-  if (!isReservedName(key) || !RESERVED_TYPES.includes(tag)) checkStart(key);
+  if (!isReservedName(key) || !RESERVED_TYPES.includes(tag)) checkKeyStart(key);
 }

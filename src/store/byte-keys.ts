@@ -15,7 +15,7 @@ import { isUtf8 } from '../base/text.js';
 import * as counters from '../crdt/counter.js';
 import * as registers from '../crdt/register.js';
 import type { Access } from './access.js';
-import { CHECKED, CONTESTED, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { NEEDS_CHECK, CONTESTED, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
 
 const REGISTER = registers.register.tag;
@@ -85,7 +85,7 @@ export class ByteKeys {
     const cell = found === NO_CELL ? replica.findOrCreate(REGISTER, length, NO_PARENT) : found;
     this.#encodeText(followsWrite ? replica.clock.nextAtOnce() : replica.clock.next(), bytes, textStart, textEnd);
     const { buffer, length: writeEnd } = this.#write;
-    if (cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, CHECKED)) {
+    if (cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, NEEDS_CHECK)) {
       // The register stays live and has no expiry, so skip `mutate`, which would also update the indexes.
       slots.compact();
       overwriteLiveRegister(replica, guard, cell, buffer, 0, writeEnd);

@@ -97,7 +97,7 @@ export class Caches {
   }
 
   /** Whether a key belongs to a cache. Reserved keys never do. */
-  holds(key: string): boolean {
+  isCacheKey(key: string): boolean {
     return !isReservedName(key) && this.#prefixes.some((prefix) => key.startsWith(prefix));
   }
 
@@ -106,7 +106,7 @@ export class Caches {
    */
   note(cell: number, isLive: boolean): void {
     if (!isLive) this.#order.remove(cell);
-    else if (this.#replica.type(cell).cache !== undefined && this.holds(this.#replica.cells.name(cell)))
+    else if (this.#replica.type(cell).cache !== undefined && this.isCacheKey(this.#replica.cells.name(cell)))
       this.#order.add(cell);
   }
 

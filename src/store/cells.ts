@@ -96,7 +96,7 @@ export const EXPIRES = 64;
 /** The key has expired and is no longer visible. */
 export const EXPIRED = 128;
 /** A mask, not a flag: a key with one of these flags must be checked before each use (`Access.isUsable`). */
-export const CHECKED: number = CONTESTED | EXPIRES;
+export const NEEDS_CHECK: number = CONTESTED | EXPIRES;
 
 /** Fields of a record, in Int32 words. META contains the key length, the tag and the flags. */
 export const META = 0;
@@ -162,7 +162,7 @@ export class Cells {
    * JavaScript has no prefetch instruction, so prefetching reads the memory. The result is stored here only to keep the
    * compiler from removing those reads.
    */
-  prefetchedKeys = 0;
+  prefetchSink = 0;
 
   /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
@@ -336,7 +336,7 @@ export class Cells {
     const end = Math.min(recordAt(first) + count * RECORD_WORDS, segment.length);
     let sum = 0;
     for (let at = recordAt(first); at < end; at += RECORD_WORDS) sum ^= segment[at] as number;
-    this.prefetchedKeys = sum;
+    this.prefetchSink = sum;
   }
 
   /** All cells with the encoded name, of any type. */
@@ -607,7 +607,7 @@ export class Cells {
   prefetchCells(cells: readonly number[]): void {
     let sum = 0;
     for (let i = 0; i < cells.length; i++) sum ^= this.#meta(cells[i] as number);
-    this.prefetchedKeys = sum;
+    this.prefetchSink = sum;
   }
 
   /** Visits every cell, or those with numbers in [from, to). */
@@ -676,7 +676,7 @@ export class Cells {
       const cell = cells[i] as number;
       sum ^= (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell)] as number;
     }
-    this.prefetchedKeys = sum;
+    this.prefetchSink = sum;
   }
 
   /** About `count` cells of the hash index, from this hash on. The index has all keys, and some children. */

@@ -49,7 +49,7 @@ export class ChangedKeys {
     const { cells } = this.#replica;
     // The reader works on a copy of a part of the feed, so it can return a cell that was dropped since.
     if (!cells.exists(cell)) return;
-    const key = cells.name(this.#replica.keyOf(cell));
+    const key = cells.name(this.#replica.keyCellOf(cell));
     if (this.#isWanted(key)) this.#keys.add(key);
   }
 }

@@ -194,13 +194,13 @@ export class Engine extends Store {
   }
 
   /** Runs writes under the higher memory limit that applies to writes replicated from other nodes. */
-  withLastMemory<T>(work: () => T): T {
-    return this.#access.guard.withLastMemory(work);
+  withReplicationMemoryLimit<T>(work: () => T): T {
+    return this.#access.guard.withReplicationMemoryLimit(work);
   }
 
   /** Runs writes that are never refused for lack of memory. */
-  withReservedMemory<T>(work: () => T): T {
-    return this.#access.guard.withReservedMemory(work);
+  withoutMemoryCheck<T>(work: () => T): T {
+    return this.#access.guard.withoutMemoryCheck(work);
   }
 
   /**
@@ -277,7 +277,7 @@ export class Engine extends Store {
   stateSum(counter: Counter, session: string, write: number, sum: number, isReset = false): void {
     const sums = new SessionSums(this.#access, counter.key);
     if (sums.includes(session, write)) return;
-    const state = (): void => sums.state(session, write, checkCount(sum), isReset);
+    const state = (): void => sums.setReportedSum(session, write, checkCount(sum), isReset);
     if (!isReset) return this.#changeSums(counter, session, state);
     // Write only the entry. The session's deletion may still be in flight to this node, and a write to the counter
     // itself would survive it.
@@ -349,7 +349,7 @@ export class Engine extends Store {
    * @param name of the reserved map with the entries, without the reserved character
    */
   dropRemainsOfSums(name: string, isEnded: (session: string) => boolean): void {
-    new SessionSums(this.#access, counterOfSums(RESERVED + name)).dropRemains(isEnded);
+    new SessionSums(this.#access, counterOfSums(RESERVED + name)).removeEndedEntries(isEnded);
   }
 
   // Work in steps.

@@ -96,7 +96,7 @@ export class KeyWatches {
     replica.onKeyCreated = isWatching ? this.#noteCreation : undefined;
   }
 
-  readonly #noteChange = (cell: number): void => this.#note(this.#access.replica.keyOf(cell), 'change');
+  readonly #noteChange = (cell: number): void => this.#note(this.#access.replica.keyCellOf(cell), 'change');
   readonly #noteCreation = (cell: number): void => this.#note(cell, 'creation');
 
   #note(keyCell: number, event: 'change' | 'creation'): void {

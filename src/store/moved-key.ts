@@ -75,13 +75,13 @@ export function updateCopy(access: Access, cell: number, move: Move): boolean {
     !hasDotsBeyond(slots, cells.head(target.cell), move.written) &&
     sameValue(toStorable(target.value), toStorable(copied.value));
   if (isTargetUnchanged) {
-    access.guard.withLastMemory(() => target.assign(source.value));
+    access.guard.withReplicationMemoryLimit(() => target.assign(source.value));
     return true;
   }
   // Both sides have changed. They can be combined only if the source was merely incremented: add its increase.
   const areNumbers = source.isNumber && (target.isNumber || target.value === undefined);
   if (!areNumbers || wasReplaced(access, cell, snapshot, copied.cell)) return false;
-  access.guard.withLastMemory(() => target.increment(difference(source.value, copied.value)));
+  access.guard.withReplicationMemoryLimit(() => target.increment(difference(source.value, copied.value)));
   return true;
 }
 
@@ -185,7 +185,7 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
     // the rounds have stopped shrinking because clients append too fast.
     const isLast = entries.length <= MAX_TRANSACTION_WRITES || entries.length >= previousCount;
     for (const [i, { at, value }] of entries.entries()) {
-      access.guard.withLastMemory(() => target.append(fromJson(toLazyJson(value)), { at }));
+      access.guard.withReplicationMemoryLimit(() => target.append(fromJson(toLazyJson(value)), { at }));
       if (isLast || i % ITEMS_PER_STEP !== 0) continue;
       yield;
       if (!areLogs()) return false;
@@ -204,7 +204,9 @@ function* addLaterSums(access: Access, { from, to, snapshot }: Move): Steps<bool
   for (const [start, n] of finish(bucketsOf(access, from)))
     if (n !== copied.get(start)) value.push([start, n - (copied.get(start) ?? 0)]);
   const target = dataTypeOf('window').open(access, to, {}) as Window;
-  access.guard.withLastMemory(() => windowFormat.write?.(target, { key: to, type: 'window', value }, access));
+  access.guard.withReplicationMemoryLimit(() =>
+    windowFormat.write?.(target, { key: to, type: 'window', value }, access),
+  );
   return true;
 }
 

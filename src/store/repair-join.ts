@@ -23,7 +23,7 @@ import { VersionVector } from '../crdt/version-vector.js';
 import type { Replica } from './replica.js';
 
 /** The causal context of a replica that has seen no writes. */
-export const NOTHING: VersionVector = new VersionVector();
+export const EMPTY_CONTEXT: VersionVector = new VersionVector();
 /** Results of a comparison between the local version of some content and the other one. */
 const KEEP_LOCAL = 0;
 const TAKE_OTHER = -1;
@@ -77,7 +77,7 @@ export class StateJoin {
    * Merges with empty causal contexts, so that an entry which one side lacks is copied instead of treated as removed.
    */
   #merge(head: number, otherSlots: Slots, otherHead: number): number {
-    return this.#type.merge(this.#slots, head, NOTHING, otherSlots, otherHead, NOTHING);
+    return this.#type.merge(this.#slots, head, EMPTY_CONTEXT, otherSlots, otherHead, EMPTY_CONTEXT);
   }
 
   /**
@@ -90,7 +90,7 @@ export class StateJoin {
     if (!this.#options.mayGuess || order >= 0) return this.#merge(head, this.#otherSlots, otherHead);
     // The other state must come first: set the local one aside, take over the other, and merge the local one into it.
     const temporary = new Slots(this.#slots.actors);
-    const copy = type.merge(temporary, NO_SLOT, NOTHING, this.#slots, head, NOTHING);
+    const copy = type.merge(temporary, NO_SLOT, EMPTY_CONTEXT, this.#slots, head, EMPTY_CONTEXT);
     return this.#merge(this.replace(head, otherHead), temporary, copy);
   }
 

@@ -30,7 +30,7 @@ import type { Crdt } from '../crdt/crdt.js';
 import { actorOfKind, isActorKind, NO_SLOT, Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { homeOf } from './cells.js';
-import { NOTHING, releaseContent, type RepairOptions, StateJoin } from './repair-join.js';
+import { EMPTY_CONTEXT, releaseContent, type RepairOptions, StateJoin } from './repair-join.js';
 import type { Replica } from './replica.js';
 
 /** Rule 1: deletes slots with dots beyond the version vector. */
@@ -112,7 +112,7 @@ function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): bo
   if (others.get(actor) === 0) return false;
   others.set(actor, 0);
   const temporary = new Slots(slots.actors);
-  const copy = type.merge(temporary, NO_SLOT, NOTHING, slots, head, NOTHING);
+  const copy = type.merge(temporary, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT);
   return !type.isGhost(temporary, type.forget(temporary, copy, others));
 }
 

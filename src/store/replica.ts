@@ -126,7 +126,7 @@ export class Replica {
   /** Counters to which nodes have concurrently given different scales (numbers of decimal places). */
   readonly scaleConflicts: ScaleConflicts = new ScaleConflicts();
   /** Tags of the application-defined types that have had keys here since the start (sync/membership/known-types.ts). */
-  readonly registeredTypes: number[] = [];
+  readonly usedCustomTypes: number[] = [];
   /**
    * The increments of client sessions with `exactlyOnce` are stored beside their counter, in a reserved map
    * (handles/session-sums.ts). Cell of such a map → sum of its entries.
@@ -194,7 +194,7 @@ export class Replica {
    */
   isActorOnDisk = false;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
-  checkMemory: () => void = () => undefined;
+  checkMemoryForFrame: () => void = () => undefined;
   /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */
   isMemoryFull: () => boolean = () => false;
   /** Whether the JavaScript heap is about to run out, which would end the process. May collect garbage. */
@@ -306,7 +306,7 @@ export class Replica {
   }
 
   /** The cell of the top-level key to which a cell belongs. For a key, that is the cell itself. */
-  keyOf(cell: number): number {
+  keyCellOf(cell: number): number {
     let key = cell;
     while (this.cells.isChild(key)) key = this.cells.parent(key);
     return key;
@@ -387,7 +387,7 @@ export class Replica {
   }
 
   #noteRegisteredType(tag: number): void {
-    if (!this.registeredTypes.includes(tag)) this.registeredTypes.push(tag);
+    if (!this.usedCustomTypes.includes(tag)) this.usedCustomTypes.push(tag);
   }
 
   /**

@@ -101,7 +101,7 @@ export class Store extends HandleSource {
     const type = this.type(key);
     if (type === undefined) {
       // Delete a cache key although it is absent: it may only have been evicted here, and still exist in other regions.
-      if (this.#access.replica.caches?.holds(key) === true) this.register(key).delete();
+      if (this.#access.replica.caches?.isCacheKey(key) === true) this.register(key).delete();
       // A refused operation on a bounded counter stores its bounds without making the key visible. Delete these bounds
       // too.
       if (this.#access.replica.cells.findKey(bounded.tag, key) !== NO_CELL) this.bounded(key).delete();

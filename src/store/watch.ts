@@ -83,7 +83,7 @@ export class Watch {
     // If there are fewer watched keys than changes, testing each watched key is cheaper, and may save the scan.
     if (this.#watchers.size < changes.countAfter(from) && !this.#mayHaveChanged(from)) return changedKeys;
     changes.scan(from, (cell, position) => {
-      const key = replica.keyOf(cell);
+      const key = replica.keyCellOf(cell);
       if (cells.hasFlag(key, WATCHED)) changedKeys.set(key, position);
     });
     return changedKeys;

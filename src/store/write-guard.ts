@@ -148,16 +148,16 @@ export class WriteGuard {
 
   /**
    * Runs writes under a higher memory limit: if the usual check refuses them, they are still accepted as long as
-   * `Replica.checkMemory` would accept the frames of other nodes.
+   * `Replica.checkMemoryForFrame` would accept the frames of other nodes.
    */
-  withLastMemory<T>(work: () => T): T {
+  withReplicationMemoryLimit<T>(work: () => T): T {
     const admit = this.#admitWrites;
     const admitAnyway = (): number => {
       try {
         return admit();
       } catch (refusal) {
         try {
-          this.#replica.checkMemory();
+          this.#replica.checkMemoryForFrame();
         } catch {
           // Throw the first error, which tells the client the memory in use and the remedy. The second is about frames.
           throw refusal;
@@ -183,7 +183,7 @@ export class WriteGuard {
   /**
    * Runs `work` without memory checks, so that it cannot be refused halfway. The caller checks the memory beforehand.
    */
-  withReservedMemory<T>(work: () => T): T {
+  withoutMemoryCheck<T>(work: () => T): T {
     const admitted = this.#admittedWrites;
     this.#admittedWrites = Number.POSITIVE_INFINITY;
     try {
@@ -199,7 +199,7 @@ export class WriteGuard {
    */
   withCheckedMemory<T>(work: () => T): T {
     this.checkMemory();
-    return this.withReservedMemory(work);
+    return this.withoutMemoryCheck(work);
   }
 
   // Changes of cells.

@@ -4,7 +4,7 @@ import type { Link } from './link.js';
 import type { Links } from './links.js';
 import type { Heartbeats } from './membership/heartbeats.js';
 import { unknownType } from './membership/known-types.js';
-import { isRemote, type Member } from './membership/member.js';
+import { isIndirectlyConnected, type Member } from './membership/member.js';
 import type { PeerProgress, Progress } from './replication/progress.js';
 import type { Receiver } from './replication/receiver.js';
 import type { Sender } from './replication/sender.js';
@@ -98,14 +98,14 @@ export function peerStatus(member: Member, parts: Parts, now: number): PeerStatu
 function stateOf(member: Member, link: Link | undefined, receiver: Receiver): PeerStatus['state'] {
   if (member.down) return 'down';
   if (link !== undefined) return receiver.isSynced(link) ? 'live' : 'syncing';
-  return isRemote(member) ? 'remote' : 'connecting';
+  return isIndirectlyConnected(member) ? 'remote' : 'connecting';
 }
 
 function statusWithoutLink(member: Member, now: number): LinkStatus {
   const { receivedAt, traffic } = member;
   return {
     ...traffic,
-    lagMs: isRemote(member) ? 0 : Math.max(0, now - receivedAt),
+    lagMs: isIndirectlyConnected(member) ? 0 : Math.max(0, now - receivedAt),
     rttMs: 0,
     clockAheadMs: 0,
     arriving: undefined,

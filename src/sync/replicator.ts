@@ -119,7 +119,7 @@ export class Replicator {
     // Callbacks through which the store, a lower layer, reaches replication.
     this.#clusterView = new MemberClusterView(replica, membership, this.barriers, settings.disk);
     replica.cluster = this.#clusterView;
-    replica.checkMemory = () => {
+    replica.checkMemoryForFrame = () => {
       if (!settings.memory.hasRoomFor(0)) throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
     };
     replica.onDrop.add((dropped) => {

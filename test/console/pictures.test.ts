@@ -18,16 +18,16 @@ describe('the positions of regions in the picture', () => {
 describe('a rate', () => {
   it('is the growth of a total during the last seconds', () => {
     const rates = new Rates();
-    expect(rates.of('sent', 100, 0)).toBeUndefined();
-    expect(rates.of('sent', 200, 1_000)).toBe(100);
-    expect(rates.of('sent', 200, 4_000)).toBe(0);
-    expect(rates.of('sent', 1_200, 5_000)).toBe(250);
+    expect(rates.addSample('sent', 100, 0)).toBeUndefined();
+    expect(rates.addSample('sent', 200, 1_000)).toBe(100);
+    expect(rates.addSample('sent', 200, 4_000)).toBe(0);
+    expect(rates.addSample('sent', 1_200, 5_000)).toBe(250);
   });
 
   it('starts again if the total has become smaller', () => {
     const rates = new Rates();
-    rates.of('sent', 1_000, 0);
-    expect(rates.of('sent', 10, 1_000)).toBeUndefined();
-    expect(rates.of('sent', 30, 2_000)).toBe(20);
+    rates.addSample('sent', 1_000, 0);
+    expect(rates.addSample('sent', 10, 1_000)).toBeUndefined();
+    expect(rates.addSample('sent', 30, 2_000)).toBe(20);
   });
 });

@@ -272,7 +272,7 @@ describe('a collection with a backing store', () => {
     const { us, eu, link } = await twoRegions(true);
     const saved = vi.spyOn(Records.prototype, 'saved');
     onTestFinished(() => saved.mockRestore());
-    const follow = (): Promise<unknown> => Promise.all([us, eu].map((node) => (node.objects as Objects).follow()));
+    const follow = (): Promise<unknown> => Promise.all([us, eu].map((node) => (node.objects as Objects).tick()));
     link.cut('silence');
     for (const node of [us, eu]) {
       node.store.collection('calls').set('a', { by: node === us ? 'us' : 'eu' });
@@ -351,7 +351,7 @@ describe('a collection with a backing store', () => {
     await expect(node.backing('jobs').save()).rejects.toMatchObject({ code: 'BAD_CONFIG' });
     node.store.collection('jobs', { backing: 'other' }).set('a', { n: 1 });
     await vi.waitFor(async () => {
-      await (node.objects as Objects).follow();
+      await (node.objects as Objects).tick();
       expect(node.status().problems.join()).toContain('start all nodes with --objects s3://other');
     });
     node.store.collection('jobs').configure({});
@@ -360,7 +360,7 @@ describe('a collection with a backing store', () => {
 
 describe('data that is older than its backing store', () => {
   it('in a backup replaces later objects only with new changes', async () => {
-    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    const follow = vi.spyOn(BackedCollections.prototype, 'queueUnsaved').mockResolvedValue();
     onTestFinished(() => follow.mockRestore());
     let node = await aBackedNode({ node: 'a' });
     let calls = node.store.collection('calls');
@@ -397,7 +397,7 @@ describe('data that is older than its backing store', () => {
   });
 
   it('does not include a deletion that the node has made before a restore', async () => {
-    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    const follow = vi.spyOn(BackedCollections.prototype, 'queueUnsaved').mockResolvedValue();
     onTestFinished(() => follow.mockRestore());
     const backup = await buffer((await aBackedNode()).backup());
     const node = await aBackedNode();
@@ -414,7 +414,7 @@ describe('data that is older than its backing store', () => {
   });
 
   it('does not include the data folder, whose last timestamp can precede an object that lacks its writes', async () => {
-    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    const follow = vi.spyOn(BackedCollections.prototype, 'queueUnsaved').mockResolvedValue();
     onTestFinished(() => follow.mockRestore());
     const data = await testFolder();
     const first = await aBackedNode({ node: 'a', data });

@@ -623,7 +623,7 @@ it.each(['close', 'leave'] as const)('a %s looks for no further work during its 
   const [, runBackgroundWork] = after.mock.calls.find(([ms, { name }]) => ms === 1000 && name === 'run')!;
   await aNode({ node: 'b', join: [urlOf(node)] });
   await allServe(node);
-  const followed = vi.spyOn(node.objects as Objects, 'follow');
+  const followed = vi.spyOn(node.objects as Objects, 'tick');
   runBackgroundWork();
   expect(followed).toHaveBeenCalled();
   const wait = vi.spyOn(Departure.prototype, 'finishUploads').mockImplementationOnce(() => {
@@ -650,11 +650,11 @@ describe.each(['close', 'leave'] as const)('during a %s, documents are saved', (
     await put(node, 'a', bytesOf(10));
     const ended = node[command]();
     await vi.waitUntil(() => node.stoppingReason?.startsWith('writing'));
-    vi.spyOn(other.objects as Objects, 'follow').mockResolvedValue();
+    vi.spyOn(other.objects as Objects, 'tick').mockResolvedValue();
     const calls = other.store.collection('calls', { backing: 'box' });
     for (const key of KEYS) calls.set(key, { open: true });
     await follow(node, other);
-    const followed = vi.spyOn(node.objects as Objects, 'follow');
+    const followed = vi.spyOn(node.objects as Objects, 'tick');
     runBackgroundWork();
     expect(followed).toHaveBeenCalled();
     isSlow = false;

@@ -16,14 +16,14 @@ async function aNodeAt(folder: string, options: NodeOptions = {}): Promise<Merga
 }
 
 function follow(node: MerganserNode): Promise<void> {
-  return (node.objects as Objects).follow();
+  return (node.objects as Objects).tick();
 }
 
 it.each(['saved', 'written again'])('a node without a cache keeps the object of a value %s in it', async (how) => {
   const folder = await testFolder();
   const first = await aNodeAt(folder, { node: 'a', cache: ['calls:'] });
   const caches = engineOf(first.store).replica.caches!;
-  const holds = vi.spyOn(caches, 'holds').mockReturnValue(how === 'saved');
+  const holds = vi.spyOn(caches, 'isCacheKey').mockReturnValue(how === 'saved');
   first.store.register('calls:a').set(1);
   await first.backing('calls').save();
   holds.mockRestore();

@@ -31,7 +31,7 @@ function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Dri
       wall: () => 1_700_000_000_000,
     }),
     journal: undefined,
-    members: undefined,
+    memberFile: undefined,
     flushMs: 0,
     transport: { send: () => {}, close: () => {} },
     onEvent: () => {},

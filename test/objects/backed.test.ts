@@ -707,9 +707,9 @@ describe('a document in a backing store', () => {
     proxy.head = (_, { method }) => (method === 'PUT' ? new Promise(() => undefined) : undefined);
     // More than a bucket takes at once.
     for (let n = 0; n < 1020; n++) calls.set(`other${n}`, { n });
-    await objects.follow();
+    await objects.tick();
     store.expire('calls:a', 3_600_000);
-    await objects.follow();
+    await objects.tick();
     ahead = 7_200_000;
     await vi.waitFor(() => expect(calls.get('a')).toBeUndefined());
     expect(await objects.collections.fresh('calls', 'a')).toEqual({ n: 1 });

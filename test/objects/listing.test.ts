@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { listKeys } from '../../src/objects/backing/kit.js';
-import { compareStrings } from '../../src/base/text-order.js';
+import { compareUtf8 } from '../../src/base/text-order.js';
 import { listNames } from '../../src/objects/listing.js';
 import { objectStore } from './an-object-store.js';
 
@@ -18,7 +18,7 @@ it.each(['', '/'])('others are served while a long page with the delimiter "%s" 
 
 it('names have the order of their bytes in UTF-8', () => {
   const names = ['', 'a', 'ab', 'é', '\ud7ff', '\ue000', '\uffff', '😀', '😀a', '😁', '\u{10ffff}'];
-  expect(names.toReversed().toSorted(compareStrings)).toEqual(names);
+  expect(names.toReversed().toSorted(compareUtf8)).toEqual(names);
 });
 
 it.each(['', '/'])(

@@ -41,7 +41,7 @@ describe('a node that merges a large frame', () => {
     expect(keys).toEqual([]);
     engine.replica.finishMerging();
     // The search for garbage relies on the reports of the records that it has missed.
-    await records.eachBlobAndReport(() => undefined);
+    await records.eachBlobThenAwaitWatcher(() => undefined);
     expect(new Set(keys).size).toBe(10);
   });
 
@@ -93,7 +93,7 @@ it('the changed records wait in small sets, and each is reported', async () => {
   onTestFinished(() => adding.mockRestore());
   for (let n = 0; n < 5000; n++) records.tombstone('box', `${n}`).set(1);
   adding.mockRestore();
-  await records.eachBlobAndReport(() => undefined);
+  await records.eachBlobThenAwaitWatcher(() => undefined);
   expect(largest).toBeLessThanOrEqual(4096);
   expect(new Set(keys).size).toBe(5000);
 });
@@ -103,7 +103,7 @@ it('a record that changes many times waits for one report', async () => {
   const [records, keys] = watched(engine);
   for (let round = 0; round < 2; round++) {
     for (let n = 0; n < 10_000; n++) records.tombstone('box', `${n % 5000}`).set(n);
-    await records.eachBlobAndReport(() => undefined);
+    await records.eachBlobThenAwaitWatcher(() => undefined);
     expect(keys.splice(0)).toHaveLength(5000);
   }
 });
@@ -116,7 +116,7 @@ it('a node that stops reads its blobs without waiting for a backlog of reports',
   for (let n = 0; n < 100; n++) records.tombstone('box', `${n}`).set(1);
   await records.eachBlob(() => undefined);
   expect(report.mock.calls.length).toBeLessThan(100);
-  await records.eachBlobAndReport(() => undefined);
+  await records.eachBlobThenAwaitWatcher(() => undefined);
   expect(report).toHaveBeenCalledTimes(100);
 });
 

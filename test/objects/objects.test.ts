@@ -168,7 +168,7 @@ describe('slow uploads', () => {
     await vi.waitUntil(() => objects.status.bytesInMemory === room);
     const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 30_000);
     onTestFinished(() => clock.mockRestore());
-    await objects.follow();
+    await objects.tick();
     await put(objects, 'a', Buffer.alloc(3 * SLICE_BYTES));
     large.end();
     small.end();

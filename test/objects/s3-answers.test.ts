@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Serv
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { describeFailure, UnreadableObjectError } from '../../src/objects/backing/failure.js';
+import { toBackingError, UnreadableObjectError } from '../../src/objects/backing/failure.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
 import { etagOfParts } from '../../src/objects/etag.js';
 import { inChunks, md5, never } from './an-object-store.js';
@@ -174,7 +174,7 @@ describe('a backing store in S3', () => {
   it('is reported with the status of its failure', async () => {
     const server = await aServer();
     server.answers = [answerWith(507, {})];
-    expect(await server.store.info('a', never).catch(describeFailure)).toMatchObject({
+    expect(await server.store.info('a', never).catch(toBackingError)).toMatchObject({
       message: expect.stringContaining('HTTP status 507'),
     });
   });

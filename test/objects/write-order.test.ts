@@ -214,7 +214,7 @@ describe('an old change', () => {
       noOthers.mockRestore();
       for (const deliver of deliveries) deliver();
       await vi.waitFor(async () => {
-        for (const node of [us, eu]) await (node.objects as Objects).follow();
+        for (const node of [us, eu]) await (node.objects as Objects).tick();
         expect(await textIn(store)).toBeUndefined();
         for (const node of [us, eu]) expect(await node.objects.open('box', 'k')).toBeUndefined();
       });
@@ -233,12 +233,12 @@ describe('the tombstone of a deletion', () => {
     await change(objects, 'old');
     await change(objects, undefined);
     const tombstones = (): Promise<string[]> => new Records(engine).tombstoneKeys('box');
-    for (let round = 0; round < 3; round++) await objects.follow();
+    for (let round = 0; round < 3; round++) await objects.tick();
     expect(await tombstones()).toEqual(['k']);
     const deliver = (): Promise<void> =>
       vi.waitFor(async () => {
         isDelivered = true;
-        await objects.follow();
+        await objects.tick();
         expect(await tombstones()).toEqual([]);
       });
     return [objects, deliver];

@@ -71,7 +71,7 @@ describe('a saved document that ends while the clock is an hour ahead', () => {
     const { clock, store, backing, objects, pass } = await aBackedNode();
     const calls = store.collection('calls', { backing: 'box' });
     const follow = async (): Promise<void> => {
-      await objects.follow();
+      await objects.tick();
       await vi.waitUntil(() => objects.status.uploads['box']?.waiting === 0, { interval: 1, timeout: 60_000 });
     };
     calls.set('deleted', { n: 1 }, { ttl: 30 * MINUTE });

@@ -504,7 +504,7 @@ it('a first expiry is accepted while memory is full, until there is no room at a
   for (const key of ['first', 'second']) db.increment(key);
   db.admitWrites = refuse;
   db.expire('first', HOUR);
-  db.replica.checkMemory = refuse;
+  db.replica.checkMemoryForFrame = refuse;
   expect(() => db.expire('second', HOUR)).toThrow('full');
   expect(() => db.counter('second').increment(1, { ttl: HOUR })).toThrow('full');
   db.expire('first', MINUTE);
@@ -519,7 +519,7 @@ describe('a node without any room', () => {
       if (left-- > 0) return 0;
       throw new MerganserError('OUT_OF_MEMORY', 'delete data');
     };
-    db.replica.checkMemory = () => {
+    db.replica.checkMemoryForFrame = () => {
       throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
     };
   }

@@ -22,7 +22,7 @@ function storeWithRoom(freeBytes: number): Engine {
   const db = store();
   for (let i = 0; i < ELEMENTS; i++) db.set('large').add(`${i}`.padEnd(4000));
   db.increment('small');
-  db.replica.snapshotCopies.harmlessBytes = MB;
+  db.replica.snapshotCopies.guaranteedBytes = MB;
   db.replica.snapshotCopies.missingBytes = (bytes) => Math.max(0, bytes - freeBytes);
   return db;
 }

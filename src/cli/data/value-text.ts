@@ -15,11 +15,11 @@ const CONTROL = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 /** The lines for a value, with a line break at the end. */
 export function valueText(value: unknown, isTerminal: boolean): string {
   const text = linesOf(value);
-  return isTerminal ? printable(text) : text;
+  return isTerminal ? escapeControls(text) : text;
 }
 
 /** Escapes control characters as JSON does. Those that JSON leaves as they are, from U+007F on, become U+FFFD. */
-export function printable(text: string): string {
+export function escapeControls(text: string): string {
   return text.replaceAll(CONTROL, (character) =>
     JSON.stringify(character)
       .slice(1, -1)

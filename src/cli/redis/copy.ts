@@ -12,7 +12,7 @@ import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '
 import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
 import { NoAnswer, timeoutMs } from '../silence.js';
 import { withoutSecrets } from '../without-secrets.js';
-import { isRefusal, KeyCopier, SETTING } from './key-copier.js';
+import { isRefusal, KeyCopier, NOTIFY_SETTING } from './key-copier.js';
 
 export interface RedisFlags {
   /** The address of the Merganser node. */
@@ -147,7 +147,7 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
     const unrestoredSetting = await copier.close();
     if (unrestoredSetting !== undefined)
       process.stderr.write(
-        `the source may still send notifications; end that with CONFIG SET ${SETTING} "${unrestoredSetting}"\n`,
+        `the source may still send notifications; end that with CONFIG SET ${NOTIFY_SETTING} "${unrestoredSetting}"\n`,
       );
     removeHandlers();
     source.disconnect();

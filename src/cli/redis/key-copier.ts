@@ -18,7 +18,7 @@ const KEYS_PER_BATCH = 100;
 /** The first byte of a DUMP names its type. These are the three versions of the type stream. */
 const STREAM_TYPE_BYTES: ReadonlySet<number | undefined> = new Set([15, 19, 21]);
 /** The Redis configuration parameter that enables keyspace notifications. */
-export const SETTING = 'notify-keyspace-events';
+export const NOTIFY_SETTING = 'notify-keyspace-events';
 /** The channel of a notification: the number of the database, followed by the key. */
 const CHANNEL = /^__keyspace@(\d+)__:/;
 /** Events that need no copy: the key expires at the target by itself, and a read of a missing key changes nothing. */
@@ -61,7 +61,7 @@ export class KeyCopier {
   #database = 0;
   /** Wakes `follow`, which waits for the next change. */
   #notifyChange: (() => void) | undefined;
-  /** The value of `SETTING` at the source before `watch`. `close` restores it. */
+  /** The value of `NOTIFY_SETTING` at the source before `watch`. `close` restores it. */
   #previousSetting: string | undefined;
   /** Whether the connection broke, so that changes may have been missed. */
   #hasMissedChanges = false;
@@ -95,9 +95,9 @@ export class KeyCopier {
 
   /** Begins to note changed keys. Errors: `ReplyError` if the source refuses to send notifications. */
   async watch(): Promise<void> {
-    const [, setting = ''] = await this.#source.config('GET', SETTING);
+    const [, setting = ''] = await this.#source.config('GET', NOTIFY_SETTING);
     // Adds K (keyspace notifications) and A (for all types of commands) to the present flags.
-    await this.#source.config('SET', SETTING, `KA${setting.replaceAll(/[KA]/g, '')}`);
+    await this.#source.config('SET', NOTIFY_SETTING, `KA${setting.replaceAll(/[KA]/g, '')}`);
     this.#previousSetting = setting;
     await this.#subscriber.connect();
     await this.#subscriber.psubscribe('__keyspace@*__:*');
@@ -192,14 +192,14 @@ export class KeyCopier {
   }
 
   /**
-   * Ends the subscription, and restores `SETTING` at the source. If that fails or times out, returns the original
+   * Ends the subscription, and restores `NOTIFY_SETTING` at the source. If that fails or times out, returns the original
    * value, so that the operator can restore it by hand. Otherwise returns undefined.
    */
   async close(): Promise<string | undefined> {
     this.#subscriber.disconnect();
     const setting = this.#previousSetting;
     if (setting === undefined || this.#source.status !== 'ready') return setting;
-    const restored = this.#source.config('SET', SETTING, setting).then(() => undefined);
+    const restored = this.#source.config('SET', NOTIFY_SETTING, setting).then(() => undefined);
     return Promise.race([restored.catch(() => setting), pause(CLOSE_MS, setting, { ref: false })]);
   }
 

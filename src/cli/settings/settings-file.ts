@@ -64,7 +64,7 @@ function controllingUser(name: string, read: Stats): number {
 }
 
 /** Reads a file with restricted access, such as a secret. Errors: BAD_CONFIG, with advice if permission is denied. */
-export function readPrivateFile(name: string): string {
+export function readTextFile(name: string): string {
   return readOwnedFile(name).text;
 }
 

@@ -15,7 +15,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import { channelId } from './channel.js';
-import { type ClusterSecret, isEqual } from './secret.js';
+import { type ClusterSecret, constantTimeEqual } from './secret.js';
 
 /** The scheme in the `Authorization` header. */
 const PROOF_SCHEME = 'Merganser';
@@ -120,7 +120,7 @@ export class AdministratorProofs {
 /** Checks the body against BODY_DIGEST in a header that `accept` has verified. Errors: NOT_AUTHENTICATED. */
 export function checkProvenBody(authorization: string, body: string | Uint8Array): void {
   const [, , , , digest = ''] = words(authorization);
-  if (!isEqual(digest, digestOf(body))) throw refusal('another program has changed the body of this request');
+  if (!constantTimeEqual(digest, digestOf(body))) throw refusal('another program has changed the body of this request');
 }
 
 /** Returns the first of this node's secret fingerprints that also appears in the request's `Authorization` header. */

@@ -23,7 +23,7 @@ import {
   randomBytes,
 } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
-import { isEqual } from './secret.js';
+import { constantTimeEqual } from './secret.js';
 
 /** The prefix lets secret scanners find leaked codes. */
 const PREFIX = 'mgi_';
@@ -79,7 +79,7 @@ export class Invitations {
     const [fingerprint = '', theirKey = '', proof = ''] = request.split('.');
     const invitation = this.#open.get(fingerprint);
     const isValid = invitation !== undefined && invitation.until > this.#now() && invitation.isValid();
-    if (!isValid || !isEqual(proof, proofOf(invitation.key, theirKey))) {
+    if (!isValid || !constantTimeEqual(proof, proofOf(invitation.key, theirKey))) {
       const message = 'the invitation is unknown, expired or used; merganser invite prints another one';
       throw new MerganserError('BAD_INVITATION', message);
     }

@@ -2,7 +2,7 @@
  * The permissions of a client: to read, write or delete keys, each for certain keys or prefixes. Example:
  * `read,write:cart/*`. Rules only grant, so their order does not matter, and everything without a rule is refused.
  */
-import { checkName } from '../../base/element.js';
+import { checkWellFormed } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { Effect } from '../../protocol/methods.js';
 
@@ -81,7 +81,7 @@ export class Permissions {
 
 /** Validates the syntax of rules. Errors: BAD_ARGUMENT. */
 export function checkRules(rules: readonly string[]): void {
-  for (const rule of rules.filter(concernsKeys)) parseRule(checkName('a permission', rule));
+  for (const rule of rules.filter(concernsKeys)) parseRule(checkWellFormed('a permission', rule));
 }
 
 /** Permissions of a client that has not authenticated yet. */

@@ -99,7 +99,7 @@ export class ClusterSecret {
   /** Whether a proof was made with the secret that has this fingerprint. Takes the same time for all wrong proofs. */
   isProof(proof: string, purpose: Purpose, parts: readonly string[], fingerprint: string): boolean {
     const secret = this.#secrets.find((one) => one.fingerprint === fingerprint);
-    return secret !== undefined && isEqual(proof, sign(secret.key, [purpose, ...parts]));
+    return secret !== undefined && constantTimeEqual(proof, sign(secret.key, [purpose, ...parts]));
   }
 }
 
@@ -109,7 +109,7 @@ export function newSecret(): string {
 }
 
 /** Compares strings in constant time, to prevent timing attacks. */
-export function isEqual(given: string, expected: string): boolean {
+export function constantTimeEqual(given: string, expected: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(expected)];
   return a.length === b.length && timingSafeEqual(a, b);
 }

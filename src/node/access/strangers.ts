@@ -67,7 +67,7 @@ export function noteCredentialsEnd(connection: Connection): void {
 }
 
 /** The number of strangers from the network of a stranger; 0 if the connection is no stranger. */
-export function crowdOf(connection: Connection): number {
+export function crowdSizeOf(connection: Connection): number {
   return strangerSockets.get(connection._parent ?? connection)?.crowd.size ?? 0;
 }
 

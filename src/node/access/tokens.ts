@@ -27,7 +27,7 @@ import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { checkName } from '../config.js';
 import { checkRules, Permissions } from './permissions.js';
-import { type ClusterSecret, isEqual } from './secret.js';
+import { type ClusterSecret, constantTimeEqual } from './secret.js';
 
 /** A token's record is stored in a register under a reserved (hidden) key: this prefix plus the token's name. */
 const KEY_PREFIX = 'token/';
@@ -201,7 +201,7 @@ export class Tokens {
   valid(name: string, hash: string): ValidToken | undefined {
     const records = this.#effectiveVersions(name);
     for (const record of records) {
-      const text = record.secrets.find((one) => isEqual(one.hash, hash));
+      const text = record.secrets.find((one) => constantTimeEqual(one.hash, hash));
       if (text === undefined || !this.#isSigned(name, record, text)) continue;
       const until = endOf(text, records);
       if (until !== undefined && until <= this.now()) return undefined;

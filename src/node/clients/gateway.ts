@@ -7,7 +7,7 @@
  *   the client leaves            `closeSession` after its goodbye; `loseSession` if the connection just ends
  *   the driver finishes a step   `step`: answers the writes that became durable, and pushes changed values
  *   every PROBE_MS               `#probeClients`: disconnects silent clients
- *   all peers refuse the node    `suspend`, and `resume` if one accepts it again
+ *   all peers refuse the node    `refuseClients`, and `resume` if one accepts it again
  *   the node stops               `stopExecuting`, `stop`, `waitForClients`
  *
  * Invariants: sessions are accepted only after the node is ready, because only then does the store have their exact
@@ -92,7 +92,7 @@ export class Gateway implements ConnectionGateway {
   });
   #stopProbing: () => void;
   #isStopping = false;
-  /** True between `suspend` and `resume`, while all peers refuse this node. */
+  /** True between `refuseClients` and `resume`, while all peers refuse this node. */
   #isRefusedByPeers = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
@@ -204,7 +204,7 @@ export class Gateway implements ConnectionGateway {
     if (error !== undefined) throw error;
     // `isCurrent`: this process was the last one to serve the session.
     const { session, isCurrent } = this.sessions.find(hello.session, hello.acked, hello.lastProcess);
-    session.checkOwner(owner);
+    session.bindOwner(owner);
     session.checkOpen();
     // Throws if the node closed the previous connection without being able to deliver the reason.
     session.reportCloseReason();
@@ -293,7 +293,7 @@ export class Gateway implements ConnectionGateway {
   }
 
   /** Disconnects every client, and refuses new ones until `resume`. Their sessions end as after any lost connection. */
-  suspend(): void {
+  refuseClients(): void {
     this.#isRefusedByPeers = true;
     for (const connection of this.#connections) connection.fail(this.refusal as MerganserError);
     this.rooms.disconnectEditors('NOT_READY');

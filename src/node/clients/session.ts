@@ -135,7 +135,7 @@ export class ClientSession {
   }
 
   /** The first call binds the session to an access token. Later calls refuse any other token. Errors: NOT_ALLOWED. */
-  checkOwner(tokenName: string): void {
+  bindOwner(tokenName: string): void {
     if (this.#owner !== '' && this.#owner !== tokenName)
       throw new MerganserError('NOT_ALLOWED', 'this session belongs to another access token');
     this.#owner = tokenName;

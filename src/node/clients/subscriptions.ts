@@ -8,7 +8,7 @@
 import { MerganserError } from '../../base/error.js';
 import { MAX_SUBSCRIPTIONS } from '../../base/limits.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
-import { bytesOf, type Pieces } from '../../protocol/pieces.js';
+import { totalLength, type Pieces } from '../../protocol/pieces.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Cleanup } from './cleanup-queue.js';
 import type { Target } from './target.js';
@@ -126,7 +126,7 @@ export class Subscriptions {
     subscription.sentVersion = version;
     const bytesBefore = subscription.bytes;
     // Subscribers of one topic share its memory.
-    const shared = topic.bytes + (value instanceof MerganserError ? 0 : bytesOf(value));
+    const shared = topic.bytes + (value instanceof MerganserError ? 0 : totalLength(value));
     subscription.bytes = SUBSCRIPTION_BYTES + shared / topic.size;
     this.#topics.cleanups.free(subscription.bytes - bytesBefore);
     if (value instanceof MerganserError) this.#answers.subscriptionInterrupted(id, value.code, value.message);

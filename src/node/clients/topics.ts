@@ -19,7 +19,7 @@ import { MerganserError } from '../../base/error.js';
 import { days, type Span } from '../../store/calendar.js';
 import type { Follower } from '../../store/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
-import { bytesOf, type Pieces } from '../../protocol/pieces.js';
+import { totalLength, type Pieces } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Op } from '../../protocol/methods.js';
 import { encodeOperands } from '../../protocol/operation-codec.js';
@@ -152,7 +152,7 @@ export class Topic {
   /** The length of the last value, or of the one that is being encoded if that is longer. */
   get valueBytes(): number {
     const last = this.#lastAnswer;
-    const lastBytes = last === undefined || last instanceof MerganserError ? 0 : bytesOf(last);
+    const lastBytes = last === undefined || last instanceof MerganserError ? 0 : totalLength(last);
     return Math.max(lastBytes, this.#encoder?.size ?? 0);
   }
 

@@ -36,7 +36,7 @@ import type { Credentials } from '../access/credentials.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Strangers } from '../access/strangers.js';
 import { RefusalLog } from './refusal-log.js';
-import type { S3Sender } from '../s3/s3-requests.js';
+import type { S3RequestContext } from '../s3/s3-requests.js';
 import { isSigned } from '../s3/is-signed.js';
 import { closeWhenIdle, createHttpServer, endWith, refuse } from './server.js';
 import { answerSlice, isSliceRequest } from './slice-requests.js';
@@ -70,7 +70,7 @@ export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   /** Counts the memory of a TLS handshake in the same way. */
   handshake(socket: Socket): () => void;
   /** Answers a request of an S3 client. */
-  readonly s3: (request: IncomingMessage, response: ServerResponse, sender: S3Sender) => void;
+  readonly s3: (request: IncomingMessage, response: ServerResponse, sender: S3RequestContext) => void;
   /** Serves a Redis client. Nothing was read from its connection yet. */
   redis(socket: Socket): void;
   /** Logs the refusal of a host name, origin or connection. The listener filters out repetitions. */

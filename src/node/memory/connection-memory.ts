@@ -15,7 +15,7 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
-import { crowdOf } from '../access/strangers.js';
+import { crowdSizeOf } from '../access/strangers.js';
 import { dropLongMessage } from '../http/websocket-pieces.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemoryStatus, Purpose } from '../status.js';
@@ -96,7 +96,7 @@ export class ConnectionMemory {
   readonly #consumers = new Map<Consumer, number>();
   /** The consumer of each HTTP connection. */
   readonly #httpConsumers = new WeakMap<Socket, Consumer>();
-  /** By HTTP connection: measures its current event stream or waiting request (`countStream`). */
+  /** By HTTP connection: measures its current event stream or waiting request (`chargeConnection`). */
   readonly #streamBytes = new WeakMap<Socket, () => number>();
   /** The sum of the sizes in `#consumers`. */
   #totalBytes = 0;
@@ -236,7 +236,7 @@ export class ConnectionMemory {
   }
 
   /** Charges an HTTP connection for its event stream or waiting request, until the returned function is called. */
-  countStream(socket: Socket, usedBytes: () => number): () => void {
+  chargeConnection(socket: Socket, usedBytes: () => number): () => void {
     this.#streamBytes.set(socket, usedBytes);
     const consumer = this.#httpConsumers.get(socket);
     if (consumer !== undefined && usedBytes() > LARGE_STREAM_BYTES) this.noteGrowth(consumer);
@@ -395,7 +395,8 @@ export class ConnectionMemory {
 /** Returns the consumers with their sizes, in the order in which they are released. */
 function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): [Consumer, number][] {
   // For a stranger, the number of strangers from the same network; 0 for all other consumers.
-  const crowd = ([{ connection }]: [Consumer, number]): number => (connection === undefined ? 0 : crowdOf(connection));
+  const crowd = ([{ connection }]: [Consumer, number]): number =>
+    connection === undefined ? 0 : crowdSizeOf(connection);
   const rank = ([consumer]: [Consumer, number]): number => consumer.rank?.() ?? 0;
   // The basic order is largest first. The positions that ranked consumers have in it are refilled in order of rank.
   const sorted = [...consumers].sort(([, a], [, b]) => b - a);

@@ -106,7 +106,7 @@ export class MemoryControl {
     if (!this.limit.isFull) return;
     // The node is full, so take memory back from snapshots. Limit their before-images (the earlier states of changed
     // data) to the amount that is always allowed, and give up copies of keys that may keep deleted data alive.
-    beforeImages.limitKeptBytes(snapshotCopies.harmlessBytes);
+    beforeImages.limitKeptBytes(snapshotCopies.guaranteedBytes);
     snapshotCopies.shrink();
   }
 
@@ -166,7 +166,7 @@ export class MemoryControl {
   /** Open snapshots use memory for the earlier states of changed data, and for copies of the keys that they read. */
   #limitSnapshots(maxBytes: number): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    snapshotCopies.harmlessBytes = leastSnapshotBudget(maxBytes);
+    snapshotCopies.guaranteedBytes = leastSnapshotBudget(maxBytes);
     snapshotCopies.missingBytes = (bytes) => this.limit.missingBytes(bytes);
     snapshotCopies.missingBytesWithGarbage = (bytes) => this.limit.missingBytesWithGarbage(bytes);
     // Log the reason here, because an export that is already streaming cannot report it to its client.

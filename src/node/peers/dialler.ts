@@ -17,7 +17,7 @@
  */
 import type { WebSocket } from 'ws';
 import type { NodeLog } from '../log.js';
-import { type DialFailure, isRedundant, LASTING_MS, type SeedStatus } from '../status.js';
+import { type DialFailure, isRedundant, REPORT_DIAL_FAILURE_AFTER_MS, type SeedStatus } from '../status.js';
 import type { Timers } from '../timers.js';
 import { DialAttempt, type DialCredentials } from './dial-attempt.js';
 import { DialTarget } from './dial-target.js';
@@ -168,10 +168,10 @@ export class Dialler {
     this.#dialAfter(target, this.#pauseMs(target));
   }
 
-  /** Warns once when attempts have failed for LASTING_MS. All other failures are debug messages. */
+  /** Warns once when attempts have failed for REPORT_DIAL_FAILURE_AFTER_MS. All other failures are debug messages. */
   #logFailure(target: DialTarget): void {
     const { url, failures, trouble, failingSince } = target;
-    const isLasting = failingSince !== undefined && performance.now() - failingSince > LASTING_MS;
+    const isLasting = failingSince !== undefined && performance.now() - failingSince > REPORT_DIAL_FAILURE_AFTER_MS;
     if (isLasting && !target.isLogged) {
       target.isLogged = true;
       this.#options.log.warn({ url, trouble }, 'cannot connect to another node');

@@ -10,7 +10,7 @@ import type { EvictionOrders } from '../../sync/membership/evictions.js';
 import type { IncarnationId, ProcessId } from '../../sync/membership/member-table.js';
 import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
-import { type ClusterSecret, isEqual } from '../access/secret.js';
+import { type ClusterSecret, constantTimeEqual } from '../access/secret.js';
 import { httpUrlAt } from '../config.js';
 import { requestNode } from '../http/node-request.js';
 
@@ -107,7 +107,7 @@ function hasProof({ headers }: Response, parts: readonly string[], secret: Clust
   const proofs = (headers.get(PROOF_HEADER) ?? '').split(' ');
   return secret.fingerprints.some((one) => {
     const expected = secret.prove('eviction orders', parts, one);
-    return proofs.some((proof) => isEqual(proof, expected));
+    return proofs.some((proof) => constantTimeEqual(proof, expected));
   });
 }
 

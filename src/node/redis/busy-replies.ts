@@ -19,7 +19,7 @@ export function answerWhileBusy(context: Context, request: Request): void {
     client.endTransaction();
     reply.error(`EXECABORT Transaction discarded because of: ${BUSY}`);
   } else {
-    if (isInTransaction) client.cancelTransaction();
+    if (isInTransaction) client.markTransactionFailed();
     reply.error(BUSY);
   }
 }

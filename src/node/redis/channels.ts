@@ -87,7 +87,7 @@ export class Channels {
   }
 
   /** Returns the subscribers of each channel or pattern. First completes the removal of those that have left. */
-  *names(kind: SubscriptionKind): Steps<ReadonlyMap<string, ReadonlySet<Client>>> {
+  *subscribersByName(kind: SubscriptionKind): Steps<ReadonlyMap<string, ReadonlySet<Client>>> {
     yield* this.#cleanups.drain();
     return this.#subscribers[kind];
   }
@@ -170,7 +170,7 @@ export class Channels {
   notify(channel: string, content: Uint8Array, reach: 'all nodes' | 'this node'): void {
     const message: Message = ['channel', channel, storedValueOf(content)];
     try {
-      if (reach === 'all nodes') this.#store.withLastMemory(() => this.outbox.send(message));
+      if (reach === 'all nodes') this.#store.withReplicationMemoryLimit(() => this.outbox.send(message));
     } catch (error) {
       // The store refuses writes, so only the subscribers at this node receive the message.
       if (!(error instanceof MerganserError)) throw error;

@@ -184,7 +184,7 @@ export class Client {
   }
 
   /** Makes EXEC refuse the transaction. */
-  cancelTransaction(): void {
+  markTransactionFailed(): void {
     this.queue = [];
     this.queuedBytes = 0;
     this.hasQueueFailed = true;

@@ -43,7 +43,7 @@ import { isAwaitedByLargeReader } from './large-reads.js';
 import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
-import { mayWriteHeldKey } from './request-keys.js';
+import { mustWaitForHold } from './request-keys.js';
 import { RequestReader } from './request-reader.js';
 import type { Server } from './server.js';
 import type { Strings } from './strings.js';
@@ -506,7 +506,7 @@ export class RedisConnection implements ClientConnection {
    * connection continues when the hold ends. Returns whether it has paused.
    */
   #pauseForHeldKey(): boolean {
-    if (!mayWriteHeldKey(this.#context, this.#reader.request)) return false;
+    if (!mustWaitForHold(this.#context, this.#reader.request)) return false;
     this.#isPaused = true;
     this.#socket.pause();
     this.#afterHold(() => this.#unpause());
@@ -567,7 +567,7 @@ export class RedisConnection implements ClientConnection {
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#unblock !== unblock || this.#socket.destroyed) return false;
-      if (giveUp === undefined && mayWriteHeldKey(this.#context, this.#reader.request)) {
+      if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;
       }

@@ -14,7 +14,7 @@ import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
 import type { Move } from '../../store/moved-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import type { Context } from './command.js';
-import { checkRoom, mayRefuse } from './large-reads.js';
+import { checkFreeMemory, isRefusalHarmless } from './large-reads.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
@@ -121,7 +121,7 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
   const { store } = context;
   // The node closes snapshots when memory is short. Pinning prevents that where a failure would leave work half done,
   // as in a transaction.
-  const isPinned = !mayRefuse(context);
+  const isPinned = !isRefusalHarmless(context);
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
@@ -134,7 +134,7 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
   for (const step of fill()) {
     // The size of a pinned copy is unknown. Treat any copy that takes several steps as large, and check the free
     // memory.
-    if (isPinned) checkRoom(context, Number.POSITIVE_INFINITY);
+    if (isPinned) checkFreeMemory(context, Number.POSITIVE_INFINITY);
     yield step;
   }
   return copy as Access;

@@ -70,7 +70,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     reply.truncate(before);
     if (named !== undefined) auditCommand(context, named, error);
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
-    if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.cancelTransaction();
+    if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.markTransactionFailed();
     replyError(context, error);
     return undefined;
   }

@@ -2,7 +2,7 @@
  * Keeps commands, transactions and scripts from losing data while memory is full. A full node refuses writes, but still
  * accepts removals. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
  *
- * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withLastMemory` lets local
+ * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withReplicationMemoryLimit` lets local
  * writes use that headroom, so that work that has begun can complete.
  *
  * - A command that adds several items, such as `RPUSH list a b c`, is checked before its first item. If it takes
@@ -68,7 +68,7 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
   let { dot } = store;
   try {
     for (;;) {
-      const step = store.withLastMemory(() => steps.next());
+      const step = store.withReplicationMemoryLimit(() => steps.next());
       if (step.done === true) return;
       hasWritten ||= store.dot !== dot;
       yield step.value;
@@ -88,7 +88,7 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
  * Runs steps that restore data which a failed command has overwritten. Skips the memory check: the data fitted before.
  */
 export function restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
-  return wrapEachStep(steps, (step) => store.withReservedMemory(step));
+  return wrapEachStep(steps, (step) => store.withoutMemoryCheck(step));
 }
 
 /**
@@ -157,7 +157,7 @@ export class ScriptWrites {
 
   /** @param name of the command that `execute` runs, in lower case */
   run(name: string, execute: () => void): void {
-    if (this.#hasRemoved) return this.#store.withLastMemory(execute);
+    if (this.#hasRemoved) return this.#store.withReplicationMemoryLimit(execute);
     const lastWrite = this.#store.dot;
     execute();
     this.#hasRemoved = this.#store.dot !== lastWrite && REMOVALS.has(name);

@@ -3,7 +3,7 @@
  *
  * Example: RENAME copies a large key, and other clients are served between its steps. Their writes to the source would
  * be missing from the copy, and their writes to the target would be overwritten. So RENAME holds both keys. A command
- * of another Redis client that may write a held key neither begins nor continues until the hold ends (`mayWriteHeldKey`
+ * of another Redis client that may write a held key neither begins nor continues until the hold ends (`mustWaitForHold`
  * in request-keys.ts). Reads do not wait. FLUSHALL and FLUSHDB hold whole databases, and commands such as SUNIONSTORE
  * hold their target.
  *

@@ -6,7 +6,7 @@
  * applies three limits:
  *
  * 1. A fixed maximum. The command fails if it has read more than `MAX_LISTED_BYTES` from the store.
- * 2. Free memory. The command fails if the process is about to run out of memory (`checkRoom`).
+ * 2. Free memory. The command fails if the process is about to run out of memory (`checkFreeMemory`).
  * 3. One large command at a time. A command that grows large must take a lock, `server.largeReader`, and keeps the lock
  *    until it ends. The client with the lock is the *large reader*.
  *
@@ -61,7 +61,7 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
       // `store.dot` advances with each local write. Beginning to replace a key counts as a write too, because the store
       // completes a replacement even if the command fails.
       hasWritten ||= store.dot !== dotBefore || replica.replacements.size > replacementsBefore;
-      if (!hasWritten) checkRoom(context, client.commandBytes + client.unbudgetedBytes);
+      if (!hasWritten) checkFreeMemory(context, client.commandBytes + client.unbudgetedBytes);
 
       // Limit 3: one large command at a time.
       const hasGrown = client.commandBytes > bytesBefore;
@@ -101,7 +101,7 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
   function* checked(): Steps<void> {
     for (const step of savingResult()) {
       const hasWritten = store.dot !== dotBefore;
-      if (!hasWritten) checkRoom(context, replica.listedBytes - listedBefore);
+      if (!hasWritten) checkFreeMemory(context, replica.listedBytes - listedBefore);
       yield step;
     }
   }
@@ -121,9 +121,9 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
  *   based on the measured memory of the process
  * @param neededBytes further memory that the command will allocate later
  */
-export function checkRoom(context: Context, heldBytes: number, neededBytes?: number): void {
+export function checkFreeMemory(context: Context, heldBytes: number, neededBytes?: number): void {
   const { replica } = context.store;
-  if (mayRefuse(context)) replica.checkRoomForCommand(heldBytes, neededBytes);
+  if (isRefusalHarmless(context)) replica.checkRoomForCommand(heldBytes, neededBytes);
   else if (!context.client.ignoresFreeMemory) replica.checkLastRoomForCommand(heldBytes, neededBytes);
 }
 
@@ -131,11 +131,11 @@ export function checkRoom(context: Context, heldBytes: number, neededBytes?: num
  * Whether refusing the current command is harmless. False within `withoutRefusal`, in a transaction that may write, and
  * in a script that has written: there is no rollback, so the work would stay half done.
  */
-export function mayRefuse({ client, server }: Context): boolean {
+export function isRefusalHarmless({ client, server }: Context): boolean {
   return !client.ignoresFreeMemory && !client.isInWritingTransaction && !server.scripts.hasWritten;
 }
 
-/** Runs steps with `checkRoom` disabled, for work that must complete, such as the exchange of two keys in SWAPDB. */
+/** Runs steps with `checkFreeMemory` disabled, for work that must complete, such as the exchange of two keys in SWAPDB. */
 export function* withoutRefusal<T>({ client }: Context, steps: Steps<T>): Steps<T> {
   const before = client.ignoresFreeMemory;
   client.ignoresFreeMemory = true;
@@ -197,25 +197,25 @@ export function countMemory(context: Context, bytes: number): void {
   const heldBefore = client.commandBytes + client.unbudgetedBytes;
   // If the command should not fail, keep its bytes out of the connection budget. Exceeding the budget would close the
   // connection, and the client would lose the replies of its transaction.
-  if (mayRefuse(context)) client.commandBytes += bytes;
+  if (isRefusalHarmless(context)) client.commandBytes += bytes;
   else client.unbudgetedBytes += bytes;
   const isCheckDue = (heldBefore % CHECK_INTERVAL_BYTES) + bytes >= CHECK_INTERVAL_BYTES;
-  if (isCheckDue) checkRoom(context, heldBefore + bytes);
+  if (isCheckDue) checkFreeMemory(context, heldBefore + bytes);
 }
 
 /**
  * Returns the callback with which RESTORE counts memory while it unpacks its payload, which can grow a hundredfold.
  *
  * The callback is `countMemory`, with one exception: in a transaction, RESTORE does not get the last room (see
- * `checkRoom`). An early refusal loses no data there, because the client still has the payload. A script that has
+ * `checkFreeMemory`). An early refusal loses no data there, because the client still has the payload. A script that has
  * written does get the last room, because it may have the only copy, as after DUMP and DEL.
  */
 export function payloadCounter(context: Context): (bytes: number) => void {
   let heldBytes = 0;
   let heldAtLastCheck = 0;
   return (bytes) => {
-    if (mayRefuse(context) || context.server.scripts.hasWritten) return countMemory(context, bytes);
-    // In a transaction: bypass `checkRoom`, which would grant the last room.
+    if (isRefusalHarmless(context) || context.server.scripts.hasWritten) return countMemory(context, bytes);
+    // In a transaction: bypass `checkFreeMemory`, which would grant the last room.
     heldBytes += bytes;
     if (heldBytes - heldAtLastCheck < CHECK_INTERVAL_BYTES) return;
     heldAtLastCheck = heldBytes;

@@ -8,7 +8,7 @@
 import { MerganserError } from '../../base/error.js';
 import { forEachInSteps, isSteps, joinInSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
-import { bytesOf } from '../../protocol/pieces.js';
+import { totalLength } from '../../protocol/pieces.js';
 import type { ReplyWriter } from './reply-writer.js';
 
 /** The number of items that one step writes or removes, which takes less than a millisecond. */
@@ -161,7 +161,7 @@ export function* writeItems<T>(
 /** Replies with one string that consists of these pieces. The caller has checked that it fits (`checkRoom`). */
 export function replyPieces(reply: ReplyWriter, pieces: readonly Buffer[]): Steps<void> {
   const parts = new ReplyParts(reply);
-  for (const piece of [Buffer.from(`$${bytesOf(pieces)}\r\n`), ...pieces, Buffer.from('\r\n')]) parts.keep(piece);
+  for (const piece of [Buffer.from(`$${totalLength(pieces)}\r\n`), ...pieces, Buffer.from('\r\n')]) parts.keep(piece);
   return parts.endInSteps();
 }
 

@@ -12,7 +12,7 @@ import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
 import { addsItems, completeWrites } from './full-memory.js';
-import { checkRoom, mayRefuse } from './large-reads.js';
+import { checkFreeMemory, isRefusalHarmless } from './large-reads.js';
 import { ITEMS_AT_ONCE, ReplyParts } from './long-replies.js';
 import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -118,7 +118,7 @@ export function* executeInParts(
   const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
   // Refuse the request if its items would not fit. Skip this check in a transaction or script that may already have
   // removed data, because the estimate can be far too high.
-  if (mayRefuse(context)) checkRoom(context, bytes, bytes);
+  if (isRefusalHarmless(context)) checkFreeMemory(context, bytes, bytes);
   return yield* completeWrites(store, steps);
 }
 

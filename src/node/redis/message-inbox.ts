@@ -61,7 +61,7 @@ export class MessageInbox {
     if (this.#readers !== undefined) return;
     const logs = this.#logs;
     const { store } = logs;
-    store.withLastMemory(() => logs.subscribers.join(store.replica.node));
+    store.withReplicationMemoryLimit(() => logs.subscribers.join(store.replica.node));
     const readers = new Map<string, Reader>();
     for (const node of logs.publishers()) {
       if (node === store.replica.node) continue;
@@ -156,7 +156,7 @@ export class MessageInbox {
   #sendReceipt(reader: Reader, position: number): void {
     const { store } = this.#logs;
     try {
-      store.withLastMemory(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, position));
+      store.withReplicationMemoryLimit(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, position));
       reader.unreportedBytes = 0;
     } catch (error) {
       // The store refuses writes. The next message retries the receipt, and publishers stop waiting after a timeout.

@@ -17,7 +17,7 @@
  */
 import { withoutMark } from '../../base/databases.js';
 import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE } from '../../base/escaped-bytes.js';
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 import { decodeShort, fromUtf8, isUtf8, utf8 } from '../../base/text.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
@@ -68,7 +68,7 @@ export function bytesOfName(storedName: string): string | Uint8Array {
 /** Orders names by the bytes that Redis clients see. */
 export function compareAsBytes(a: string, b: string): number {
   // Without surrogates, UTF-16 has the order of UTF-8.
-  if (!SURROGATE.test(a) && !SURROGATE.test(b)) return compareText(a, b);
+  if (!SURROGATE.test(a) && !SURROGATE.test(b)) return compareUtf16(a, b);
   return compareUnescaped(Buffer.from(a), Buffer.from(b));
 }
 

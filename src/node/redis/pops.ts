@@ -155,7 +155,7 @@ export function blockOnKeys(
  * schedules a retry. The move follows when the target is gone. Every attempt checks the target, because it can expire
  * at any time during the wait.
  */
-export function afterExpiryOf(
+export function removingExpiredTarget(
   source: string,
   target: string,
   { store, client, reply }: Context,

@@ -37,7 +37,7 @@ export function checkKeys(request: Request, step = 1): void {
 }
 
 /** Whether a request must wait, because another client holds (has locked) keys that it may write (held-keys.ts). */
-export function mayWriteHeldKey(context: Context, request: Request): boolean {
+export function mustWaitForHold(context: Context, request: Request): boolean {
   const hold = context.server.heldKeys.current;
   if (hold === undefined || hold.client === context.client) return false;
   // Only one client can hold keys at a time, so a command that needs its own hold waits even for unrelated keys.

@@ -30,7 +30,7 @@ export function setScore(sorted: Sorted, member: string, score: number): void {
  * written, so that it wins over an earlier change or removal that is in flight from another region.
  * @param before the current score of the member
  */
-export function setScoreAgainIfSame(
+export function setScoreEvenIfSame(
   store: Engine,
   sorted: Sorted,
   member: string,

@@ -126,7 +126,7 @@ export class Strings {
       yield;
     }
     // The old content is gone, so let the write use the node's memory reserve if memory has become full meanwhile.
-    this.#store.withLastMemory(write);
+    this.#store.withReplicationMemoryLimit(write);
   }
 
   /**

@@ -14,7 +14,7 @@
  * Memory: one read of the connection.
  */
 import { createHash, createHmac, type Hash } from 'node:crypto';
-import { isEqual } from '../access/secret.js';
+import { constantTimeEqual } from '../access/secret.js';
 import { S3Error } from './s3-error.js';
 import type { Signature } from './signature.js';
 import { signingKey } from '../../objects/backing/signing.js';
@@ -67,7 +67,7 @@ export class ChunkSignatures {
     const { time, scope } = this.#signature;
     const lines = [algorithm, time, scope, this.#previous, ...hashes];
     const expected = createHmac('sha256', this.#key).update(lines.join('\n')).digest('hex');
-    if (!isEqual(given, expected))
+    if (!constantTimeEqual(given, expected))
       throw new S3Error('SignatureDoesNotMatch', 'a part of the body has a wrong signature');
     this.#previous = expected;
     this.#hash = createHash('sha256');

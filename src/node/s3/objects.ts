@@ -4,7 +4,7 @@ import { parseHttpDate } from '../../objects/http-date.js';
 import type { Condition, ObjectInfo, ObjectReader } from '../../objects/object-store.js';
 import { SLICE_BYTES } from '../../objects/slices/slice.js';
 import {
-  checkConditions,
+  needsFullResponse,
   conditionsIn,
   etagsIn,
   httpDate,
@@ -136,7 +136,7 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   const copied = checksumType(headers) === 'COMPOSITE' ? returnedHeaders(headers) : headers;
   const options = { headers: replacesMetadata ? storedHeaders(request) : copied, size, signal };
   const conditions = await writeConditions(exchange);
-  const info = await copyInTurn(exchange, size, () =>
+  const info = await queueCopy(exchange, size, () =>
     store.put(bucket, key, reader.read(0, size, signal), { ...options, ...conditions }),
   );
   await sendXml(response, 'CopyObjectResult', copyResult(info));
@@ -149,7 +149,7 @@ const SMALL_COPY_BYTES = 64 << 10;
  * Queues `copy` until the copies in flight leave enough memory for it. Unlike an upload, a copy takes its memory
  * immediately. It is streamed in slices, so it is charged for at most two slices, whatever its `size`.
  */
-export function copyInTurn<T>({ copying, signal }: Exchange, size: number, copy: () => Promise<T>): Promise<T> {
+export function queueCopy<T>({ copying, signal }: Exchange, size: number, copy: () => Promise<T>): Promise<T> {
   return size <= SMALL_COPY_BYTES ? copy() : copying.run(Math.min(size, 2 * SLICE_BYTES), signal, copy);
 }
 
@@ -173,7 +173,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   if (reader === undefined) throw noSuchKey(sourceKey);
   const condition = (name: string) => headers[`x-amz-copy-source-if-${name}`] as string | undefined;
   // A failed `match` or `unmodified-since` condition throws. The other two conditions fail by returning false.
-  const isChanged = checkConditions(reader.info, {
+  const isChanged = needsFullResponse(reader.info, {
     ifMatch: condition('match'),
     ifNoneMatch: condition('none-match'),
     ifModifiedSince: condition('modified-since'),

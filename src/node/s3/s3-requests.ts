@@ -109,7 +109,7 @@ const UNSUPPORTED_IN_WRITES = ['content-range', 'if-unmodified-since', 'x-amz-re
 const MAX_KEY_BYTES = 1024;
 
 /** Facts that the HTTP listener derives from the host name and the origin of a request. */
-export interface S3Sender {
+export interface S3RequestContext {
   /** The bucket in the host name, if there is one. */
   readonly bucket: string | undefined;
   /** The error if the web page that sends the request may not connect. */
@@ -140,7 +140,7 @@ export class S3Requests {
   }
 
   /** The entry point for each S3 request. Handles CORS, then executes the request and sends its result or error. */
-  answer(request: IncomingMessage, response: ServerResponse, { bucket, refusal }: S3Sender): void {
+  answer(request: IncomingMessage, response: ServerResponse, { bucket, refusal }: S3RequestContext): void {
     const { origin, 'access-control-request-headers': requested } = request.headers;
     if (refusal !== undefined) return sendS3Error(response, new S3Error('AccessDenied', refusal.message));
     if (request.method === 'OPTIONS' && origin === undefined)

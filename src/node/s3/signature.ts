@@ -13,7 +13,7 @@ import type { IncomingMessage } from 'node:http';
 import { getCanonicalHeaders, getCanonicalQuery } from '@smithy/signature-v4';
 import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from '../../objects/backing/signing.js';
 import { parseHttpDate } from '../../objects/http-date.js';
-import { isEqual } from '../access/secret.js';
+import { constantTimeEqual } from '../access/secret.js';
 import { S3Error } from './s3-error.js';
 
 /** The greatest difference between the time of a signature and this node's clock: 15 minutes. */
@@ -130,7 +130,7 @@ export function isSignedWith(secretKey: string, request: IncomingMessage, query:
     path: canonicalPath(path),
     query: getCanonicalQuery({ query } as never),
   };
-  return isEqual(value, sign(secretKey, { ...target, headers, bodyHash, time, scope }));
+  return constantTimeEqual(value, sign(secretKey, { ...target, headers, bodyHash, time, scope }));
 }
 
 /** Decodes and re-encodes the path, because clients differ in which characters they percent-encode. */

@@ -20,7 +20,7 @@ import { type Exchange, numberIn, readXml, sendXml, storedHeaders } from './exch
 import { checksumSettings, withJoinedChecksum } from './joined-checksum.js';
 import { OWNER } from './listings.js';
 import { MAX_LISTED, pageOfParts, partNumberIn } from './parts.js';
-import { copyInTurn, copyResult, openSource, sourceRange, writeConditions } from './objects.js';
+import { queueCopy, copyResult, openSource, sourceRange, writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
 import { textOf, type Xml } from './xml.js';
 
@@ -60,7 +60,7 @@ export async function copyPart(exchange: Exchange): Promise<void> {
   const options = { headers: {}, size: end - start, signal };
   const bytes = reader.read(start, end, signal);
   const body = algorithm === undefined ? bytes : addingChecksum(bytes, algorithm, options.headers);
-  const part = await copyInTurn(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options));
+  const part = await queueCopy(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options));
   await sendXml(response, 'CopyPartResult', { ...copyResult(part), ...checksumElements(part.headers) });
 }
 

@@ -68,7 +68,7 @@ export async function* writeBackup(
     const turn = new Turn();
     let end: Partial<BackupEnd> = {};
     let runsAhead = false;
-    while (!writer.isComplete) {
+    while (!writer.isCheckpointDone) {
       // Capture the time and key count whenever the writer encodes new data, rather than after the loop. A slow reader
       // can take hours for the messages that are already queued, and the store changes meanwhile.
       if (!writer.hasQueuedMessages)
@@ -124,9 +124,9 @@ class UnreadParts {
     }
   }
 
-  /** Throws if the node's memory is full. A small backlog, up to `harmlessBytes`, is always tolerated. */
+  /** Throws if the node's memory is full. A small backlog, up to `guaranteedBytes`, is always tolerated. */
   #checkMemory(): void {
-    if (this.#bytes <= this.#replica.snapshotCopies.harmlessBytes || !this.#replica.isMemoryFull()) return;
+    if (this.#bytes <= this.#replica.snapshotCopies.guaranteedBytes || !this.#replica.isMemoryFull()) return;
     const cause = `memory is full, and ${Math.round(this.#bytes / 1e6)} MB of the backup wait for its reader`;
     throw new MerganserError('OUT_OF_MEMORY', `${cause}; read it faster than clients write`);
   }
@@ -222,7 +222,7 @@ export async function restoreBackup(
   const message = (bytes: Uint8Array): void => {
     file.signal?.throwIfAborted();
     store.checkWritable();
-    replica.checkMemory();
+    replica.checkMemoryForFrame();
     reader.read(bytes);
   };
   try {

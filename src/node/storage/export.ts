@@ -102,7 +102,7 @@ export async function importKeys(
       signal.throwIfAborted();
       makeRoomForJson(store.replica, line);
       if (line.trim() !== '') await turn.run(importer.add(plainKeyIn(line)));
-      memory.heldBackBytes = importer.isHolding ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
+      memory.heldBackBytes = importer.isBuffering ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;
       await turn.pauseIfDue();
     }

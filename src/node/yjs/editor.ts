@@ -11,7 +11,7 @@ import { UnsentMessages } from '../memory/unsent-messages.js';
 const FULL_BYTES = 1 << 20;
 /** `sendHeld` inserts a ping after this many bytes, so that a slow editor sends pongs while it reads a long answer. */
 const PING_BYTES = 1 << 16;
-/** The payload of the ping that `hold` sends. The matching pong ends the measurement. */
+/** The payload of the ping that `measureAndHold` sends. The matching pong ends the measurement. */
 const MEASURING = 'measuring';
 /** The timeout of a measurement, checked by `probe`. */
 const MAX_MEASURING_MS = 5000;
@@ -30,9 +30,9 @@ export class Editor {
   /** Received bytes that the room has not processed yet. */
   unprocessedBytes = 0;
   #isFull = false;
-  /** The length of the answer for which `hold` was called; 0 after `sendHeld`. */
+  /** The length of the answer for which `measureAndHold` was called; 0 after `sendHeld`. */
   #heldBytes = 0;
-  /** Set while `hold` waits for its pong. `readAhead` counts the calls of `pause` in that time. */
+  /** Set while `measureAndHold` waits for its pong. `readAhead` counts the calls of `pause` in that time. */
   #measurement: { readonly startedAt: number; readonly end: () => void; readAhead: number } | undefined;
   /** The received bytes at the last probe. */
   #bytesRead = -1;
@@ -76,7 +76,7 @@ export class Editor {
    * @param bytes the length of the waiting answer, for memory accounting
    * @param onMeasured receives the time until the pong; not called if the connection closes
    */
-  hold(bytes: number, onMeasured: (ms: number) => void): void {
+  measureAndHold(bytes: number, onMeasured: (ms: number) => void): void {
     const { socket } = this;
     if (socket.readyState !== socket.OPEN) return;
     const startedAt = performance.now();
@@ -102,7 +102,7 @@ export class Editor {
   }
 
   /**
-   * Sends the answer that `hold` has delayed. `onWritable` is called once the socket has drained.
+   * Sends the answer that `measureAndHold` has delayed. `onWritable` is called once the socket has drained.
    * @param messages each consists of parts, as for `send`
    */
   sendHeld(messages: readonly (readonly Uint8Array[])[]): void {

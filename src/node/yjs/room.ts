@@ -386,7 +386,7 @@ export class Room {
     if (!editor.send(...statesMessage(PADDED_NO_STATES))) return;
     this.#missed.delete(editor);
     this.#stateRequests.delete(editor);
-    editor.hold(update.length, (ms) => this.#answers.add(this.#runGuarded(sendInParts(editor, update, ms))));
+    editor.measureAndHold(update.length, (ms) => this.#answers.add(this.#runGuarded(sendInParts(editor, update, ms))));
   }
 
   /** Sends everything that an editor lacks. If its socket has filled meanwhile, the next `#catchUp` tries again. */

@@ -18,7 +18,7 @@ interface StoreError extends Error {
 }
 
 /** Wraps any error as BACKING_STORE_FAILED. Returns a `MerganserError` unchanged. */
-export function describeFailure(error: unknown): MerganserError {
+export function toBackingError(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;
   const { name, message, code, $metadata } = error as StoreError;
   const isMessageUseless = message === '' || message === 'UnknownError';

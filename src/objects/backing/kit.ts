@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { etagOfParts } from '../etag.js';
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import { isCommonPrefix, listedName, listNames } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import { Turn } from '../turn.js';
@@ -39,7 +39,7 @@ export async function listKeys(
 ): Promise<ObjectPage> {
   const sorted = await keysOfPage(keys, options);
   const { names, hasMore } = await listNames(options, (after, limit) => {
-    const follows = sorted.filter((key) => after === '' || compareStrings(key, after) > 0);
+    const follows = sorted.filter((key) => after === '' || compareUtf8(key, after) > 0);
     return Promise.resolve(follows.slice(0, limit));
   });
   const objects = [];
@@ -63,7 +63,7 @@ async function keysOfPage(
 ): Promise<string[]> {
   let keysByName = new Map<string, string>();
   const firstEntries = (): [string, string][] =>
-    [...keysByName].sort(([a], [b]) => compareStrings(a, b)).slice(0, limit + 1);
+    [...keysByName].sort(([a], [b]) => compareUtf8(a, b)).slice(0, limit + 1);
   // If the previous page ended with a common prefix, all keys with that prefix are listed already.
   const listedPrefix = isCommonPrefix(after, prefix, delimiter) ? after : undefined;
   /** The greatest name that survived the last trim. Greater names cannot be on the page. */
@@ -71,10 +71,10 @@ async function keysOfPage(
   const turn = new Turn();
   for await (const key of keys) {
     if (turn.isOver) await turn.next();
-    if (!key.startsWith(prefix) || compareStrings(key, after) <= 0) continue;
+    if (!key.startsWith(prefix) || compareUtf8(key, after) <= 0) continue;
     const name = listedName(key, prefix, delimiter);
     if (listedPrefix !== undefined && key.startsWith(listedPrefix)) continue;
-    if (cutoff !== undefined && compareStrings(name, cutoff) > 0) continue;
+    if (cutoff !== undefined && compareUtf8(name, cutoff) > 0) continue;
     keysByName.set(name, key);
     if (keysByName.size <= 2 * (limit + 1)) continue;
     const entries = firstEntries();

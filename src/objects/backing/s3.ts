@@ -25,7 +25,7 @@ import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { ALGORITHMS } from '../checksums.js';
 import { etagOfParts } from '../etag.js';
 import { MIN_PART_BYTES } from '../expected-checksum.js';
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import { parseHttpDate } from '../http-date.js';
 import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
@@ -392,7 +392,7 @@ export class S3Backing implements BackingStore {
       headers: {},
     }));
     const prefixes = (answer.CommonPrefixes ?? []).map(({ Prefix = '' }) => decoded(Prefix));
-    const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareStrings).at(-1);
+    const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareUtf8).at(-1);
     return { objects, prefixes, ...(answer.IsTruncated === true && last !== undefined && { next: last }) };
   }
 

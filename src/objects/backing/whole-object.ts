@@ -4,7 +4,7 @@ import { MerganserError } from '../../base/error.js';
 import { expectChecksum } from '../expected-checksum.js';
 import type { StoredHeaders } from '../object-store.js';
 import type { BackingStore } from './backing-store.js';
-import { describeFailure } from './failure.js';
+import { toBackingError } from './failure.js';
 import { readPartSizes, readSize } from './part-sizes.js';
 
 export interface StoredObject {
@@ -49,7 +49,7 @@ export async function readWhole(
     return { bytes, headers };
   } catch (error) {
     request.abort();
-    throw describeFailure(error);
+    throw toBackingError(error);
   } finally {
     removeAbortListener();
   }

@@ -69,7 +69,7 @@ export class Anchors<Q> {
 
   /**
    * Adds the candidate queries for a visible document to `queries`: all whose anchor the document fulfils, and possibly
-   * some more. Charges its work to `Documents.extraReads`, by which callers decide when to pause.
+   * some more. Charges its work to `Documents.workUnits`, by which callers decide when to pause.
    *
    * Yields after each field. Queries that are added during a pause may be missed. If the document disappears during a
    * pause, the caller must not resume the generator.
@@ -79,14 +79,14 @@ export class Anchors<Q> {
     let added = 0;
     const add = (query: Q): void => {
       queries.add(query);
-      if (++added % QUERIES_PER_READ === 0) documents.extraReads++;
+      if (++added % QUERIES_PER_READ === 0) documents.workUnits++;
     };
     // A Map iterator also visits fields that are added during a pause. Limit the count, so that the loop always ends.
     let fieldsLeft = this.#byField.size;
     for (const anchored of this.#byField.values()) {
       if (fieldsLeft-- === 0) break;
       this.#visit(document, anchored, add);
-      documents.extraReads++;
+      documents.workUnits++;
       yield;
     }
     this.#unconditional.forEach(add);

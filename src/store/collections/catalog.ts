@@ -21,7 +21,7 @@
  * index must not be read meanwhile. Only one long array is decoded at a time.
  *
  * The work of a step is budgeted in cells. Expensive cells, with large values or many indexes, also raise the running
- * counter `Documents.extraReads`. Loops charge each such *extra read* to their budget as one more cell.
+ * counter `Documents.workUnits`. Loops charge each such *extra read* to their budget as one more cell.
  *
  * Two rules apply while memory is full. A small collection gets no new indexes, because even an empty index takes 40
  * kB, and its queries work without them (`#mayGetIndexes`). And an index that is about to exhaust the memory is
@@ -253,13 +253,13 @@ export class Catalog {
     let workPerCell = 1;
     for (let stalledSteps = 0; stalledSteps < MAX_STALLED_STEPS;) {
       while (this.#access.replica.overlay !== undefined || !this.#ensureListing(name)) yield LATER;
-      const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.extraReads];
+      const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.workUnits];
       // Extend the budget by the cost of the writes since the previous step, so that the backlog shrinks despite them.
       const workForWrites = Math.min(Math.max(0, leftBefore - backlog) * workPerCell, CELLS_PER_QUERY);
       const hasMoreWork = this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP + workForWrites);
       if (!hasMoreWork && !this.isIndexingArrays) return;
       const { left } = this.#changedCells;
-      if (left < leftBefore) workPerCell = 1 + (this.documents.extraReads - extraReadsBefore) / (leftBefore - left);
+      if (left < leftBefore) workPerCell = 1 + (this.documents.workUnits - extraReadsBefore) / (leftBefore - left);
       if (left >= backlog) stalledSteps++;
       backlog = left;
       yield;
@@ -417,9 +417,9 @@ export class Catalog {
     // Followers with nothing to compare need no budget, but may still have callbacks to run.
     for (const followers of all) if (!followers.hasWork) followers.notify(0);
     const first = this.#notifyCount++ % Math.max(1, busy.length);
-    const end = this.documents.extraReads + COMPARED_PER_STEP;
+    const end = this.documents.workUnits + COMPARED_PER_STEP;
     for (const followers of [...busy.slice(first), ...busy.slice(0, first)])
-      followers.notify(Math.max(0, end - this.documents.extraReads));
+      followers.notify(Math.max(0, end - this.documents.workUnits));
     if (all.some(({ hasWork }) => hasWork)) this.#access.replica.changes.requestStep();
   }
 
@@ -516,10 +516,10 @@ export class Catalog {
   #finishScanIfShort(): void {
     if (this.#access.replica.overlay !== undefined) return;
     while (this.#hasFewCellsToScan && this.#extraReadsForScan > 0) {
-      const { extraReads } = this.documents;
+      const { workUnits } = this.documents;
       this.#scanCells(CELLS_PER_STEP);
       // If the scan has ended, `#endScan` has just renewed the allowance, which must stay whole for the next scan.
-      if (this.#nextCell !== NO_SCAN) this.#extraReadsForScan -= this.documents.extraReads - extraReads;
+      if (this.#nextCell !== NO_SCAN) this.#extraReadsForScan -= this.documents.workUnits - workUnits;
     }
   }
 
@@ -624,18 +624,18 @@ export class Catalog {
     let listedIn: ListedCollection | undefined;
     let examined = NO_CELL;
     // Extra reads count towards the budget, so a large value counts as several cells.
-    const extraReadsAtStart = this.documents.extraReads;
+    const extraReadsAtStart = this.documents.workUnits;
     let extraReadsAtCheck = extraReadsAtStart;
     this.#hasCostlyChanges = false;
-    for (let done = 0; done + this.documents.extraReads - extraReadsAtStart < maxCells; done++) {
+    for (let done = 0; done + this.documents.workUnits - extraReadsAtStart < maxCells; done++) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
       const parent = cells.parent(cell);
       if (parent !== lastParent) {
         // Check the memory within the loop: the budget may be infinite, and each array element can enlarge an index.
-        if (this.documents.extraReads - extraReadsAtCheck > CELLS_PER_STEP) {
-          extraReadsAtCheck = this.documents.extraReads;
+        if (this.documents.workUnits - extraReadsAtCheck > CELLS_PER_STEP) {
+          extraReadsAtCheck = this.documents.workUnits;
           this.#relieveMemory();
         }
         lastParent = parent;
@@ -646,12 +646,12 @@ export class Catalog {
       if (listedIn !== undefined) this.#putField(parent, cell, listedIn);
       else {
         // For a new, removed or hidden document, or an element within a field, the whole key is examined.
-        const key = this.#access.replica.keyOf(cell);
+        const key = this.#access.replica.keyCellOf(cell);
         if (key !== examined) this.#examineChanged(key);
         examined = key;
       }
     }
-    this.#hasCostlyChanges = this.documents.extraReads - extraReadsAtStart > maxCells / 2;
+    this.#hasCostlyChanges = this.documents.workUnits - extraReadsAtStart > maxCells / 2;
     return true;
   }
 
@@ -671,7 +671,7 @@ export class Catalog {
       const index = allIndexes[i] as ValueIndex;
       const field = index.firstFieldWith(nameStart);
       if (field === NO_FIELD) continue;
-      if (++updated > INDEXES_PER_CELL) this.documents.extraReads++;
+      if (++updated > INDEXES_PER_CELL) this.documents.workUnits++;
       index.putFrom(document, field, this.documents);
       if (index.isUnfinished) this.#unfinished.set(index, collection);
     }
@@ -713,7 +713,7 @@ export class Catalog {
       this.#toScan.clear();
     }
     const { cells } = this.#access.replica;
-    const extraReadsAtStart = this.documents.extraReads;
+    const extraReadsAtStart = this.documents.workUnits;
     let to = this.#nextCell + maxCells;
     const hasNewIndex = this.#scanned.some(([{ hasUnbuiltIndex }]) => hasUnbuiltIndex);
     // Keys that are known to belong to a collection are examined again only for a new index.
@@ -721,7 +721,7 @@ export class Catalog {
       if (cell >= to || cells.isChild(cell)) return;
       if (hasNewIndex || this.#memberships.collectionOf(cell) === undefined) this.#examine(cell);
       // Large values end the step early.
-      if (this.documents.extraReads - extraReadsAtStart > maxCells) to = cell + 1;
+      if (this.documents.workUnits - extraReadsAtStart > maxCells) to = cell + 1;
     };
     cells.forEach(visit, this.#nextCell, to);
     this.#nextCell = to;
@@ -784,7 +784,7 @@ export class Catalog {
       collection.size++;
       this.#memberships.setListed(document, collection);
     }
-    this.documents.extraReads += Math.max(0, collection.allIndexes.length - INDEXES_PER_CELL);
+    this.documents.workUnits += Math.max(0, collection.allIndexes.length - INDEXES_PER_CELL);
     for (const index of collection.allIndexes) {
       index.put(document, this.documents);
       if (index.isUnfinished) this.#unfinished.set(index, collection);
@@ -808,7 +808,7 @@ export class Catalog {
   #forget(dropped: ReadonlySet<number>): void {
     if (this.#collections.isEmpty) return;
     for (const cell of dropped) {
-      const key = this.#access.replica.keyOf(cell);
+      const key = this.#access.replica.keyCellOf(cell);
       if (cell === key) this.#forgetKey(key, dropped);
       else if (!dropped.has(key)) this.#toExamineAgain.add(key);
     }

@@ -67,7 +67,7 @@ import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import { resultInSteps } from './result-in-steps.js';
 import type { Explanation, Item, Search } from './search.js';
-import { candidatesInSteps, chooseToTake, type Taking } from './take.js';
+import { candidatesInSteps, chooseToTake, type TakeCall } from './take.js';
 import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
 import { checkWriteSize, isWide, readWide } from './wide-documents.js';
@@ -413,7 +413,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
 
   /**
    * Yields the result of a query in batches. A batch ends after a limited number of documents or fields; large values
-   * count as additional fields (`extraReads`).
+   * count as additional fields (`workUnits`).
    * @param check validates and returns the query; called in the first step
    * @param tracked an output: the cells of the found documents are appended to it
    */
@@ -424,7 +424,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       this.#whenComplete(() => this.#searchFor(rest).findItemsInSteps());
     let part: Entry<T>[] = [];
     let fields = 0;
-    let { extraReads } = documents;
+    let { workUnits } = documents;
     for (const document of resultInSteps(documents, this.#prefix, checked, search, tracked)) {
       // A number is the cell of a document. Anything else is a pause of the search, which is passed on to the caller.
       if (typeof document === 'number') {
@@ -433,12 +433,12 @@ export class Collection<T extends object = AnyDocument, Input = never> {
           : this.#entryOf(document, 'for a client');
         part.push(entry);
         fields += namesOf(entry.doc).length;
-        if (part.length < ITEMS_PER_STEP && fields + documents.extraReads - extraReads < FIELDS_PER_STEP) continue;
+        if (part.length < ITEMS_PER_STEP && fields + documents.workUnits - workUnits < FIELDS_PER_STEP) continue;
         yield part;
         part = [];
         fields = 0;
       } else yield document;
-      ({ extraReads } = documents);
+      ({ workUnits } = documents);
     }
     yield part;
   }
@@ -527,7 +527,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /** Errors: BAD_ARGUMENT, BAD_VALUE. */
-  #checkTake(query: Query<T> | undefined, options: TakeOptions<T>, waiter: Waiter | undefined): Taking {
+  #checkTake(query: Query<T> | undefined, options: TakeOptions<T>, waiter: Waiter | undefined): TakeCall {
     const { set, atLeastOnce = false } = checkKnown(options, TAKE_OPTIONS);
     const checked = checkQuery(query ?? NO_OPTIONS);
     if (typeof atLeastOnce !== 'boolean') throw wrongArgument('atLeastOnce must be true or false', atLeastOnce);
@@ -540,7 +540,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /** Takes the first candidate that this node may hand out: deletes it, or applies `set`. Errors: as `take`. */
-  #takeFirst(taking: Taking, { set }: TakeOptions<T>, candidates: number[], form: Form): Entry<T> | undefined {
+  #takeFirst(taking: TakeCall, { set }: TakeOptions<T>, candidates: number[], form: Form): Entry<T> | undefined {
     this.#access.guard.checkWritable();
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;

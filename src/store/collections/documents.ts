@@ -66,7 +66,7 @@ export class Documents {
    * A running total of the extra work caused by large values, many indexes and live queries. Its unit is the time to
    * read one small document. Code that works in steps watches how much it grows, to decide when to pause.
    */
-  extraReads = 0;
+  workUnits = 0;
 
   constructor(access: Access) {
     this.#access = access;
@@ -74,7 +74,7 @@ export class Documents {
     this.#cache = new DocumentCache(() => access.replica.documentCacheBytes);
     // A change of any cell of a document removes the document from the cache.
     access.replica.changes.onMove = (cell) => {
-      if (!this.#cache.isEmpty) this.#cache.delete(access.replica.keyOf(cell));
+      if (!this.#cache.isEmpty) this.#cache.delete(access.replica.keyCellOf(cell));
     };
   }
 
@@ -163,14 +163,14 @@ export class Documents {
     const value = isRegister
       ? registers.valueOnce(slots, cells.head(cell), maxDecoded)
       : this.#handle(document).get(name);
-    if (Array.isArray(value)) this.extraReads += Math.floor(value.length / ELEMENTS_PER_READ);
+    if (Array.isArray(value)) this.workUnits += Math.floor(value.length / ELEMENTS_PER_READ);
     return this.#counted(value);
   }
 
-  /** Returns the value, and adds its size to `extraReads`. */
+  /** Returns the value, and adds its size to `workUnits`. */
   #counted(value: LazyValue | undefined): LazyValue | undefined {
-    if (typeof value === 'string') this.extraReads += Math.floor(value.length / BYTES_PER_READ);
-    else if (EncodedValue.is(value)) this.extraReads += Math.floor(value.encoded.length / BYTES_PER_READ);
+    if (typeof value === 'string') this.workUnits += Math.floor(value.length / BYTES_PER_READ);
+    else if (EncodedValue.is(value)) this.workUnits += Math.floor(value.encoded.length / BYTES_PER_READ);
     return value;
   }
 
@@ -241,7 +241,7 @@ export class Documents {
     const largeSet = field.isList ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet === NO_CELL || values === undefined) return isMatch(filter, this.valueOf(document, field));
     // An equality on a large set: look up the wanted values instead of reading all elements.
-    this.extraReads += Math.floor(values.length / ELEMENTS_PER_READ);
+    this.workUnits += Math.floor(values.length / ELEMENTS_PER_READ);
     const { cells } = this.#access.replica;
     const isElement = (value: Value | undefined): value is string =>
       typeof value === 'string' && fitsInBytes(value, MAX_ELEMENT_BYTES);
@@ -265,7 +265,7 @@ export class Documents {
       const largeSet = this.#largeSetCell(document, field);
       const page = largeSet === NO_CELL ? [] : containers.candidatesFrom(largeSet, from, SET_PAGE);
       if (page.length === 0) return;
-      this.extraReads += SET_PAGE / ELEMENTS_PER_READ;
+      this.workUnits += SET_PAGE / ELEMENTS_PER_READ;
       from = (page.at(-1) as number) + 1;
       yield* page.filter((cell) => cells.hasFlag(cell, LIVE)).map((cell) => cells.name(cell));
     }

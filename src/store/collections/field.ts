@@ -3,7 +3,7 @@
  * in a field, and `skills[]` stands for each element of an array or set.
  */
 import { describeValue } from '../../base/argument.js';
-import { checkName } from '../../base/element.js';
+import { checkWellFormed } from '../../base/element.js';
 import { fieldOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
@@ -61,7 +61,7 @@ const MAX_PARSED_CHARACTERS = 64;
 export function parseField(name: string): Field {
   const known = PARSED.get(name);
   if (known !== undefined) return known;
-  const field = parse(checkName('a field', name));
+  const field = parse(checkWellFormed('a field', name));
   if (name.length > MAX_PARSED_CHARACTERS) return field;
   if (PARSED.size === MAX_PARSED) PARSED.clear();
   PARSED.set(name, field);

@@ -28,7 +28,7 @@ import { compareValues } from './value-order.js';
 const MAX_TRACKED = 4096;
 /**
  * The work budget for comparisons in one step: a few milliseconds. The unit of work is the time to read one small
- * document. All work is added to the running counter `Documents.extraReads`.
+ * document. All work is added to the running counter `Documents.workUnits`.
  */
 export const COMPARED_PER_STEP = 4096;
 /** Each changed document adds this much to the budget, so that comparisons with few queries keep up with the writes. */
@@ -94,7 +94,7 @@ export class Followers {
   #pausesUnderWrites = 0;
   /** The additional budget for the next `notify`: READS_PER_CHANGE for each newly noted document. */
   #budgetForChanges = 0;
-  /** The value of `extraReads` at which the comparison pauses. */
+  /** The value of `workUnits` at which the comparison pauses. */
   #pauseAt = 0;
   /**
    * A logical clock that shows whether a document has changed since a read began. It advances in each call of `notify`
@@ -184,7 +184,7 @@ export class Followers {
     if (hasChange || this.hasWork) this.#round++;
     if (hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
     this.#hasChange = false;
-    this.#pauseAt = this.#documents.extraReads + budget + this.#budgetForChanges;
+    this.#pauseAt = this.#documents.workUnits + budget + this.#budgetForChanges;
     this.#budgetForChanges = 0;
     if (this.hasWork) {
       this.#comparison ??= this.#compareNoted();
@@ -216,15 +216,15 @@ export class Followers {
       this.#noted.delete(document);
       this.#compared = document;
       for (const _ of this.#compare(document)) {
-        if (documents.extraReads < this.#pauseAt) continue;
+        if (documents.workUnits < this.#pauseAt) continue;
         yield;
         // Skip the rest of this document if it was released, deleted or hidden during the pause.
         if (this.#compared !== document || !documents.isShown(document)) break;
       }
       if (left === 0) continue;
       // Each document costs at least one unit of work.
-      documents.extraReads++;
-      if (documents.extraReads >= this.#pauseAt) yield;
+      documents.workUnits++;
+      if (documents.workUnits >= this.#pauseAt) yield;
     }
   }
 
@@ -237,14 +237,14 @@ export class Followers {
     if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round);
     const tracking = this.#byDocument.get(document);
     for (const followed of tracking ?? []) this.#toNotify.add(followed);
-    documents.extraReads += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
+    documents.workUnits += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
     if (!documents.isShown(document)) return;
     const candidates = new Set<Followed>();
     yield* this.#anchors.collect(document, candidates);
     for (const followed of candidates) {
       if (followed.hasEnded || this.#toNotify.has(followed)) continue;
       if (this.#mayEnter(document, followed)) this.#toNotify.add(followed);
-      documents.extraReads += followed.query.filters.length;
+      documents.workUnits += followed.query.filters.length;
       yield;
     }
   }

@@ -5,10 +5,10 @@
  * characters before its first wildcard.
  */
 import { checkWhole } from '../../base/argument.js';
-import { checkName } from '../../base/element.js';
+import { checkWellFormed } from '../../base/element.js';
 import { checkKnown } from '../../base/known-options.js';
 import type { Steps } from '../../base/steps.js';
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 
 export interface CollectionKeysOptions {
   /** Lists only ids after this one, usually the last id of the previous page. */
@@ -45,21 +45,21 @@ export function* listIds(
 ): Steps<string[]> {
   const { after = '', before, match = '*', limit = Number.POSITIVE_INFINITY } = checkKnown(options, OPTIONS);
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
-  if (before !== undefined) checkName('before', before);
+  if (before !== undefined) checkWellFormed('before', before);
   // The characters before the first wildcard narrow the listing, as the prefix does.
-  const literal = checkName('match', match).slice(0, match.search(/[*?]|$/u));
-  const idPrefix = combinePrefixes(checkName('a prefix', prefix), literal);
+  const literal = checkWellFormed('match', match).slice(0, match.search(/[*?]|$/u));
+  const idPrefix = combinePrefixes(checkWellFormed('a prefix', prefix), literal);
   const found: string[] = [];
   const pattern = match.split('').map((character) => character.charCodeAt(0));
   let comparisons = 0;
   if (idPrefix === undefined) return found;
-  for (let last = checkName('after', after); found.length < limit;) {
+  for (let last = checkWellFormed('after', after); found.length < limit;) {
     const pageSize = match === '*' ? Math.min(PAGE, limit - found.length) : PAGE;
     // With `last` empty, the page begins after `keyPrefix` itself. That key has no id, so it is not a document.
     const page = yield* pages(keyPrefix + idPrefix, keyPrefix + last, pageSize);
     for (const key of page) {
       const id = key.slice(keyPrefix.length);
-      if (before !== undefined && compareStrings(id, before) >= 0) return found;
+      if (before !== undefined && compareUtf8(id, before) >= 0) return found;
       // Charge the worst case of `isMatch`, so that long ids and patterns cause a pause within a page.
       if (match !== '*') comparisons += id.length * match.length;
       if (comparisons > COMPARISONS_PER_STEP) {

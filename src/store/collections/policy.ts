@@ -181,7 +181,7 @@ export function restorePolicy(access: Access, name: string, repeated: StoredPoli
   if (JSON.stringify(restored) === JSON.stringify(present)) return;
   if (restored.indexes.length > MAX_INDEXES)
     throw new MerganserError('BAD_ARGUMENT', `the restored policy of ${name} would have too many indexes`);
-  access.guard.withLastMemory(() => writeVersion(access, name, { restored }));
+  access.guard.withReplicationMemoryLimit(() => writeVersion(access, name, { restored }));
 }
 
 /**
@@ -236,7 +236,7 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
   const version = { ...withoutEndlessTtl(policy), ...(kept && { restored: kept }) };
   // Allow this write even while ordinary writes are refused for lack of memory. A handle with a refused declaration
   // could neither read nor delete, and both must work while memory is full.
-  access.guard.withLastMemory(() => writeVersion(access, name, version));
+  access.guard.withReplicationMemoryLimit(() => writeVersion(access, name, version));
 }
 
 /** Whether a stored value has the form of a policy. A faulty member may have written anything. */

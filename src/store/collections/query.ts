@@ -20,7 +20,7 @@ import { checkDefined, QUERY_OPTIONS } from '../../base/query-options.js';
 import type { Value } from '../../base/value.js';
 import { type Field, parseField, valueWithin } from './field.js';
 import type { Range } from './value-index.js';
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import { compareValues, kindOf, MAX_COMPARED_CHARACTERS, NUMBER, STRING } from './value-order.js';
 
 /** A value that a condition can name. */
@@ -106,15 +106,15 @@ export interface Order {
 }
 
 /** The sort key of a document in a query: the value of the field in `order`, and the id as a tie-breaker. */
-export interface Place {
+export interface SortKey {
   readonly id: string;
   readonly value: Value | undefined;
 }
 
 /** Compares two places in a query with pages: by the value, and for equal values by the id. */
-export function comparePlaces({ isDescending }: Order, a: Place, b: Place): number {
+export function compareSortKeys({ isDescending }: Order, a: SortKey, b: SortKey): number {
   const byValue = compareValues(a.value, b.value);
-  return (isDescending ? -byValue : byValue) || compareStrings(a.id, b.id);
+  return (isDescending ? -byValue : byValue) || compareUtf8(a.id, b.id);
 }
 
 export interface CheckedQuery {
@@ -122,7 +122,7 @@ export interface CheckedQuery {
   readonly order: Order | undefined;
   readonly limit: number;
   /** The last document of the previous page; null for the first page, undefined if the query has no pages. */
-  readonly after: Place | null | undefined;
+  readonly after: SortKey | null | undefined;
   /** The option `scan`: whether the query may read any number of documents that it does not return. */
   readonly mayScan: boolean;
 }
@@ -195,7 +195,7 @@ function isWithin(distance: number, isIncluded: boolean): boolean {
 }
 
 /** Converts the option `after` into a place in the order; null for the first page. Errors: BAD_ARGUMENT. */
-function checkPrevious(after: Previous | null, order: Order | undefined): Place | null {
+function checkPrevious(after: Previous | null, order: Order | undefined): SortKey | null {
   if (order === undefined) throw new MerganserError('BAD_ARGUMENT', 'a query with after needs an order');
   if (after === null) return null;
   if (!isPlainObject(after) || typeof after.id !== 'string' || !isPlainObject(after.doc))

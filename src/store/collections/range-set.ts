@@ -14,7 +14,7 @@ import type { Range } from './value-index.js';
 import { compareValues, NUMBER } from './value-order.js';
 
 const BLOCK_SIZE = 64;
-/** A lone surrogate, which `compareStrings` sorts after every character. Stored strings never contain one. */
+/** A lone surrogate, which `compareUtf8` sorts after every character. Stored strings never contain one. */
 const AFTER_ALL_CHARACTERS = '\udfff';
 
 interface Entry<T> {

@@ -24,7 +24,7 @@ import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../b
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
 import { asDeclared } from './policy.js';
-import { type CheckedQuery, comparePlaces, type Filter, type Order, type Place } from './query.js';
+import { type CheckedQuery, compareSortKeys, type Filter, type Order, type SortKey } from './query.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
 import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
@@ -72,7 +72,7 @@ export interface Explanation {
 }
 
 /** A matching document with its sort key. In a query with pages, `id` holds the whole key; otherwise it is empty. */
-export interface Item extends Place {
+export interface Item extends SortKey {
   readonly document: number;
   /** The result of the second test in `#confirm`; undefined until that test has run. */
   stillMatches?: boolean | undefined;
@@ -88,7 +88,7 @@ interface Listing {
    * listed. If `limit` items sort before a checkpoint, no later candidate can belong to the page. A checkpoint has the
    * empty id, so that items with the same value do not count as sorting before it.
    */
-  readonly pageEnds: ReadonlyMap<number, Place>;
+  readonly pageEnds: ReadonlyMap<number, SortKey>;
   /** The position of the first candidate that is not read yet. */
   next: number;
   /** The candidates before `next` that fulfil all conditions. */
@@ -114,7 +114,7 @@ export class Search {
    */
   #readsLeft: number = Number.POSITIVE_INFINITY;
   /**
-   * The value of `Documents.extraReads` when `#isPauseDue` last returned true. That counter measures the additional
+   * The value of `Documents.workUnits` when `#isPauseDue` last returned true. That counter measures the additional
    * work for large values, in reads of small documents.
    */
   #extraReadsAtPause = 0;
@@ -247,7 +247,7 @@ export class Search {
     if (order === undefined) return;
     const sign = order.isDescending ? -1 : 1;
     if (after === undefined) yield* sortInSteps(items, (a, b) => sign * compareValues(a.value, b.value));
-    else yield* sortInSteps(items, (a, b) => comparePlaces(order, a, b));
+    else yield* sortInSteps(items, (a, b) => compareSortKeys(order, a, b));
   }
 
   /**
@@ -282,7 +282,7 @@ export class Search {
    */
   #listingOf(candidates: ArrayLike<number>, isPartial: boolean): Listing {
     const { order, limit, after } = this.#query;
-    const pageEnds = new Map<number, Place>();
+    const pageEnds = new Map<number, SortKey>();
     if (order !== undefined && after !== undefined && this.#plan.isOrdered)
       for (let position = limit, gap = 1; position < candidates.length; position += gap, gap *= 2) {
         const document = candidates[position] as number;
@@ -317,17 +317,17 @@ export class Search {
       }
       const item = this.#itemOf(document, order);
       const isOnEarlierPage =
-        previous !== undefined && order !== undefined && comparePlaces(order, item, previous) <= 0;
+        previous !== undefined && order !== undefined && compareSortKeys(order, item, previous) <= 0;
       if (!isOnEarlierPage) items.push(item);
       if (otherItems + items.length > limit) this.#countSurplus();
     }
   }
 
   /** Number of items that precede a place. */
-  *#countBefore(place: Place, items: readonly Item[]): Steps<number> {
+  *#countBefore(place: SortKey, items: readonly Item[]): Steps<number> {
     const order = this.#query.order as Order;
     let count = 0;
-    yield* forEachInSteps(items, (item) => (count += comparePlaces(order, item, place) < 0 ? 1 : 0));
+    yield* forEachInSteps(items, (item) => (count += compareSortKeys(order, item, place) < 0 ? 1 : 0));
     return count;
   }
 
@@ -357,9 +357,9 @@ export class Search {
 
   /** Whether reading large values has used up a step. If so, the count restarts, and the caller must pause. */
   #isPauseDue(): boolean {
-    const { extraReads } = this.#documents;
-    if (extraReads - this.#extraReadsAtPause < ITEMS_PER_STEP) return false;
-    this.#extraReadsAtPause = extraReads;
+    const { workUnits } = this.#documents;
+    if (workUnits - this.#extraReadsAtPause < ITEMS_PER_STEP) return false;
+    this.#extraReadsAtPause = workUnits;
     return true;
   }
 
@@ -372,10 +372,10 @@ export class Search {
    * so even when the page is full, reading continues until the value changes.
    * @param after null for the first page
    */
-  #findPage(order: Order, after: Place | null): number[] {
+  #findPage(order: Order, after: SortKey | null): number[] {
     const { limit } = this.#query;
     const { isOrdered, lookups } = this.#plan;
-    const compare = (a: Place, b: Place): number => comparePlaces(order, a, b);
+    const compare = (a: SortKey, b: SortKey): number => compareSortKeys(order, a, b);
     const start = after === null ? null : { ...after, id: this.#keyOf(after.id) };
     const found: Item[] = [];
     for (const lookup of lookups) {
@@ -449,7 +449,7 @@ export class Search {
    * Passes the documents of one look-up that fulfil all conditions to `accept`, until it returns false.
    * @param start the end of the previous page
    */
-  #visit(lookup: Lookup, accept: (document: number) => boolean, start?: Place): void {
+  #visit(lookup: Lookup, accept: (document: number) => boolean, start?: SortKey): void {
     const { index, lookups, range } = this.#plan;
     // A list index can yield a document twice, but only if the query covers several element values.
     const seen = index?.hasList === true && (lookups.length > 1 || range !== undefined) ? this.#seen : undefined;
@@ -457,12 +457,12 @@ export class Search {
       if (--this.#readsLeft < 0) return false;
       if (seen?.has(document) === true) return true;
       seen?.add(document);
-      const { extraReads } = this.#documents;
+      const { workUnits } = this.#documents;
       const isFound = this.#documents.isShown(document) && this.#tests.every((test) => test(document));
       if (!isFound) this.#countSkipped();
       const mayContinue = !isFound || accept(document);
       // Large values cost more than the one read that was charged above.
-      this.#readsLeft -= this.#documents.extraReads - extraReads;
+      this.#readsLeft -= this.#documents.workUnits - workUnits;
       return mayContinue;
     };
     if (index === undefined) this.#collection.documents.every(visit);
@@ -473,7 +473,7 @@ export class Search {
    * Visits the documents that the index lists for one look-up. Returns whether `visit` never returned false.
    * @param start the end of the previous page
    */
-  #visitIndex(index: ValueIndex, lookup: Lookup, visit: Visit, start: Place | undefined): boolean {
+  #visitIndex(index: ValueIndex, lookup: Lookup, visit: Visit, start: SortKey | undefined): boolean {
     const { order } = this.#query;
     // The index can jump to `start` only if the field after the equalities is the field of the order.
     const isOrderedByNextField = index.fields[lookup.length]?.name === order?.field.name;
@@ -533,13 +533,13 @@ export class Search {
     const { order } = this.#query;
     if (order === undefined) return;
     const sign = order.isDescending ? -1 : 1;
-    const items: { readonly document: number; readonly value: Place['value'] }[] = [];
+    const items: { readonly document: number; readonly value: SortKey['value'] }[] = [];
     for (const document of found) {
       // Once the budget has run out, sorting is pointless, because `findWithin` discards the result.
       if (this.#readsLeft < 0) return;
-      const { extraReads } = this.#documents;
+      const { workUnits } = this.#documents;
       items.push({ document, value: this.#documents.valueOf(document, order.field) });
-      this.#readsLeft -= this.#documents.extraReads - extraReads;
+      this.#readsLeft -= this.#documents.workUnits - workUnits;
     }
     items.sort((a, b) => sign * compareValues(a.value, b.value));
     items.forEach(({ document }, i) => (found[i] = document));

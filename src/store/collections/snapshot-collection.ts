@@ -27,10 +27,10 @@ import {
   type CheckedQuery,
   checkCountQuery,
   checkQuery,
-  comparePlaces,
+  compareSortKeys,
   isMatch,
   type Order,
-  type Place,
+  type SortKey,
   type Query,
 } from './query.js';
 import { checkUniqueQuery, type UniqueValues } from './unique.js';
@@ -136,14 +136,14 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     const { present } = this.#view;
     const found = new Map<string, Fields>();
     const reader = catalogOf(present).documents;
-    let extraReadsAtPause = reader.extraReads;
+    let extraReadsAtPause = reader.workUnits;
     for (let i = 0; i < documents.length; i++) {
-      // `extraReads` counts the additional work for large values, in reads of small documents.
+      // `workUnits` counts the additional work for large values, in reads of small documents.
       const isPauseDue =
-        i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.extraReads - extraReadsAtPause >= ITEMS_PER_STEP;
+        i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.workUnits - extraReadsAtPause >= ITEMS_PER_STEP;
       if (isPauseDue) {
         yield;
-        extraReadsAtPause = reader.extraReads;
+        extraReadsAtPause = reader.workUnits;
         this.#view.noteChanges();
       }
       const document = documents[i] as number;
@@ -176,14 +176,16 @@ export class SnapshotCollection<T extends object = AnyDocument> {
           ? yield* readCopy(access, key)
           : documents.read(document, form);
       if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
-      const isOnEarlierPage = order && after && comparePlaces(order, this.#placeIn(order, key, fields), after) <= 0;
+      const isOnEarlierPage = order && after && compareSortKeys(order, this.#placeIn(order, key, fields), after) <= 0;
       if (isOnEarlierPage !== true) found.set(key, fields);
     }
   }
 
   *#sort(found: [key: string, fields: Fields][], { order, after, limit }: CheckedQuery): Steps<Entry<T>[]> {
     if (order !== undefined && after !== undefined)
-      yield* sortInSteps(found, (a, b) => comparePlaces(order, this.#placeIn(order, ...a), this.#placeIn(order, ...b)));
+      yield* sortInSteps(found, (a, b) =>
+        compareSortKeys(order, this.#placeIn(order, ...a), this.#placeIn(order, ...b)),
+      );
     else if (order !== undefined) {
       const sign = order.isDescending ? -1 : 1;
       yield* sortInSteps(
@@ -196,7 +198,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       .map(([key, fields]) => ({ id: key.slice(this.#prefix.length), doc: fields as Readonly<T> }));
   }
 
-  #placeIn(order: Order, key: string, fields: Fields): Place {
+  #placeIn(order: Order, key: string, fields: Fields): SortKey {
     return { id: key.slice(this.#prefix.length), value: valueOf(fields, order.field) };
   }
 

@@ -19,7 +19,7 @@ import type { Waiter } from './waiters.js';
 import { isTooLargeToTake, tooLargeToTake } from './wide-documents.js';
 
 /** A call of `take`. */
-export interface Taking {
+export interface TakeCall {
   readonly collection: string;
   readonly query: CheckedQuery;
   /** Whether the caller ignores homes, and so accepts that another region may take the same document. */
@@ -53,7 +53,7 @@ const LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
  */
 export function* candidatesInSteps(
   access: Access,
-  taking: Taking,
+  taking: TakeCall,
   search: (limit: number) => Steps<number[]> | number[],
 ): Steps<number[]> {
   const { collection, query, waiter } = taking;
@@ -92,7 +92,7 @@ export function* candidatesInSteps(
  */
 function* shortlistOf(
   access: Access,
-  { query: { filters }, atLeastOnce, isClient }: Taking,
+  { query: { filters }, atLeastOnce, isClient }: TakeCall,
   found: readonly number[],
   dropped: ReadonlySet<number>,
 ): Steps<Shortlist> {
@@ -146,7 +146,7 @@ function* shortlistOf(
  *
  * Errors: INSUFFICIENT_RIGHTS if no candidate has its home here, or if the caller must wait for an earlier candidate.
  */
-export function chooseToTake(access: Access, taking: Taking, candidates: readonly number[]): number {
+export function chooseToTake(access: Access, taking: TakeCall, candidates: readonly number[]): number {
   const { collection, query, atLeastOnce, waiter } = taking;
   const { cells } = access.replica;
   const { homes } = catalogOf(access);

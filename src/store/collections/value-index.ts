@@ -76,9 +76,9 @@ interface FirstValue {
 }
 
 /** The source from which an index reads the fields of documents (documents.ts). */
-export interface Fields {
+export interface FieldSource {
   /** A running total of extra work. The index adds its work on lists, so that its caller pauses in time. */
-  extraReads: number;
+  workUnits: number;
   valueOf(document: number, field: Field): Value | undefined;
   /** The elements of a set that is too large to read at once; undefined for any other field. */
   largeSetOf(document: number, field: Field): Iterable<string> | undefined;
@@ -139,7 +139,7 @@ export class ValueIndex {
   }
 
   /** Lists a document under its present values. */
-  put(document: number, source: Fields): void {
+  put(document: number, source: FieldSource): void {
     if (this.#listPlaces !== undefined) return this.#changeLists(document, source);
     const last = this.fields.length - 1;
     const before = this.#positions.get(document);
@@ -165,7 +165,7 @@ export class ValueIndex {
    * Like `put`, if the fields before `fields[field]` have not changed. If only the last field of a listed document has
    * changed, the old position leads to the place above, so the other fields need not be read.
    */
-  putFrom(document: number, field: number, source: Fields): void {
+  putFrom(document: number, field: number, source: FieldSource): void {
     const before = field === this.fields.length - 1 ? this.#positions.get(document) : NOT_LISTED;
     if (before === NOT_LISTED) return this.put(document, source);
     this.#putLast(document, before, isInNumbers(before) ? placeOf(before) : this.#tree.above(before), source);
@@ -176,7 +176,7 @@ export class ValueIndex {
    * @param before the document's previous position
    * @param above the place that stands for the values of all fields but the last
    */
-  #putLast(document: number, before: number, above: number, source: Fields): void {
+  #putLast(document: number, before: number, above: number, source: FieldSource): void {
     const value = source.indexedValueOf(document, this.fields[this.fields.length - 1] as Field);
     const isNumber = typeof value === 'number';
     const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value, placeOf(before));
@@ -317,12 +317,12 @@ export class ValueIndex {
    * `continueArrays`. Any unfinished work for the same document is abandoned.
    * @param source undefined to remove the document
    */
-  #changeLists(document: number, source: Fields | undefined): void {
+  #changeLists(document: number, source: FieldSource | undefined): void {
     if (this.#current?.document === document) this.#current = undefined;
     const elements = this.#elementsOf(document, source);
     // A large set arrives as an iterator of unknown length, and is always queued.
     const count = Array.isArray(elements) ? elements.length : Number.POSITIVE_INFINITY;
-    if (source !== undefined) source.extraReads += Math.min(count, ELEMENTS_PER_STEP);
+    if (source !== undefined) source.workUnits += Math.min(count, ELEMENTS_PER_STEP);
     const oldCount = this.#listPlaces?.get(document)?.length ?? 0;
     if (count + oldCount > ELEMENTS_PER_STEP) {
       this.#unfinished.set(document, source !== undefined);
@@ -333,12 +333,12 @@ export class ValueIndex {
   }
 
   /** The values of all fields, with undefined for the list. */
-  #valuesOf(document: number, source: Fields | undefined): (Value | undefined)[] {
+  #valuesOf(document: number, source: FieldSource | undefined): (Value | undefined)[] {
     return this.fields.map((field) => (field.isList ? undefined : source?.valueOf(document, field)));
   }
 
   /** The elements of the document's list field; none if `source` is undefined, or if the value is no array or set. */
-  #elementsOf(document: number, source: Fields | undefined): Iterable<Value> {
+  #elementsOf(document: number, source: FieldSource | undefined): Iterable<Value> {
     const field = this.fields.find(({ isList }) => isList) as Field;
     const largeSet = source?.largeSetOf(document, field);
     if (largeSet !== undefined) return largeSet;
@@ -358,7 +358,7 @@ export class ValueIndex {
    * caller must still call `put` or `remove` for each change.
    * @param mayRead whether a document can still be read; otherwise it leaves the index
    */
-  continueArrays(source: Fields, mayRead: (document: number) => boolean): void {
+  continueArrays(source: FieldSource, mayRead: (document: number) => boolean): void {
     // The loop only fetches the head of the queue: every path returns in the first iteration.
     for (const [document, isToBeListed] of this.#unfinished) {
       if (this.#current === undefined) {

@@ -2,7 +2,7 @@
  * The order of the values of a field, for indexes, ranges and sorted results: missing, null, false, true, numbers,
  * strings by their bytes in UTF-8, and last everything that has no order, such as objects.
  */
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import type { Value } from '../../base/value.js';
 
 /** Missing values, null, false and true. */
@@ -55,6 +55,6 @@ export function compareValues(a: Value | undefined, b: Value | undefined): numbe
   const difference = kind - kindOf(b);
   if (difference !== 0) return difference;
   if (kind === NUMBER) return (a as number) - (b as number);
-  if (kind === STRING) return compareStrings(orderedPart(a as string), orderedPart(b as string));
+  if (kind === STRING) return compareUtf8(orderedPart(a as string), orderedPart(b as string));
   return kind === CONSTANT ? rankOfConstant(a) - rankOfConstant(b) : 0;
 }

@@ -46,7 +46,13 @@ import {
   writeOwnerships,
 } from './ownership-register.js';
 import { distributeParts } from './part-distribution.js';
-import { FORGOTTEN_MS, nextState, type PartCheck, stateAfterHandover, stateAfterRestart } from './part-transitions.js';
+import {
+  RECENT_CRASH_MS,
+  nextState,
+  type PartCheck,
+  stateAfterHandover,
+  stateAfterRestart,
+} from './part-transitions.js';
 
 const CHECK_MS = 50;
 
@@ -185,13 +191,13 @@ export class InitialRights {
     return current.map((part) => stateAfterRestart(part, this.#self, time));
   }
 
-  /** Updates `#crashesSeenAt`. Returns the crashes that are too old to matter: known here for FORGOTTEN_MS or more. */
+  /** Updates `#crashesSeenAt`. Returns the crashes that are too old to matter: known here for RECENT_CRASH_MS or more. */
   #findOldCrashes(current: readonly Ownership[], now: number): number[] {
     const seenAt = new Map<number, number>();
     for (const { crashedAt } of current)
       if (crashedAt !== undefined) seenAt.set(crashedAt, this.#crashesSeenAt.get(crashedAt) ?? now);
     this.#crashesSeenAt = seenAt;
-    return [...seenAt].flatMap(([crashedAt, at]) => (now - at >= FORGOTTEN_MS ? [crashedAt] : []));
+    return [...seenAt].flatMap(([crashedAt, at]) => (now - at >= RECENT_CRASH_MS ? [crashedAt] : []));
   }
 
   /** Advances each part by part-transitions.ts. Then passes on surplus parts, or all parts if this node is ending. */

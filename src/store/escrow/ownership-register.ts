@@ -8,7 +8,7 @@
  * in the value of `ap`, so both changes take effect.
  */
 import type { Actor } from '../../base/actor.js';
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 import { toStorable } from '../../base/value.js';
 import { addPart, hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/escrow-parts.js';
 import { assign, register, values } from '../../crdt/register.js';
@@ -115,7 +115,7 @@ function compareStates(a: Ownership, b: Ownership): number {
     a.version - b.version ||
     Number(isAppliedFor(b)) - Number(isAppliedFor(a)) ||
     (b.appliedAt ?? NO_TIME) - (a.appliedAt ?? NO_TIME) ||
-    compareText(b.node, a.node) ||
+    compareUtf16(b.node, a.node) ||
     a.incarnation - b.incarnation
   );
 }

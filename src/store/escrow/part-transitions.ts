@@ -18,14 +18,14 @@
  *
  * The *reserve* is the amount of rights that an owner may spend in a new counter before another node knows the counter.
  * If the owner crashes, such counters are forgotten, and clients may create them again. So the part records the crash
- * (`crashedAt`), and for FORGOTTEN_MS its next owner counts the reserve as lost instead of using it.
+ * (`crashedAt`), and for RECENT_CRASH_MS its next owner counts the reserve as lost instead of using it.
  */
 import type { Actor } from '../../base/actor.js';
 import type { Replica } from '../replica.js';
 import { isAppliedFor, isFree, isHeldBy, NO_HOLDER, type Ownership, passOn } from './ownership-register.js';
 
 /** For this long after an owner's crash, clients are expected to recreate the counters that were lost with it. */
-export const FORGOTTEN_MS = 600_000;
+export const RECENT_CRASH_MS = 600_000;
 
 /** The situation of this node when it checks the parts. */
 export interface PartCheck {
@@ -34,7 +34,7 @@ export interface PartCheck {
   /** The present time, as a hybrid timestamp. */
   readonly time: number;
   /**
-   * The crashes (values of `crashedAt`) that no longer matter, because this process has known them for FORGOTTEN_MS.
+   * The crashes (values of `crashedAt`) that no longer matter, because this process has known them for RECENT_CRASH_MS.
    */
   readonly oldCrashes: readonly number[];
   /** Whether parts without an owner must be assigned. */

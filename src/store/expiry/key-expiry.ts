@@ -81,7 +81,7 @@ export function checkMemoryForExpiry(access: Access, key: string, tag: number): 
   // The guard admits a batch of writes after each measurement. Within the batch, `checkMemory` only counts the write
   // and cannot fail. Otherwise, check only if the key needs a new expiry cell.
   if (!guard.mayLackMemory) guard.checkMemory();
-  else if (access.expiryCell(key) === NO_CELL) guard.withLastMemory(() => guard.checkMemory());
+  else if (access.expiryCell(key) === NO_CELL) guard.withReplicationMemoryLimit(() => guard.checkMemory());
 }
 
 /** The actor and dot of the write that set a key's expiry, as a string; empty without an expiry. Not for registers. */

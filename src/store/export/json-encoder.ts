@@ -36,7 +36,7 @@ const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE, BRACE_BIT
  * Encodes a JSON text for storage. Errors: MALFORMED_MESSAGE, with the position, if the text is not JSON; BAD_VALUE or
  * BAD_ARGUMENT if a part of it cannot be stored.
  */
-export function encodeJson(text: string): Steps<EncodedValue> {
+export function parseJsonInSteps(text: string): Steps<EncodedValue> {
   return new JsonEncoder(text).encode();
 }
 

@@ -107,7 +107,7 @@ export class KeyImport {
   }
 
   /** Whether the objects of a replacement are being buffered in memory until its last one arrives. */
-  get isHolding(): boolean {
+  get isBuffering(): boolean {
     return this.#replacement !== undefined;
   }
 
@@ -128,8 +128,8 @@ export class KeyImport {
       this.#keysInImport.delete(others.key);
       try {
         // Mark the key again: the mark is stored as a special expiry, so others may have overwritten it with a real
-        // one. `exist` caches a positive result, so a repeated `abandon` keeps the key too.
-        if (others.exist()) this.#markAsIncomplete(others);
+        // one. `wereDetected` caches a positive result, so a repeated `abandon` keeps the key too.
+        if (others.wereDetected()) this.#markAsIncomplete(others);
       } finally {
         others.end();
       }
@@ -235,9 +235,9 @@ export class KeyImport {
           if (isLast) this.#complete(plain);
           else markIncomplete(this.#access, key);
         });
-      // `watchAfter` suspends the watch during this import's own write, so that it does not count as a foreign one.
+      // `runUnwatched` suspends the watch during this import's own write, so that it does not count as a foreign one.
       if (this.#incomplete === undefined) writePart();
-      else this.#incomplete.watchAfter(writePart);
+      else this.#incomplete.runUnwatched(writePart);
       if (isLast) this.#noteComplete(key);
       else this.#noteIncomplete(key);
       if (dataTypeOf(type).format?.elements !== undefined) yield;
@@ -342,7 +342,7 @@ export class KeyImport {
         const { last, writes } = old;
         yield* this.#rewrite(last, writes, others);
         // The old key had no expiry, so remove the default expiry that recreating it may have applied.
-        if (last.expireAt === undefined) guard.withReservedMemory(() => this.#store.persist(key));
+        if (last.expireAt === undefined) guard.withoutMemoryCheck(() => this.#store.persist(key));
       }
       isComplete = !isIncomplete(snapshot, key);
       return true;
@@ -370,7 +370,7 @@ export class KeyImport {
     if (this.#isLarge(last.key)) yield* this.#delete(last.key);
     for (let i = 0; i < writes.length; i++) {
       if (i > 0) yield;
-      others.watchAfter(() => this.#access.guard.withReservedMemory(() => this.#writePart(last, writes, i)));
+      others.runUnwatched(() => this.#access.guard.withoutMemoryCheck(() => this.#writePart(last, writes, i)));
     }
   }
 
@@ -444,8 +444,8 @@ export class KeyImport {
 /** Runs the steps of a deletion until others write the key. Returns whether the deletion was completed. */
 function* deleteUnlessWritten(deletion: Steps<void>, others: OtherWrites): Steps<boolean> {
   try {
-    while (!others.exist()) {
-      if (others.watchAfter(() => deletion.next()).done === true) return true;
+    while (!others.wereDetected()) {
+      if (others.runUnwatched(() => deletion.next()).done === true) return true;
       yield;
     }
     return false;

@@ -28,7 +28,7 @@ export class OtherWrites {
   }
 
   /** Whether others have written the key while it was watched. */
-  exist(): boolean {
+  wereDetected(): boolean {
     if (this.#wasWrittenByOthers || this.#watch === undefined) return this.#wasWrittenByOthers;
     // A large frame from a peer is merged lazily, and the watch sees its writes only after the merge. Reading the type
     // forces the merge for this key.
@@ -39,7 +39,7 @@ export class OtherWrites {
 
   /** Whether others have deleted the partly imported key, or replaced it with a key of another type. */
   haveTakenName(): boolean {
-    return this.exist() && this.#store.type(this.key) !== this.#ownType;
+    return this.wereDetected() && this.#store.type(this.key) !== this.#ownType;
   }
 
   /** Must be called after a successful step of the import. Watches the key until the next step, or until `end`. */
@@ -49,10 +49,10 @@ export class OtherWrites {
   }
 
   /** Runs a step of the import with the watch suspended, so that the import's own writes do not count. */
-  watchAfter<T>(step: () => T): T {
+  runUnwatched<T>(step: () => T): T {
     const wasWatching = this.#watch !== undefined;
     // Save the result of the current watch before ending it.
-    this.exist();
+    this.wereDetected();
     this.end();
     try {
       const result = step();

@@ -6,7 +6,7 @@
  * Cost: 8 bytes per element, the names of one run, and one name of each other run.
  */
 import { type Batches, forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 import { type Cells, LIVE } from '../cells.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import type { Replica } from '../replica.js';
@@ -58,7 +58,7 @@ function* sortedLiveCells(cells: Cells, unsorted: CellNumbers): Steps<Int32Array
   yield* forEachInSteps(unsorted, (cell) => {
     if (cells.hasFlag(cell, LIVE)) named.push({ cell, name: cells.name(cell) });
   });
-  yield* sortInSteps(named, (a, b) => compareText(a.name, b.name));
+  yield* sortInSteps(named, (a, b) => compareUtf16(a.name, b.name));
   return new Int32Array(named.map(({ cell }) => cell));
 }
 
@@ -70,7 +70,7 @@ function advance(cells: Cells, run: Run, runs: Run[]): void {
   let [low, high] = [0, runs.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareText((runs[middle] as Run).name, run.name) > 0) low = middle + 1;
+    if (compareUtf16((runs[middle] as Run).name, run.name) > 0) low = middle + 1;
     else high = middle;
   }
   runs.splice(low, 0, run);

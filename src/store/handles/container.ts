@@ -139,7 +139,10 @@ export abstract class ContainerHandle extends Handle {
    * size of each batch to `replica.listedBytes`, by which the node measures the memory of a command.
    * @param toItem receives a cell and its index in `cells`; returns undefined to omit the cell
    */
-  protected *listInSteps<T>(cells: ArrayLike<number>, toItem: (cell: number, i: number) => T | undefined): Batches<T> {
+  protected *mapCellsInSteps<T>(
+    cells: ArrayLike<number>,
+    toItem: (cell: number, i: number) => T | undefined,
+  ): Batches<T> {
     const { replica } = this.access;
     const dropped = replica.watchDrops();
     let batch: T[] = [];

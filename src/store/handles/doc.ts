@@ -308,7 +308,7 @@ export class Doc extends Handle {
       });
     } catch (error) {
       // The Yjs document already contains the update that could not be stored. Rebuild it to discard the update.
-      this.#live.rebuild();
+      this.#live.discard();
       throw error;
     }
     this.#live.notifyObservers(reported);

@@ -88,7 +88,7 @@ export class List<T = unknown> extends OrderedValues {
   }
 
   valuesInSteps(): Batches<LazyValue> {
-    return this.listInSteps(this.cellsIn(0, this.size()), (cell) => this.valueIn(cell));
+    return this.mapCellsInSteps(this.cellsIn(0, this.size()), (cell) => this.valueIn(cell));
   }
 
   /** The elements with indexes in [from, to), which start at 0. */
@@ -114,13 +114,13 @@ export class List<T = unknown> extends OrderedValues {
     cells.set(before);
     cells.set(after, before.length);
     // The method `this.listInSteps` visits the cells in batches; the function `listInSteps` runs it to its end.
-    yield* listInSteps(this.listInSteps(cells, (cell) => this.removeElement(cell)));
+    yield* listInSteps(this.mapCellsInSteps(cells, (cell) => this.removeElement(cell)));
   }
 
   /** Lists the elements in these cells, except those that are removed during a pause. */
   #elementsIn(listed: ArrayLike<number>): Batches<ListElement<LazyValue>> {
     const { cells } = this.access.replica;
-    return this.listInSteps(listed, (cell) => {
+    return this.mapCellsInSteps(listed, (cell) => {
       const value = this.valueIn(cell);
       return value === undefined ? undefined : { id: cells.name(cell), value };
     });

@@ -6,7 +6,7 @@
  */
 import type { ActorTable } from '../../base/actor.js';
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
-import { checkName } from '../../base/element.js';
+import { checkWellFormed } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { hashText, mix } from '../../base/hash.js';
 import { MAX_LEAD_MS } from '../../base/hlc.js';
@@ -144,7 +144,7 @@ export class Log<T = unknown> extends Handle {
 
   /** @param maxBytes the page ends with the entry that reaches this size */
   *sinceInSteps(cursor?: string, maxBytes: number = PAGE_BYTES): Steps<PageInBatches<LogEntry<T>>> {
-    if (cursor !== undefined) checkName('cursor', cursor);
+    if (cursor !== undefined) checkWellFormed('cursor', cursor);
     return yield* pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>, maxBytes);
   }
 

@@ -18,7 +18,7 @@ import {
   ITEMS_PER_STEP,
   type Steps,
 } from '../../base/steps.js';
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { decodeLimited } from '../../base/limited-decoding.js';
@@ -101,7 +101,7 @@ export class MapHandle extends ContainerHandle {
     // The register counts only if it is the cell that readers see for this field.
     if (cell === NO_CELL || !this.isLive(cell) || this.#liveCells(field)[0] !== cell) return NO_CELL;
     const { cells, slots } = this.access.replica;
-    return registers.isNumber(slots, cells.head(cell)) ? cell : NO_CELL;
+    return registers.isIncrementable(slots, cells.head(cell)) ? cell : NO_CELL;
   }
 
   /** Switches a flag field on. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed. */
@@ -196,7 +196,7 @@ export class MapHandle extends ContainerHandle {
   entries(options?: NoOptions): [string, FieldValue][] {
     refuseOptions(options);
     return listAll(this.#listFields((name, cell): [string, FieldValue] => [name, this.#valueOf(cell)])).sort(
-      ([a], [b]) => compareText(a, b),
+      ([a], [b]) => compareUtf16(a, b),
     );
   }
 
@@ -360,10 +360,10 @@ export class MapHandle extends ContainerHandle {
   /** The cell of a field, created if necessary. */
   #writableFieldCell(tag: number, field: string): number {
     const mapCell = this.readableCell();
-    // `fieldCell` validates the name too, but that is not enough in two cases: it accepts '__proto__', and for a new
+    // `writableFieldCell` validates the name too, but that is not enough in two cases: it accepts '__proto__', and for a new
     // map it would throw only after the map's cell was created.
     if (field === '__proto__' || mapCell === NO_CELL) checkField(field);
-    return this.access.fieldCell(tag, mapCell === NO_CELL ? this.writableCell() : mapCell, field);
+    return this.access.writableFieldCell(tag, mapCell === NO_CELL ? this.writableCell() : mapCell, field);
   }
 
   /**
@@ -380,7 +380,7 @@ export class MapHandle extends ContainerHandle {
   /** Calls `toItem` with the name and the visible cell of each live field, and lists the results. */
   #listFields<T>(toItem: (name: string, cell: number) => T): Batches<T> {
     const { cells, containers } = this.access.replica;
-    return this.listInSteps(containers.candidates(this.mergedContainer()), (cell) => {
+    return this.mapCellsInSteps(containers.candidates(this.mergedContainer()), (cell) => {
       if (!this.isLive(cell)) return undefined;
       const name = cells.name(cell);
       // CONTESTED: the field has cells of several types. Readers see only the first live one.
@@ -404,13 +404,13 @@ export class MapHandle extends ContainerHandle {
 
   /** The elements of a set field, sorted. */
   *#sortedElements(setCell: number): Steps<readonly string[]> {
-    return yield* sortInSteps(yield* listInSteps(this.#elementsOf(setCell)), compareText);
+    return yield* sortInSteps(yield* listInSteps(this.#elementsOf(setCell)), compareUtf16);
   }
 
   #elementsOf(setCell: number): Batches<string> {
     const { cells, containers } = this.access.replica;
     const elements = containers.candidates(setCell);
-    return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
+    return this.mapCellsInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 
   #valueOf(cell: number): FieldValue {

@@ -130,7 +130,7 @@ export class Presence extends ContainerHandle {
     const from = order === undefined || after === undefined ? 0 : order.countNamesBefore(utf8(after), true);
     const members = order?.copy(from, from + limit).cells ?? [];
     const { slots, cells, actors } = this.access.replica;
-    return this.listInSteps(members, (cell) => {
+    return this.mapCellsInSteps(members, (cell) => {
       const metadata = type.metadataOf(slots, cells.head(cell));
       if (metadata === undefined) return undefined;
       return { member: cells.name(cell), meta: copyForCaller(metadata.meta), node: actors.get(metadata.actor).node };

@@ -33,7 +33,7 @@ export class Register<T = unknown> extends Handle {
     const expiresAt = requestedTime ?? this.access.defaultTime(this.key);
     const storable = toStorable(value);
     const cell = this.writableCell();
-    const isCached = caches?.holds(this.key) === true;
+    const isCached = caches?.isCacheKey(this.key) === true;
     if (isCached) caches.noteWrite(cell);
     this.access.mutate(cell, (head, dot) =>
       type.assign(slots, head, self, dot, clock.next(), storable, expiresAt, isCached),
@@ -49,11 +49,11 @@ export class Register<T = unknown> extends Handle {
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
     checkSafeInteger('n', n);
     const { caches, cells, slots, self } = this.access.replica;
-    if (!type.isNumber(slots, this.head))
+    if (!type.isIncrementable(slots, this.head))
       throw new MerganserError('BAD_VALUE', `${describeValue(this.key)} has no integer that could be incremented`);
     const expiresAt = this.access.defaultTime(this.key);
     const cell = this.writableCell();
-    const isCached = caches?.holds(this.key) === true;
+    const isCached = caches?.isCacheKey(this.key) === true;
     if (isCached) caches.noteWrite(cell);
     // An expired value is removed first. Otherwise the increment would add to it, and keep its expiry.
     if (cells.hasFlag(cell, EXPIRED)) this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
@@ -87,7 +87,7 @@ export class Register<T = unknown> extends Handle {
   delete(options?: NoOptions): void {
     refuseOptions(options);
     const { caches, cells, slots, self } = this.access.replica;
-    const isCached = caches?.holds(this.key) === true;
+    const isCached = caches?.isCacheKey(this.key) === true;
     // An evicted value may have no cell here. Create the cell, because the removal must still reach the other regions.
     const cell = isCached ? this.access.writableCell(this.tag, this.key) : this.readableCell();
     if (!isCached && type.isCleared(slots, cells.head(cell))) return;
@@ -98,7 +98,7 @@ export class Register<T = unknown> extends Handle {
   #read<V>(valueOf: (slots: Slots, head: number) => V | undefined): V | undefined {
     const { caches, slots } = this.access.replica;
     const value = valueOf(slots, this.head);
-    if (caches?.holds(this.key) === true) caches.noteRead(this.lastCell, value !== undefined);
+    if (caches?.isCacheKey(this.key) === true) caches.noteRead(this.lastCell, value !== undefined);
     return value;
   }
 }

@@ -65,7 +65,7 @@ export class SessionSums extends ContainerHandle {
    * @param write the sequence number of the last write that `sum` includes
    * @param isReset whether the sum no longer counts, because the session has reset the counter after that write
    */
-  state(session: string, write: number, sum: number, isReset: boolean): void {
+  setReportedSum(session: string, write: number, sum: number, isReset: boolean): void {
     const cell = this.#writableEntryCell(session);
     this.#store(cell, { ...this.#read(cell), write, sum, ...(isReset && { resetWrite: write, resetSum: sum }) });
   }
@@ -97,7 +97,7 @@ export class SessionSums extends ContainerHandle {
    * Removes the entries of ended sessions that contribute 0. An entry can outlive its session in two ways: a reset
    * rewrote it while another node removed it, or its sum would have overflowed the counter and was reset later.
    */
-  dropRemains(isEnded: (session: string) => boolean): void {
+  removeEndedEntries(isEnded: (session: string) => boolean): void {
     for (const cell of this.#liveEntryCells())
       if (contributionOf(this.#read(cell)) === 0 && isEnded(this.access.replica.cells.name(cell)))
         this.removeElement(cell);
@@ -120,7 +120,7 @@ export class SessionSums extends ContainerHandle {
   #writableEntryCell(session: string): number {
     const existing = this.readableCell();
     const container = existing === NO_CELL ? this.writableCell() : existing;
-    return this.access.fieldCell(registers.register.tag, container, session);
+    return this.access.writableFieldCell(registers.register.tag, container, session);
   }
 
   #read(cell: number): SessionEntry {

@@ -46,7 +46,7 @@ export class SetHandle extends ContainerHandle {
     const { cells, containers } = this.access.replica;
     // `candidates` can include removed elements, which the listing skips.
     const elements = containers.candidates(this.mergedContainer());
-    return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
+    return this.mapCellsInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 
   protected override removeElement(cell: number): void {

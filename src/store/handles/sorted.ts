@@ -160,7 +160,7 @@ export class Sorted extends ContainerHandle {
   /** Lists a copied range of the index. The scores are those of the copy, even if they change during a pause. */
   #listed(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
     const { cells } = this.access.replica;
-    return this.listInSteps(members?.cells ?? [], (cell, i) => ({
+    return this.mapCellsInSteps(members?.cells ?? [], (cell, i) => ({
       member: cells.name(cell),
       score: members?.scores[i] as number,
     }));

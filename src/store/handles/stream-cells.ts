@@ -148,7 +148,7 @@ export abstract class StreamCells extends OrderedValues {
   /** Removes the cells with ranks in [from, to). */
   protected *removeRange([from, to]: readonly [from: number, to: number]): Steps<void> {
     // A listing visits the cells in batches, and skips cells that are dropped meanwhile. Its result is not needed.
-    const batches = this.listInSteps(this.cellsIn(from, to), (cell) => this.removeElement(cell));
+    const batches = this.mapCellsInSteps(this.cellsIn(from, to), (cell) => this.removeElement(cell));
     yield* listInSteps(batches);
   }
 
@@ -175,7 +175,7 @@ export abstract class StreamCells extends OrderedValues {
   /** Writes the trace. Bypasses the memory check, because removing entries must work on a full node. */
   protected writeTrace({ last, deleted, removed }: Trace): void {
     const value = toStorable([last, deleted, removed]);
-    this.access.guard.withReservedMemory(() => this.writeValue(METADATA_PREFIX, value));
+    this.access.guard.withoutMemoryCheck(() => this.writeValue(METADATA_PREFIX, value));
   }
 }
 

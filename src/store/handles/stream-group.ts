@@ -205,7 +205,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   pendingInSteps(from: string = FIRST_ID, to: string = LAST_ID): Batches<PendingEntry> {
     const first = this.countBefore(this.#pendingCellName(from));
     const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), true));
-    return this.listInSteps(cells, (cell) => {
+    return this.mapCellsInSteps(cells, (cell) => {
       const { cells: names } = this.access.replica;
       return this.#pendingOf(names.name(cell).slice(this.#pendingPrefix.length), copyForCaller(this.valueIn(cell)));
     });
@@ -222,7 +222,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const [consumer] = copyForCaller(value) as unknown as StoredPending;
       counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
     };
-    yield* listInSteps(this.listInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix)), count));
+    yield* listInSteps(this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix)), count));
     return counts;
   }
 
@@ -260,7 +260,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   consumersInSteps(): Batches<Consumer> {
     const { cells } = this.access.replica;
-    return this.listInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix)), (cell) => {
+    return this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix)), (cell) => {
       // The consumer may have been deleted during a pause.
       if (!this.isLive(cell)) return undefined;
       const [seenAt, activeAt] = copyForCaller(this.valueIn(cell)) as StoredConsumer;
@@ -332,7 +332,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       this.isLive(cell) && isNewEntry(slots, cells.head(cell), delivered.covered)
         ? idOfSortKey(cells.name(cell))
         : undefined;
-    return yield* listInSteps(this.listInSteps(this.cellsIn(from, end), idIfLate));
+    return yield* listInSteps(this.mapCellsInSteps(this.cellsIn(from, end), idIfLate));
   }
 
   /** The largest identifier up to which all entries were delivered. */

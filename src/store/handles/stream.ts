@@ -158,7 +158,7 @@ export class Stream<T = unknown> extends StreamCells {
   /** The entries with indexes in [from, to). */
   rangeInSteps(from: number, to: number): Batches<StreamEntry<LazyValue>> {
     const { cells } = this.access.replica;
-    return this.listInSteps(this.cellsIn(from, Math.min(to, this.entryCount)), (cell) => {
+    return this.mapCellsInSteps(this.cellsIn(from, Math.min(to, this.entryCount)), (cell) => {
       const value = this.valueIn(cell);
       return value === undefined ? undefined : { id: idOfSortKey(cells.name(cell)), value };
     });
@@ -170,7 +170,9 @@ export class Stream<T = unknown> extends StreamCells {
     if (count <= 0) return;
     // Update the count of removed entries batch by batch, not in advance. Another caller may remove some of the entries
     // during a pause, and they would count twice.
-    for (const batch of this.listInSteps(this.cellsIn(0, count), (cell) => (this.isLive(cell) ? cell : undefined))) {
+    for (const batch of this.mapCellsInSteps(this.cellsIn(0, count), (cell) =>
+      this.isLive(cell) ? cell : undefined,
+    )) {
       const cells = batch as readonly number[];
       const { trace } = this;
       if (cells.length > 0) this.writeTrace({ ...trace, last: this.largestId, removed: trace.removed + cells.length });

@@ -28,7 +28,7 @@ export class SnapshotCopies {
    * While all copies together are within this size, none is released for lack of memory, so small reads always succeed.
    * The node sets this field and the three callbacks below; by default there is no limit.
    */
-  harmlessBytes: number = Number.POSITIVE_INFINITY;
+  guaranteedBytes: number = Number.POSITIVE_INFINITY;
   /** The shortfall if the node must hold `bytes` in addition to its data; 0 if they fit. May collect garbage. */
   missingBytes: (bytes: number) => number = () => 0;
   /** A cheap upper bound of `missingBytes`: it runs no garbage collection, and counts garbage as used memory. */
@@ -45,18 +45,18 @@ export class SnapshotCopies {
    * @param growing the copy that has just grown, if that is the reason for the call
    */
   makeRoom(neededBytes = 0, growing?: Releasable): void {
-    if (this.bytes <= this.harmlessBytes) return;
+    if (this.bytes <= this.guaranteedBytes) return;
     const missingWithGarbage = this.missingBytesWithGarbage(this.bytes + neededBytes);
     if (missingWithGarbage === 0) return;
     // Release idle copies based on the cheap estimate. A garbage collection might save them, but it would have to be
     // repeated whenever new garbage accumulates.
     const idle = this.#largestFirst().filter(({ isInUse }) => !isInUse);
     this.#release(idle, missingWithGarbage);
-    if (this.bytes <= this.harmlessBytes) return;
+    if (this.bytes <= this.guaranteedBytes) return;
     // Running reads may have to fail now, so use the exact shortfall. The sort is stable: largest first within a rank.
     const rank = (copy: Releasable): number => {
       if (!copy.isInUse) return 0;
-      return copy === growing && this.#sizeOf(copy) > this.harmlessBytes ? 1 : 2;
+      return copy === growing && this.#sizeOf(copy) > this.guaranteedBytes ? 1 : 2;
     };
     const all = this.#largestFirst().sort((a, b) => rank(a) - rank(b));
     this.#release(all, this.missingBytes(this.bytes + neededBytes));
@@ -75,7 +75,7 @@ export class SnapshotCopies {
   }
 
   /** Records the size of a copy. May release it, or others. */
-  measure(copy: Releasable, bytes: number): void {
+  updateSizeAndMakeRoom(copy: Releasable, bytes: number): void {
     const growth = bytes - this.#sizeOf(copy);
     this.#sizes.set(copy, bytes);
     this.bytes += growth;
@@ -87,7 +87,7 @@ export class SnapshotCopies {
 
   /** Whether a copy is too large to receive further keys. */
   isLarge(copy: Releasable): boolean {
-    return this.#sizeOf(copy) > this.harmlessBytes / 2;
+    return this.#sizeOf(copy) > this.guaranteedBytes / 2;
   }
 
   remove(copy: Releasable): void {
@@ -95,9 +95,9 @@ export class SnapshotCopies {
     this.#sizes.delete(copy);
   }
 
-  /** Releases `copies` in order, until `bytes` are freed or the total is within `harmlessBytes`. */
+  /** Releases `copies` in order, until `bytes` are freed or the total is within `guaranteedBytes`. */
   #release(copies: readonly Releasable[], bytes: number): void {
-    const allowedBytes = Math.max(this.bytes - bytes, this.harmlessBytes);
+    const allowedBytes = Math.max(this.bytes - bytes, this.guaranteedBytes);
     for (const copy of copies) {
       if (this.bytes <= allowedBytes) return;
       if (copy.isInUse) this.onFailedRead(this.#sizeOf(copy));
@@ -207,7 +207,7 @@ export class SnapshotCopy<Content extends object> {
     const step = steps.next();
     // Do not register the copy of a pinned snapshot, because it must not be released for lack of memory. The node
     // counts it as ordinary data.
-    if (!this.owner.isPinned) this.#copies.measure(this, this.#bytesOf(this.#content as Content));
+    if (!this.owner.isPinned) this.#copies.updateSizeAndMakeRoom(this, this.#bytesOf(this.#content as Content));
     return step;
   }
 }

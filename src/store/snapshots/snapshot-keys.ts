@@ -125,7 +125,7 @@ export class SnapshotKeys {
     for (let i = 1; this.#pending.length > 0; i++) {
       // A cell stays pending until its key is noted, so that another listing finds it during a pause.
       const cell = this.#pending.at(-1) as number;
-      const keyCell = cells.exists(cell) ? this.#present.keyOf(cell) : NO_CELL;
+      const keyCell = cells.exists(cell) ? this.#present.keyCellOf(cell) : NO_CELL;
       if (keyCell === NO_CELL || this.#changed.has(keyCell) || cells.hasFlag(keyCell, INTERNAL)) this.#pending.pop();
       else yield* this.#noteKey(keyCell);
       if (i % ITEMS_PER_STEP === 0) yield;

@@ -3,7 +3,7 @@
  * handles are those of the store; writes fail with READ_ONLY.
  */
 import { checkWhole } from '../../base/argument.js';
-import { checkName } from '../../base/element.js';
+import { checkWellFormed } from '../../base/element.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import type { AnyDocument } from '../collections/collection.js';
@@ -21,8 +21,8 @@ export interface KeysOptions {
 /** Validates the arguments of a listing of keys, and fills in the defaults. Errors: BAD_ARGUMENT. */
 export function checkPage(prefix: string, options: KeysOptions): Required<KeysOptions> {
   const { after = '', limit = Number.POSITIVE_INFINITY } = checkKnown(options, { after: true, limit: true });
-  checkName('a prefix', prefix);
-  checkName('after', after);
+  checkWellFormed('a prefix', prefix);
+  checkWellFormed('after', after);
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
   return { after, limit };
 }

@@ -25,7 +25,7 @@ export class TokenCoverage {
   /** Index of the missing write that is examined next. */
   #next = 0;
   /** Whether the last check has found a missing write of an incarnation (run of a node) that has ended. */
-  lacksEnded = false;
+  lacksWriteOfEndedIncarnation = false;
 
   /** Errors: BAD_TOKEN. */
   constructor(replica: Replica, token: string) {
@@ -40,7 +40,7 @@ export class TokenCoverage {
 
   check(): Coverage {
     const { actors } = this.#replica;
-    this.lacksEnded = false;
+    this.lacksWriteOfEndedIncarnation = false;
     for (let examined = 0; examined < Math.min(MAX_EXAMINED, this.#missing.length);) {
       this.#next %= this.#missing.length;
       const dot = this.#missing[this.#next] as TokenDot;
@@ -53,7 +53,7 @@ export class TokenCoverage {
       // The write can never arrive in two cases: its node has restarted without it and continued from an earlier dot,
       // or the incarnation is *final*, which means that no replica has further writes of it.
       if (dot.n > this.#lastDotOf(dot) || this.#replica.cluster.isFinal(dot.node, dot.incarnation)) return 'lost';
-      this.lacksEnded ||= dot.incarnation <= actors.nodes.endedUpTo(dot.node);
+      this.lacksWriteOfEndedIncarnation ||= dot.incarnation <= actors.nodes.endedUpTo(dot.node);
       this.#next++;
       examined++;
     }

@@ -137,7 +137,7 @@ export class DocIntegration {
   /** Number of comparisons with concurrent insertions. live-doc.ts resets it before it applies an editor's update. */
   comparisons = 0;
   /** The maximum of `comparisons`. live-doc.ts sets it only for an editor's update; stored updates have no limit. */
-  limit: number = Number.POSITIVE_INFINITY;
+  maxComparisons: number = Number.POSITIVE_INFINITY;
   /** Number of surrogate pairs that became U+FFFD because an operation arrived again with U+FFFD in their place. */
   replacedPairs = 0;
 
@@ -356,8 +356,8 @@ export class DocIntegration {
   /** Errors: TOO_MANY_CONFLICTS. */
   #countComparison(): void {
     this.transactions.charge(COMPARISON_COST);
-    if (++this.comparisons <= this.limit) return;
-    const message = `the update requires more than ${this.limit} comparisons with concurrent insertions`;
+    if (++this.comparisons <= this.maxComparisons) return;
+    const message = `the update requires more than ${this.maxComparisons} comparisons with concurrent insertions`;
     throw new MerganserError('TOO_MANY_CONFLICTS', message);
   }
 

@@ -32,7 +32,7 @@ type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
 
 /**
  * A change that is in the Yjs document, but not yet in the cell. The caller (handles/doc.ts) must store it and call
- * `noteStored` and `notifyObservers`, or call `rebuild` if storing fails.
+ * `noteStored` and `notifyObservers`, or call `discard` if storing fails.
  */
 export interface LocalChange {
   readonly doc: Y.Doc;
@@ -209,7 +209,7 @@ export class LiveDoc {
   *applyNewUpdates(logs: DocLogs): Steps<void> {
     this.#grownBytes = 0;
     if (this.#hasLostUpdates(logs)) {
-      this.rebuild();
+      this.discard();
       this.#reported.clear();
       for (const observer of this.onReset) observer();
     }
@@ -258,7 +258,7 @@ export class LiveDoc {
     } finally {
       // After an error or a cancellation, the document has changes that the observers never received. Discard it, so
       // that the next use applies the update again and reports it.
-      if (isAbandoned && this.onUpdate.size > 0) this.rebuild();
+      if (isAbandoned && this.onUpdate.size > 0) this.discard();
     }
   }
 
@@ -298,7 +298,7 @@ export class LiveDoc {
     try {
       this.#checkRoom();
     } catch (error) {
-      this.rebuild();
+      this.discard();
       throw error;
     }
   }
@@ -359,7 +359,7 @@ export class LiveDoc {
         update: { doc, stored: bytes, reported: { bytes, starts: () => Y.parseUpdateMeta(bytes).from } },
       };
     } catch (error) {
-      this.rebuild();
+      this.discard();
       throw error;
     } finally {
       recorder.end();
@@ -401,7 +401,7 @@ export class LiveDoc {
     let isDone = false;
     try {
       integration.comparisons = 0;
-      integration.limit = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
+      integration.maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
       const changes = yield* this.#integrateWithin(limitBytes, decoded);
       // Normally the update is stored as it arrived. If the document had a part of it already, only `changes` is
       // stored. That is impossible if the update has effects that `changes` does not record: operations that still wait
@@ -415,8 +415,8 @@ export class LiveDoc {
       if (!hasUnrecordedEffects && isEmpty(changes)) return undefined;
       return { doc, stored: isStoredWhole ? update : bytes, reported: { bytes, starts: () => changes.starts } };
     } finally {
-      integration.limit = Number.POSITIVE_INFINITY;
-      if (!isDone) this.rebuild();
+      integration.maxComparisons = Number.POSITIVE_INFINITY;
+      if (!isDone) this.discard();
     }
   }
 
@@ -440,7 +440,7 @@ export class LiveDoc {
   }
 
   /** Discards the document. The next access rebuilds it from the cell. */
-  rebuild(): void {
+  discard(): void {
     // `destroy` is slow, because it runs a transaction per subdocument. Skip it unless the application may listen.
     if (this.#integration.transactions.isExposed) this.#doc.destroy();
     this.#doc = this.#newDocument();

@@ -142,7 +142,7 @@ export class BulkReceive {
     if (!top.covers(this.#reference) || !top.covers(this.#earlierReferences))
       throw new MerganserError('MALFORMED_MESSAGE', 'a chunk contains later writes than its frame');
     if (!this.#stage(r, receiver.actors, top)) return undefined;
-    receiver.cells = receiver.cells.joined(this.cellNumbers);
+    receiver.cells = receiver.cells.mergeWithTransfer(this.cellNumbers);
     return frameOf(this.#staging, top, removesOmitted, ghostFloor);
   }
 
@@ -152,7 +152,7 @@ export class BulkReceive {
   }
 
   /** Whether this is the transfer of frame `seq`, and exactly `chunks` chunks have arrived. */
-  hasAllChunks(seq: number, chunks: number): boolean {
+  isAtChunk(seq: number, chunks: number): boolean {
     return this.seq === seq && this.chunks === chunks;
   }
 

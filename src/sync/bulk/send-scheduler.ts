@@ -5,11 +5,11 @@
  * Each step encodes chunks for one peer, with a bounded number of cells, so that the event loop is never blocked for
  * long; peers are served round-robin. The transfer to a peer passes through these states:
  *
- *   current       its chunks are being sent. `takeOver` or `begin` starts it; `next` selects a peer, and `step` sends
+ *   current       its chunks are being sent. `trySendAsTransfer` or `begin` starts it; `next` selects a peer, and `step` sends
  *   committed     `step` has sent COMMIT. `noteAcked` ends the transfer when the peer acknowledges the frame
  *   interrupted   the link was lost in one of these two states (`closed`). The transfer is kept for `keepMs`
  *
- * On its next link the peer reports which chunks it has (RESUME, `receiveResume`), and `takeOver` makes the interrupted
+ * On its next link the peer reports which chunks it has (RESUME, `receiveResume`), and `trySendAsTransfer` makes the interrupted
  * transfer current again. All calls come from replication/sender.ts, which owns the `SendStream` of each link: the
  * epoch, the sequence number and the sent writes. `#commit` advances that stream, as sending a usual frame does.
  *
@@ -97,7 +97,7 @@ export class SendScheduler {
    * continue. Returns false if the caller must send a usual frame instead. Also returns true, without sending anything,
    * while the peer's RESUME may still arrive.
    */
-  takeOver(link: Link, stream: SendStream, now: number): boolean {
+  trySendAsTransfer(link: Link, stream: SendStream, now: number): boolean {
     const { hasAcked, openedAt } = stream;
     // A peer that has kept chunks sends RESUME just before its first ACK. So wait for that ACK, or for the timeout.
     const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#interrupted.has(nodeOf(link));

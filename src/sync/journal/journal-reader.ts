@@ -78,7 +78,7 @@ export class JournalReader {
     const { seq, index } = readChunkStart(r, actors);
     const transfer = this.#transfer;
     // All chunks before this one must have been read.
-    if (transfer?.hasAllChunks(seq, index) !== true) throw missingPart();
+    if (transfer?.isAtChunk(seq, index) !== true) throw missingPart();
     const areCellsDefined = transfer.receiveChunk(r, actors, bytes);
     if (!areCellsDefined) throw missingPart();
   }
@@ -87,7 +87,7 @@ export class JournalReader {
     const transfer = this.#transfer;
     if (transfer === undefined) throw missingPart();
     const writtenChunks = r.uint();
-    if (!transfer.hasAllChunks(this.#seq, writtenChunks)) throw missingPart();
+    if (!transfer.isAtChunk(this.#seq, writtenChunks)) throw missingPart();
     this.#applyFrame(r, transfer);
     this.#transfer = undefined;
   }

@@ -62,7 +62,7 @@ export interface JournalWriterOptions {
 interface QueuedEnd {
   /** In reverse order, so that `pop` returns the next message. */
   readonly messages: Uint8Array[];
-  /** The values of `top` and `isComplete` before this frame. The getters report them until the queue is empty. */
+  /** The values of `top` and `isCheckpointDone` before this frame. The getters report them until the queue is empty. */
   readonly top: VersionVector;
   readonly isComplete: boolean;
 }
@@ -163,7 +163,7 @@ export class JournalWriter {
    * Whether the checkpoint with which the journal begins is complete; true if it begins with a base. Until then, the
    * tombstones of removed cells must not be dropped.
    */
-  get isComplete(): boolean {
+  get isCheckpointDone(): boolean {
     return this.#queued?.isComplete ?? (!this.#isFull || this.#seq > 0);
   }
 
@@ -264,7 +264,7 @@ export class JournalWriter {
    */
   #encodeRest(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
-    const queued = { messages, top: this.#top, isComplete: this.isComplete };
+    const queued = { messages, top: this.#top, isComplete: this.isCheckpointDone };
     for (let bytes = 0; transfer.remaining > 0 && (bytes <= this.#frameBytes || transfer.isRepeating);) {
       const chunk = this.#encodeChunk(transfer, now);
       bytes += chunk.length;

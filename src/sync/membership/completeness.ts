@@ -54,10 +54,10 @@ export class Completeness {
   #tryToComplete(now: number): boolean {
     if ([...this.#links.all()].some((link) => this.#confirmsTable(link))) return true;
     const { savedMembers } = this.#membership;
-    if (savedMembers.areAll) return savedMembers.resume(now);
+    if (savedMembers.areAll) return savedMembers.addToTable(now);
     if (this.#options.isAlone()) return true;
-    // Even the first node of a new cluster must add its saved members to the table (`resume`), if it has any.
-    return this.#options.isFirst() && (savedMembers.isEmpty || savedMembers.resume(now));
+    // Even the first node of a new cluster must add its saved members to the table (`addToTable`), if it has any.
+    return this.#options.isFirst() && (savedMembers.isEmpty || savedMembers.addToTable(now));
   }
 
   /** Whether the peer is complete and has the same member table. */

@@ -151,7 +151,7 @@ export class Evictions {
   }
 
   /** Whether this node has missed an order: a received row is marked as evicted, but its process is a member here. */
-  isMissing(received: MemberRow): boolean {
+  hasMissedOrder(received: MemberRow): boolean {
     const known = received.state === 'evicted' ? this.#table.get(received.node) : undefined;
     return known !== undefined && isSameProcess(known, received) && !hasLeftOrWasEvicted(known);
   }

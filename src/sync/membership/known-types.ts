@@ -17,7 +17,10 @@ import type { MemberRow } from './member-table.js';
  * The name of a registered type that has data here and that a peer does not know; undefined if there is none.
  * @param known the tags of the types that the peer knows
  */
-export function unknownType({ registeredTypes }: Replica, known: readonly number[] = []): string | undefined {
+export function unknownType(
+  { usedCustomTypes: registeredTypes }: Replica,
+  known: readonly number[] = [],
+): string | undefined {
   // `registeredTypes` lists only the types that have had keys in this replica since the process started.
   const tag = registeredTypes.find((used) => !known.includes(used));
   return tag === undefined ? undefined : typeOfTag(tag)?.name;

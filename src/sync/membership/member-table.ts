@@ -28,7 +28,7 @@ import { MerganserError } from '../../base/error.js';
 import { hashText } from '../../base/hash.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import type { ReusedActor } from '../../base/node-states.js';
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 
 /**
  * The states that a node can announce. joining: it does not serve clients yet; stopping: its process is about to end,
@@ -233,13 +233,13 @@ export function isSameProcess(a: ProcessId, b: ProcessId): boolean {
 export function compareRows(a: MemberRow, b: MemberRow): number {
   return (
     a.incarnation - b.incarnation ||
-    compareText(a.key, b.key) ||
+    compareUtf16(a.key, b.key) ||
     Number(a.state === 'closed') - Number(b.state === 'closed') ||
     Number(a.state === 'evicted') - Number(b.state === 'evicted') ||
     a.version - b.version ||
     Number(a.state === 'suspect') - Number(b.state === 'suspect') ||
     // Only a faulty node signs two different rows with one version.
-    compareText(a.signature, b.signature)
+    compareUtf16(a.signature, b.signature)
   );
 }
 

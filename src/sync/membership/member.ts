@@ -100,7 +100,7 @@ export function isDownFor(member: Member | undefined, ms: number, now: number): 
  * Whether the member runs, but is connected to other members only: this node never had a link to it, and no member
  * reports it as silent.
  */
-export function isRemote({ linkId, wasConnected, down, suspectedAt }: Member): boolean {
+export function isIndirectlyConnected({ linkId, wasConnected, down, suspectedAt }: Member): boolean {
   return linkId === undefined && !wasConnected && !down && suspectedAt === undefined;
 }
 

@@ -301,7 +301,7 @@ export class Membership {
       const isAccepted = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
       if (isAccepted) this.#acceptRow(row, link, now, forgottenByPeer);
     }
-    if (message.rows.some((row) => this.evictions.isMissing(row))) this.evictions.fetchOrders(link);
+    if (message.rows.some((row) => this.evictions.hasMissedOrder(row))) this.evictions.fetchOrders(link);
     this.gossip.noteReceived(link, message);
   }
 

@@ -47,13 +47,13 @@ export class SavedMembers {
   #waitingSince: number | undefined;
   /** Whether `temporaryMs` have passed since `#waitingSince`. Members with generated names are then given up. */
   #areTemporaryOverdue = false;
-  /** The member table from the disk. `load` sets it, and `resume` or `discard` clears it. */
+  /** The member table from the disk. `load` sets it, and `addToTable` or `discard` clears it. */
   #saved: SavedTable | undefined;
   /** Nodes in the member table that are known from the disk only. */
   readonly #fromDisk = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
   readonly #awaited = new Set<string>();
-  /** Whether `resume` has added the saved members to the member table. */
+  /** Whether `addToTable` has added the saved members to the member table. */
   hasResumed = false;
 
   constructor(table: MemberTable, members: Members, own: OwnRow, times: Times) {
@@ -143,7 +143,7 @@ export class SavedMembers {
     return (this.#saved?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
   }
 
-  /** Whether the disk has no rows for `resume` to add. */
+  /** Whether the disk has no rows for `addToTable` to add. */
   get isEmpty(): boolean {
     return this.#validRows.length === 0;
   }
@@ -157,7 +157,7 @@ export class SavedMembers {
    * Adds the saved members to the member table. Called if this node has joined without meeting a member that knows all
    * nodes. Returns false, and does nothing, if this node has not joined yet, or if the table has no room for them.
    */
-  resume(now: number): boolean {
+  addToTable(now: number): boolean {
     const own = this.#own.current;
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;

@@ -19,7 +19,7 @@
  *      refused (diverged-writes.ts).
  *
  * The replicator calls `tick` for steps 2 and 3. It requests the version vectors with the messages of barrier.ts. Each
- * answer updates `member.acknowledged`, and has the hash of the member's table, which `Barriers.knewTable` compares
+ * answer updates `member.acknowledged`, and has the hash of the member's table, which `Barriers.answeredWithCurrentTable` compares
  * with the table here. Meanwhile node/readiness.ts keeps clients away while `shouldWait` is true.
  *
  * Example: incarnation 10 of `eu` crashes after its write 9, but no other node has received more than 7. Incarnation 20
@@ -155,7 +155,7 @@ export class ActorReuse {
     const { hash } = table;
     for (const member of members) {
       const link = this.#links.to(member) as Link;
-      if (this.#barriers.knewTable(member) || !gossip.hasSameTable(link)) continue;
+      if (this.#barriers.answeredWithCurrentTable(member) || !gossip.hasSameTable(link)) continue;
       const last = this.#requests.get(link);
       const isAnswerAwaited = last?.tableHash === hash && now - last.at < this.#options.heartbeatMs;
       if (isAnswerAwaited) continue;
@@ -167,6 +167,8 @@ export class ActorReuse {
   /** Whether all members have answered with the current member table, and none has dots of the actor unknown here. */
   #hasAllDots(actor: number, members: readonly Member[]): boolean {
     const n = this.#replica.vv.get(actor);
-    return members.every((member) => this.#barriers.knewTable(member) && member.acknowledged.get(actor) <= n);
+    return members.every(
+      (member) => this.#barriers.answeredWithCurrentTable(member) && member.acknowledged.get(actor) <= n,
+    );
   }
 }

@@ -17,7 +17,7 @@
  * requests that arrive while the link is congested, it answers the newest one later. That answer also serves all
  * earlier barriers, because it was made after they began.
  *
- * An answer also contains the hash of the member's table. If it equals the local hash (`knewTable`), the member already
+ * An answer also contains the hash of the member's table. If it equals the local hash (`answeredWithCurrentTable`), the member already
  * knew which processes have ended, and accepts no more writes directly from them. So the answer covers all writes that
  * the member will ever receive from these processes. finality.ts and actor-reuse.ts rely on this.
  *
@@ -173,7 +173,7 @@ export class Barriers {
   }
 
   /** Whether the member had the current member table when it last answered. */
-  knewTable(member: Member): boolean {
+  answeredWithCurrentTable(member: Member): boolean {
     const link = this.#links.to(member);
     return link !== undefined && this.#answers.get(link)?.tableHash === this.#table.hash;
   }

@@ -18,7 +18,7 @@ import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { ClusterView, Horizon } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
-import { isAcknowledging, isLinked, isRemote, type Member } from '../membership/member.js';
+import { isAcknowledging, isLinked, isIndirectlyConnected, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
@@ -90,10 +90,10 @@ export class MemberClusterView implements ClusterView {
     // reuse the actor of its earlier process (actor-reuse.ts).
     const hasJoined = own.state === 'alive' || own.state === 'leaving';
     if (!hasJoined || !knowsAllWriters(this.#replica, this.#membership)) return false;
-    // A member that does not know of this process could still accept writes from an earlier process. `knewTable` rules
+    // A member that does not know of this process could still accept writes from an earlier process. `answeredWithCurrentTable` rules
     // that out: the member had the same member table as this node when it reported its version vector.
     const hasNothingMore = (member: Member): boolean =>
-      this.#barriers.knewTable(member) && this.#replica.vv.covers(member.acknowledged);
+      this.#barriers.answeredWithCurrentTable(member) && this.#replica.vv.covers(member.acknowledged);
     if ([...members.others()].every(hasNothingMore)) return true;
     if (this.isLinkedToAll()) this.requestFinality();
     return false;
@@ -160,7 +160,7 @@ export class MemberClusterView implements ClusterView {
   /** The members that are connected neither to this node nor, as far as it knows, to another. */
   unreachable(): string[] {
     const members = [...this.#membership.members.others()];
-    return members.filter((member) => !isLinked(member) && !isRemote(member)).map(({ node }) => node);
+    return members.filter((member) => !isLinked(member) && !isIndirectlyConnected(member)).map(({ node }) => node);
   }
 
   /**

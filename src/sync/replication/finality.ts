@@ -31,7 +31,7 @@ export function isFinal(
   if (!hasEnded || !knowsAllWriters(replica, membership)) return false;
   // A later incarnation of the same node knew from its start that the earlier one has ended.
   const isSuccessor = (member: Member): boolean => member.node === node && member.wasConnected;
-  const knowsEnd = (member: Member): boolean => isSuccessor(member) || barriers.knewTable(member);
+  const knowsEnd = (member: Member): boolean => isSuccessor(member) || barriers.answeredWithCurrentTable(member);
   return [...membership.members.others()].every((member) => knowsEnd(member) && replica.vv.covers(member.acknowledged));
 }
 

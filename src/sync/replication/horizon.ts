@@ -6,7 +6,7 @@
  */
 import type { Horizon } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
-import { isLinked, isRemote } from '../membership/member.js';
+import { isLinked, isIndirectlyConnected } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import { knowsAllWriters } from './finality.js';
 import { receivedThrough } from './progress.js';
@@ -45,7 +45,7 @@ export function horizonOf(
   let monotonic = areWritersKnown ? Number.POSITIVE_INFINITY : now - FOREIGN_WRITER_MS;
   let hasReadClock = false;
   for (const member of members.others()) {
-    if (isRemote(member)) {
+    if (isIndirectlyConnected(member)) {
       // The member is connected only to other members. It sends no heartbeats here, so its wall clock is unknown.
       monotonic = Math.min(monotonic, now - RELAY_DELAY_MS);
       continue;

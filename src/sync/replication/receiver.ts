@@ -259,7 +259,7 @@ export class Receiver {
     if (stream.isOld(epoch, seq) && !stream.isRefused) return this.#feedback.ackSoon(link);
     this.#enterEpoch(link, stream, start);
     const transfer = isCommit ? stream.transfer : undefined;
-    const lacksChunks = isCommit && transfer?.hasAllChunks(seq, sentChunks) !== true;
+    const lacksChunks = isCommit && transfer?.isAtChunk(seq, sentChunks) !== true;
     if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuse(link, stream, epoch, now);
 
     // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a

@@ -42,7 +42,7 @@ export class SendStream implements EncoderState {
   /** Frames that the peer has not acknowledged. */
   unacked: Unacked[] = [];
   unackedBytes = 0;
-  /** The start of the timeout in `isStalled`: the last acknowledgement, or the first frame after an idle period. */
+  /** The start of the timeout in `isAckOverdue`: the last acknowledgement, or the first frame after an idle period. */
   progressAt = 0;
   readonly openedAt: number;
   /** Whether the peer has sent an ACK on this link. Until then, it may still ask to resume a bulk transfer. */
@@ -65,7 +65,7 @@ export class SendStream implements EncoderState {
    * @param feedPosition the position in the changes feed from which the first frame is encoded
    * @param hasAbandoned whether a bulk transfer was abandoned for the new epoch
    */
-  rewind(peerVector: VersionVector, epoch: number, feedPosition: number, now: number, hasAbandoned = false): void {
+  startEpoch(peerVector: VersionVector, epoch: number, feedPosition: number, now: number, hasAbandoned = false): void {
     this.#hasAbandoned ||= hasAbandoned;
     this.sent.reset(peerVector);
     this.lastTop = new VersionVector();
@@ -121,7 +121,7 @@ export class SendStream implements EncoderState {
   }
 
   /** Whether the peer has not acknowledged anything for longer than `ms` although frames are in flight. */
-  isStalled(now: number, ms: number): boolean {
+  isAckOverdue(now: number, ms: number): boolean {
     return this.unacked.length > 0 && now - this.progressAt > ms;
   }
 }

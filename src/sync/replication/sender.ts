@@ -83,7 +83,7 @@ export class Sender {
     const { acknowledged } = link.admittedMember;
     // Changes of third nodes that the peer lacks for too long are *late*, and this node sends them too (lazy-push.ts).
     // While the peer acknowledges nothing, sending more would not help, so the waiting time starts again.
-    if (stream.isStalled(now, lateAfterMs / 2)) stream.lazyPush.restartWaiting(now);
+    if (stream.isAckOverdue(now, lateAfterMs / 2)) stream.lazyPush.restartWaiting(now);
     else stream.lazyPush.findLate(this.#replica.vv, acknowledged, now, lateAfterMs);
     this.flush(link, now);
   }
@@ -96,7 +96,7 @@ export class Sender {
     const base = stream.sent.baseOf(wanted, this.#replica.vv);
     this.#selectCells(link, stream, wanted, base, now);
     // A frame with many cells is sent as a bulk transfer instead, which `advance` continues.
-    if (this.#bulk.takeOver(link, stream, now)) return;
+    if (this.#bulk.trySendAsTransfer(link, stream, now)) return;
     // Get the actors again, because `#selectCells` may have made this a full frame, which includes all actors.
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
@@ -272,12 +272,12 @@ export class Sender {
   /** Starts an epoch from the peer's version vector. */
   #beginEpoch(link: Link, stream: SendStream, peerVector: VersionVector, epoch: number, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
-    stream.rewind(peerVector, epoch, this.#checkpoints.positionFor(peerVector), now, hasAbandoned);
+    stream.startEpoch(peerVector, epoch, this.#checkpoints.positionFor(peerVector), now, hasAbandoned);
   }
 
   /** Starts an epoch at the beginning of the changes feed. Its first frame is a full one if the peer needs that. */
   #restartEpoch(link: Link, stream: SendStream, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
-    stream.rewind(stream.sent.vv, stream.epoch + 1, FEED_START, now, hasAbandoned);
+    stream.startEpoch(stream.sent.vv, stream.epoch + 1, FEED_START, now, hasAbandoned);
   }
 }

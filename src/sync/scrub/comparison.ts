@@ -109,7 +109,7 @@ export abstract class Comparison {
   /** Called when the cells of the buckets that differ are listed. */
   protected abstract finishList(list: CellList): void;
   /** Ends the comparison without a result, and sends the other side a message to do the same. */
-  protected abstract fail(reason: string): void;
+  protected abstract abortBothSides(reason: string): void;
 
   /** Whether there are cells to process now. */
   get hasWork(): boolean {
@@ -148,11 +148,11 @@ export abstract class Comparison {
 
   /** Ends the comparison on both sides, without a result. */
   cancel(reason: string): void {
-    if (this.outcome === undefined) this.fail(reason);
+    if (this.outcome === undefined) this.abortBothSides(reason);
   }
 
   /** Ends the comparison on this side, without a result. */
-  giveUp(reason: string): void {
+  abortLocally(reason: string): void {
     if (this.outcome === undefined) this.finish({ compared: false, reason, differing: [] });
   }
 
@@ -165,7 +165,7 @@ export abstract class Comparison {
     // The ghost floor covers all removals whose tombstones were dropped. Fail if one of them is newer than the cut: its
     // cell existed at the cut but has left no trace here, so it would be reported as lost.
     if (cut.covers(this.replica.ghostFloor)) this.walk = new DigestWalk(this.replica, cut, seed, bits);
-    else this.fail('removals are forgotten too fast');
+    else this.abortBothSides('removals are forgotten too fast');
   }
 
   /** Sets the `outcome`. */

@@ -90,7 +90,7 @@ export class Requester extends Comparison {
         if (this.walk === undefined) this.startWalk(message.vv, this.#seed, this.#bits);
         return;
       case 'later':
-        return this.fail(message.reason);
+        return this.abortBothSides(message.reason);
       case 'total':
         this.#theirTotal = message;
         return this.#compareTotals();
@@ -153,7 +153,7 @@ export class Requester extends Comparison {
 
   #receiveCells(cells: readonly ListedCell[], last: boolean): void {
     this.#theirCells.push(...cells);
-    if (this.#theirCells.length > MAX_THEIR_CELLS) return this.giveUp('the other side lists too much');
+    if (this.#theirCells.length > MAX_THEIR_CELLS) return this.abortLocally('the other side lists too much');
     this.#hasAllTheirCells = last;
     this.#compareCells();
   }
@@ -188,7 +188,7 @@ export class Requester extends Comparison {
     this.#endBothSides({ compared: true, reason: '' });
   }
 
-  protected fail(reason: string): void {
+  protected abortBothSides(reason: string): void {
     this.#endBothSides({ compared: false, reason });
   }
 

@@ -103,7 +103,7 @@ export class Responder extends Comparison {
     return this.list.found.find((cell) => pathAsText(cell) === pathText) ?? ABSENT;
   }
 
-  protected fail(reason: string): void {
+  protected abortBothSides(reason: string): void {
     this.send({ kind: 'later', id: this.id, reason });
     this.finish({ compared: false, reason, differing: [] });
   }

@@ -174,8 +174,8 @@ export class Scrub {
       // `timeoutMs` allows for the number of cells, but not for their length. While this side reads long cells, the
       // other side reads the same ones, so the timeout restarts.
       if (comparison.isInterrupted) running.activeAt = now;
-      if (!isLinkOpen) comparison.giveUp('the connection is lost');
-      else if (now - running.activeAt > timeoutMs) comparison.giveUp('it took too long');
+      if (!isLinkOpen) comparison.abortLocally('the connection is lost');
+      else if (now - running.activeAt > timeoutMs) comparison.abortLocally('it took too long');
       else comparison.step(comparison.isUrgent ? URGENT_CELLS : backgroundCells);
       if (comparison.outcome !== undefined) this.#finish(running, now);
     }

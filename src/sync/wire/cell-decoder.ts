@@ -130,7 +130,7 @@ class CellDecoder {
     let leftAtCheck = r.left;
     while (!r.done) {
       if (leftAtCheck - r.left > CHECKED_BYTES) {
-        this.#replica.checkMemory();
+        this.#replica.checkMemoryForFrame();
         leftAtCheck = r.left;
       }
       const code = r.uint();

@@ -102,7 +102,7 @@ export class CellNumbers {
    * may have reused it, so the definition of the transfer wins. Returns the larger of the two tables, into which the
    * smaller one is copied. Cost: proportional to the smaller table.
    */
-  joined(transfer: CellNumbers): CellNumbers {
+  mergeWithTransfer(transfer: CellNumbers): CellNumbers {
     if (transfer === this) return this;
     const [large, small] = this.#pages.size < transfer.#pages.size ? [transfer, this] : [this, transfer];
     // If both tables define a number, the transfer's entry is newer and wins.

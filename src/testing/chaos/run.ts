@@ -17,7 +17,7 @@ import { Ledger } from './ledger.js';
 import { makePlan, type Plan } from './plan.js';
 import { measureIdleTraffic } from './idle-traffic.js';
 import { judge, judgeTogether } from './verdict.js';
-import { receiveVisitors } from './visitor.js';
+import { runVisitors } from './visitor.js';
 import { Writer } from './writer.js';
 
 export interface ChaosOptions {
@@ -199,7 +199,7 @@ class Run {
       this.#checkers.push(checker);
       this.#runInBackground(checker.run());
       const visitor = { name: `${region}v`, url, connectOptions: { durable, ...PATIENT } };
-      this.#runInBackground(receiveVisitors(visitor, Random.seeded(seed * 1000 + at * 10), this.#ledger, signal));
+      this.#runInBackground(runVisitors(visitor, Random.seeded(seed * 1000 + at * 10), this.#ledger, signal));
     }
   }
 

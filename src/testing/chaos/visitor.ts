@@ -18,7 +18,7 @@ export interface VisitorOptions {
 }
 
 /** Runs one visitor after the other, until `stop` is aborted. */
-export async function receiveVisitors(
+export async function runVisitors(
   options: VisitorOptions,
   random: Random,
   ledger: Ledger,

@@ -6,7 +6,7 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { BackedContent, BackedPart, BackingStore } from '../../objects/backing/backing-store.js';
 import { etagOfParts } from '../../objects/etag.js';
-import { compareStrings } from '../../base/text-order.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import { must } from '../law-broken.js';
 import type { Clause } from './contract.js';
 
@@ -112,7 +112,7 @@ async function listsKeys(store: BackingStore): Promise<void> {
       const page = await store.list({ prefix, delimiter, after, limit }, signal);
       const found = [...page.objects.map(({ key }) => key), ...page.prefixes];
       must(found.length <= limit, 'a page has more names than its limit');
-      names.push(...found.sort(compareStrings));
+      names.push(...found.sort(compareUtf8));
       after = page.next;
     }
     return names;

@@ -1,5 +1,5 @@
 /** Shared by the models of containers: types that keep each element in a cell of its own, such as lists. */
-import { compareText } from '../../base/text-order.js';
+import { compareUtf16 } from '../../base/text-order.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import type { Engine } from '../../store/engine.js';
 import { containerCell } from '../subject.js';
@@ -32,5 +32,5 @@ export function liveElements(store: Engine, crdt: Crdt, key: string): string[] {
 
 /** Orders pairs by their names. */
 export function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
-  return compareText(a, b);
+  return compareUtf16(a, b);
 }

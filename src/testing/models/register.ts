@@ -198,7 +198,7 @@ export const registerSubject: Subject<RegisterOp> = {
   },
   perform(slots, head, self, dot, op) {
     if (op.kind === 'increment')
-      return type.isNumber(slots, head) ? type.increment(slots, head, self, dot, op.n) : undefined;
+      return type.isIncrementable(slots, head) ? type.increment(slots, head, self, dot, op.n) : undefined;
     if (op.kind === 'set')
       return type.assign(slots, head, self, dot, op.time, toStorable(op.value), op.until, op.isCached);
     return head === NO_SLOT ? undefined : type.clear(slots, head, self, dot);

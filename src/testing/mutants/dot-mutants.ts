@@ -1,6 +1,6 @@
 /**
  * Deliberate bugs of registers, expiries, set elements, flags and presence members, which the property tests in laws.ts
- * must detect. `merging` corrupts the result of a merge, `writing` corrupts a state before it is encoded, and `broken`
+ * must detect. `withMergeBug` corrupts the result of a merge, `withEncodingBug` corrupts a state before it is encoded, and `broken`
  * overrides functions of the type.
  *
  * The state of these types has one *slot* per actor (author), with the sequence number (*dot*) and the value of the
@@ -14,7 +14,7 @@ import { writtenValue } from '../../crdt/register.js';
 import { CELL, NO_SLOT } from '../../crdt/slots.js';
 import { expirySubject } from '../models/expiry.js';
 import { SUBJECTS } from '../subjects.js';
-import { broken, dropping, merging, type Mutant, NOTHING, slotsOf, writing } from './mutant.js';
+import { broken, dropping, withMergeBug, type Mutant, NOTHING, slotsOf, withEncodingBug } from './mutant.js';
 
 const { register, set, flag, presence } = SUBJECTS;
 
@@ -24,7 +24,7 @@ const REMOVED = 0;
 export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'register: keeps only the winner': {
     bug: 'a merge keeps only the winner of concurrent writes, so removing the winner also removes the others',
-    subject: merging(register, ({ slots }) => (merged) => {
+    subject: withMergeBug(register, ({ slots }) => (merged) => {
       const [, ...losers] = slotsOf(slots, merged).filter((slot) => slots.value(slot) !== REMOVED);
       for (const slot of losers) slots.setValue(slot, REMOVED);
       return merged;
@@ -52,7 +52,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'expiry: the last that came': {
     bug: 'a change of an expiry replaces one that its author had not seen',
-    subject: merging(expirySubject, ({ slots, otherSlots, otherHead }) => (merged) => {
+    subject: withMergeBug(expirySubject, ({ slots, otherSlots, otherHead }) => (merged) => {
       const [slot] = slotsOf(otherSlots, otherHead);
       if (slot === undefined) return merged;
       return overwrite(slots, merged, otherSlots.actor(slot), otherSlots.dot(slot), otherSlots.value(slot), NUMBERS);
@@ -60,7 +60,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'set: the removal wins': {
     bug: 'a removal also removes a concurrent add',
-    subject: merging(set, ({ slots, otherSlots, otherHead }) => (merged) => {
+    subject: withMergeBug(set, ({ slots, otherSlots, otherHead }) => (merged) => {
       const removal = slotsOf(otherSlots, otherHead).find((slot) => otherSlots.value(slot) === REMOVED);
       if (removal === undefined) return merged;
       return overwrite(slots, merged, otherSlots.actor(removal), otherSlots.dot(removal), REMOVED, NUMBERS);
@@ -84,19 +84,19 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'set: incomplete deltas': {
     bug: 'a delta omits old dots, although the receiver treats missing dots as removed',
-    subject: writing(set, ({ slots, head, since }) =>
+    subject: withEncodingBug(set, ({ slots, head, since }) =>
       dropping(slots, head, (slot) => since !== undefined && slots.dot(slot) <= since.get(slots.actor(slot))),
     ),
   },
   'set: raised dots': {
     bug: 'the encoding replaces the dots of an actor by its newest one, so removals elsewhere do not match them',
-    subject: writing(set, ({ slots, head, top }) => {
+    subject: withEncodingBug(set, ({ slots, head, top }) => {
       for (const slot of slotsOf(slots, head)) slots.setDot(slot, top.get(slots.actor(slot)));
     }),
   },
   'set: removals without dots': {
     bug: 'the encoding omits the dots of removals, so other nodes do not forward them',
-    subject: writing(set, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === REMOVED)),
+    subject: withEncodingBug(set, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === REMOVED)),
   },
   'set: reused dots': {
     bug: 'an operation gets the dot of the previous one',
@@ -114,7 +114,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'flag: forwards only visible changes': {
     bug: 'a change is forwarded only if it changes the visible value, so some removals do not reach all replicas',
-    subject: merging(flag, ({ slots, head }) => {
+    subject: withMergeBug(flag, ({ slots, head }) => {
       const before = flag.crdt.isLive(slots, head);
       return (merged) => {
         // The store forwards a merged state to other peers only if `hasNewDots` is set.
@@ -125,7 +125,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'flag: changes its argument': {
     bug: 'a merge modifies the state of the other side',
-    subject: merging(flag, ({ otherSlots, otherHead }) => () => {
+    subject: withMergeBug(flag, ({ otherSlots, otherHead }) => () => {
       for (const slot of slotsOf(otherSlots, otherHead)) otherSlots.setValue(slot, REMOVED);
       return undefined;
     }),
@@ -178,6 +178,8 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'presence: removals without dots': {
     bug: 'the encoding omits the dots of removals, so other nodes do not forward them',
-    subject: writing(presence, ({ slots, head }) => dropping(slots, head, (slot) => slots.value(slot) === REMOVED)),
+    subject: withEncodingBug(presence, ({ slots, head }) =>
+      dropping(slots, head, (slot) => slots.value(slot) === REMOVED),
+    ),
   },
 };

@@ -1,6 +1,6 @@
 /**
- * Deliberate bugs of sketches, docs and bounded counters, which the property tests in laws.ts must detect. `merging`
- * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `writing` corrupts
+ * Deliberate bugs of sketches, docs and bounded counters, which the property tests in laws.ts must detect. `withMergeBug`
+ * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `withEncodingBug` corrupts
  * a state before it is encoded, and `broken` overrides functions of the type.
  *
  * These types are deleted as a whole. Most of them store the data of each actor (author) separately: as a *part* of a
@@ -22,7 +22,7 @@ import { type DocOp, performAs } from '../models/doc.js';
 import type { QuantilesValue } from '../models/quantiles.js';
 import { SUBJECTS } from '../subjects.js';
 import type { Subject } from '../subject.js';
-import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './mutant.js';
+import { broken, type Merging, withMergeBug, type Mutant, NOTHING, withEncodingBug } from './mutant.js';
 
 const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 
@@ -40,7 +40,7 @@ function changingParts<P>(
   spoil: (merged: P, mine: P, theirs: P) => void,
   copy = (part: P): P => (part as { copy(): P }).copy(),
 ): Mutant['subject'] {
-  return merging(subject, ({ slots, head, otherSlots, otherHead }) => {
+  return withMergeBug(subject, ({ slots, head, otherSlots, otherHead }) => {
     const [mine, theirs] = [partsOf<P>(slots, head), partsOf<P>(otherSlots, otherHead)];
     const copies = new Map([...mine].map(([actor, part]) => [actor, copy(part)]));
     return (merged) => {
@@ -55,7 +55,7 @@ function changingParts<P>(
 
 /** Replaces each actor's part after a merge. */
 function replacingParts<P>(subject: Subject<unknown>, change: (part: P) => P): Mutant['subject'] {
-  return merging(subject, ({ slots }) => (merged) => {
+  return withMergeBug(subject, ({ slots }) => (merged) => {
     const parts = partsOf<P>(slots, merged) as Map<number, P>;
     for (const [actor, part] of parts) parts.set(actor, change(part));
     return merged;
@@ -95,7 +95,7 @@ function boundedStates({
 
 /** Returns a bounded counter with a faulty merge: `change` computes the row of each actor that both sides have. */
 function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'] {
-  return merging(bounded, (sides) => {
+  return withMergeBug(bounded, (sides) => {
     const states = boundedStates(sides);
     return (merged) => {
       const rows = cellObject<BoundedState>(sides.slots, merged)?.rows;
@@ -124,7 +124,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'unique: deleted items return': {
     bug: 'a part that arrives after a deletion takes over the items of the deleted part',
-    subject: merging(unique, ({ slots, head }) => {
+    subject: withMergeBug(unique, ({ slots, head }) => {
       const before = [...partsOf<UniquePart>(slots, head).values()].map(({ registers }) => registers.copy());
       return (merged) => {
         for (const part of partsOf<UniquePart>(slots, merged).values())
@@ -163,7 +163,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: changingParts<Table>(top, (merged, mine, theirs) => {
       for (const item of theirs.values()) {
         const known = mine.get(item.item);
-        if (known !== undefined) merged.mergeItem({ ...item, count: item.count + known.count, at: 0 });
+        if (known !== undefined) merged.mergeItem({ ...item, count: item.count + known.count, heapIndex: 0 });
       }
     }),
   },
@@ -190,7 +190,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'doc: only the last update': {
     bug: 'a delta contains only the newest update, although the receiver lacks others',
-    subject: writing(doc, ({ slots, head, since }) => {
+    subject: withEncodingBug(doc, ({ slots, head, since }) => {
       const logs = since === undefined ? undefined : cellObject<DocState>(slots, head);
       for (const log of logs?.values() ?? []) log.splice(0, log.length - 1);
     }),
@@ -219,7 +219,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'bounded: the loosest bounds': {
     bug: 'of several declared bounds, a merge keeps the loosest',
-    subject: merging(bounded, (sides) => {
+    subject: withMergeBug(bounded, (sides) => {
       const maxima = (boundedStates(sides) ?? []).map(({ bounds }) => bounds.max);
       return (merged) => {
         const state = cellObject<BoundedState>(sides.slots, merged);
@@ -232,7 +232,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'bounded: rows survive a deletion': {
     bug: 'a deletion does not remove rows that its node had not seen',
-    subject: merging(bounded, ({ slots, head }) => {
+    subject: withMergeBug(bounded, ({ slots, head }) => {
       const generation = generationOf(slots, head);
       const before = new Map(cellObject<BoundedState>(slots, head)?.rows);
       return (merged) => {

@@ -44,7 +44,7 @@ export interface Merging {
  * It returns a callback that runs after the merge and corrupts the result. The callback returns the new head, or
  * undefined to keep the head.
  */
-export function merging(
+export function withMergeBug(
   subject: Subject<unknown>,
   before: (sides: Merging) => (merged: number) => number | undefined,
 ): Subject<unknown> {
@@ -72,7 +72,7 @@ export interface Writing {
  * Returns a copy of `subject` with a bug in its encoding. `spoil` corrupts a copy of the state before it is encoded. It
  * returns the new head, or nothing to keep the head.
  */
-export function writing(
+export function withEncodingBug(
   subject: Subject<unknown>,
   spoil: (writing: Writing) => number | undefined | void,
 ): Subject<unknown> {

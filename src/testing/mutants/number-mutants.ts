@@ -1,7 +1,7 @@
 /**
  * Deliberate bugs of counters, gauges and the scores of sorted sets, which the property tests in laws.ts must detect.
- * `merging` takes a callback that runs before a merge, and returns a second callback that corrupts the result.
- * `writing` corrupts a state before it is encoded, and `broken` overrides functions of the type.
+ * `withMergeBug` takes a callback that runs before a merge, and returns a second callback that corrupts the result.
+ * `withEncodingBug` corrupts a state before it is encoded, and `broken` overrides functions of the type.
  *
  * The state of these types has one *slot* per actor (author), with the sum of that actor's increments. An actor can
  * also have a *base slot*, stored under its number plus the flag bit BASE. In a counter, the base slot has the part of
@@ -13,7 +13,7 @@ import { type ActorOrder, type Event, unobserved } from '../models/event.js';
 import { byActor } from '../models/generation.js';
 import type { Subject } from '../subject.js';
 import { SUBJECTS } from '../subjects.js';
-import { broken, dropping, type Merging, merging, type Mutant, slotsOf, writing } from './mutant.js';
+import { broken, dropping, type Merging, withMergeBug, type Mutant, slotsOf, withEncodingBug } from './mutant.js';
 
 const { counter, gauge, sorted } = SUBJECTS;
 /** The `time` in a base slot that has no score. */
@@ -53,7 +53,7 @@ function floatModel(events: readonly Event<unknown>[], order: ActorOrder): numbe
 
 /** Returns the type with a faulty merge, which adds the two sums of an actor instead of keeping the newer sum. */
 function additive(subject: Subject<unknown>): Subject<unknown> {
-  return merging(subject, (sides) => {
+  return withMergeBug(subject, (sides) => {
     const both = valuesOnBothSides(sides);
     return (merged) => {
       for (const [actor, [mine, theirs]] of both) {
@@ -88,7 +88,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'counter: combined slots': {
     bug: 'a merge adds the sum of another actor to the own one, so concurrent resets and increments of that actor are lost',
-    subject: merging(counter, ({ slots }) => (merged) => {
+    subject: withMergeBug(counter, ({ slots }) => (merged) => {
       const own = slots.find(merged, OWN_ACTOR);
       let head = merged;
       for (const slot of own === NO_SLOT ? [] : slotsOf(slots, merged)) {
@@ -103,11 +103,11 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'counter: resets without bases': {
     bug: 'the encoding omits the sums that a reset observed',
-    subject: writing(counter, ({ slots, head }) => dropping(slots, head, (slot) => slots.actor(slot) >= BASE)),
+    subject: withEncodingBug(counter, ({ slots, head }) => dropping(slots, head, (slot) => slots.actor(slot) >= BASE)),
   },
   'counter: the reset wins': {
     bug: 'a reset also removes concurrent increments',
-    subject: merging(counter, ({ slots }) => (merged) => {
+    subject: withMergeBug(counter, ({ slots }) => (merged) => {
       for (const base of slotsOf(slots, merged).filter((slot) => slots.actor(slot) >= BASE)) {
         const own = slots.find(merged, slots.actor(base) - BASE);
         if (own === NO_SLOT) continue;
@@ -141,7 +141,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'gauge: the larger share': {
     bug: "of two versions of an actor's share, a merge keeps the larger instead of the later one",
-    subject: merging(gauge, (sides) => {
+    subject: withMergeBug(gauge, (sides) => {
       const both = valuesOnBothSides(sides);
       return (merged) => {
         for (const [actor, [mine, theirs]] of both)
@@ -152,7 +152,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'gauge: drops zeros': {
     bug: 'a merge drops shares of zero, so earlier shares in transit return',
-    subject: merging(gauge, ({ slots }) => (merged) => {
+    subject: withMergeBug(gauge, ({ slots }) => (merged) => {
       let head = merged;
       for (const slot of slotsOf(slots, merged)) if (slots.value(slot) === 0) head = slots.remove(head, slot);
       return head;
@@ -175,14 +175,14 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'sorted: keeps only the winner': {
     bug: 'a merge keeps only the winner of concurrent scores, so removing the winner also removes the others',
-    subject: merging(sorted, ({ slots }) => (merged) => {
+    subject: withMergeBug(sorted, ({ slots }) => (merged) => {
       for (const loser of scoreSlots(slots, merged).slice(1)) slots.pairs.set(slots.value(loser), 0, NO_SCORE);
       return merged;
     }),
   },
   'sorted: setting a score wins': {
     bug: 'setting a score also removes concurrent increments',
-    subject: merging(sorted, ({ slots }) => (merged) => {
+    subject: withMergeBug(sorted, ({ slots }) => (merged) => {
       if (scoreSlots(slots, merged).length === 0) return merged;
       for (const slot of slotsOf(slots, merged).filter((one) => slots.actor(one) < BASE)) slots.setValue(slot, 0);
       return merged;

@@ -1,6 +1,6 @@
 /**
- * Deliberate bugs of capped logs and windowed counters, which the property tests in laws.ts must detect. `merging`
- * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `writing` corrupts
+ * Deliberate bugs of capped logs and windowed counters, which the property tests in laws.ts must detect. `withMergeBug`
+ * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `withEncodingBug` corrupts
  * a state before it is encoded, and `broken` overrides functions of the type.
  *
  * The state of these types is a JavaScript object, which `cellObject` returns. The bugs modify these fields of a log:
@@ -13,7 +13,7 @@ import { cellObject, objectInCell } from '../../crdt/cell-object.js';
 import { Entries } from '../../crdt/log-entries.js';
 import { capIn, type LogState } from '../../crdt/log-state.js';
 import { SUBJECTS } from '../subjects.js';
-import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './mutant.js';
+import { broken, type Merging, withMergeBug, type Mutant, NOTHING, withEncodingBug } from './mutant.js';
 
 const { log, window } = SUBJECTS;
 
@@ -45,7 +45,7 @@ function bothStates<State>({
 export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: merges remove entries': {
     bug: 'a merge removes the entries beyond the cap, although a concurrent clear brings them into view elsewhere',
-    subject: merging(log, ({ slots }) => (merged) => {
+    subject: withMergeBug(log, ({ slots }) => (merged) => {
       const state = cellObject<LogState>(slots, merged);
       if (state !== undefined) state.entries = Entries.of(state.entries.all().slice(-capIn(slots, merged, state)));
       return merged;
@@ -53,7 +53,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'log: trims by time alone': {
     bug: 'an append removes all entries before a time, including those that its node had not seen',
-    subject: writing(log, ({ slots, head, top }) => {
+    subject: withEncodingBug(log, ({ slots, head, top }) => {
       const state = cellObject<LogState>(slots, head);
       // `top` is the sender's whole version vector, so each trim now also covers entries that it had not seen.
       if (state !== undefined) state.trims = state.trims.map(({ below }) => ({ below, dots: top }));
@@ -61,14 +61,14 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'log: sends no trims': {
     bug: 'a message does not say which entries the appends have removed',
-    subject: writing(log, ({ slots, head }) => {
+    subject: withEncodingBug(log, ({ slots, head }) => {
       const state = cellObject<LogState>(slots, head);
       if (state !== undefined) state.trims = [];
     }),
   },
   'log: the largest cap': {
     bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
-    subject: merging(log, (sides) => {
+    subject: withMergeBug(log, (sides) => {
       const before = bothStates<LogState>(sides)?.[0].caps.slice();
       return (merged) => {
         const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
@@ -79,7 +79,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'log: the smallest lift': {
     bug: 'of two lifts, a merge keeps the smaller one, so a replica forwards entries without their lifts',
-    subject: merging(log, (sides) => {
+    subject: withMergeBug(log, (sides) => {
       const lifts = bothStates<LogState>(sides)?.map(({ lift }) => lift);
       return (merged) => {
         const state = cellObject<LogState>(sides.slots, merged);
@@ -98,14 +98,14 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'log: forwards nothing': {
     bug: 'a merge never reports that the log has changed, so it is not forwarded',
-    subject: merging(log, ({ slots }) => (merged) => {
+    subject: withMergeBug(log, ({ slots }) => (merged) => {
       slots.hasNewDots = false;
       return merged;
     }),
   },
   'log: encoded by arrival': {
     bug: 'the encoding lists entries in the order of arrival, which the receiver refuses',
-    subject: writing(log, ({ slots, head }) => {
+    subject: withEncodingBug(log, ({ slots, head }) => {
       const state = cellObject<LogState>(slots, head);
       if (state !== undefined) state.entries = Entries.of(state.entries.all().sort((a, b) => a.arrival - b.arrival));
     }),
@@ -116,7 +116,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'window: additive merge': {
     bug: 'a merge adds the sums of a bucket instead of taking the later one',
-    subject: merging(window, (sides) => {
+    subject: withMergeBug(window, (sides) => {
       const addedSums: [actor: number, start: number, n: number][] = [];
       const [mine, theirs] = bothStates<WindowState>(sides) ?? [];
       for (const [actor, { sums }] of theirs?.contributions ?? []) {
@@ -138,7 +138,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'window: ignores removals': {
     bug: 'a merge does not adopt which buckets the other side has cleared or expired',
-    subject: merging(window, (sides) => {
+    subject: withMergeBug(window, (sides) => {
       const before = new Map(
         [...(bothStates<WindowState>(sides)?.[0].contributions ?? [])].map(([actor, { drops }]) => [actor, drops]),
       );
@@ -151,14 +151,14 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'window: expiry by time alone': {
     bug: 'an expiry removes all adds before a time, including those that its node had not seen',
-    subject: writing(window, ({ slots, head, top }) => {
+    subject: withEncodingBug(window, ({ slots, head, top }) => {
       for (const [actor, part] of cellObject<WindowState>(slots, head)?.contributions ?? [])
         part.drops = (part.drops as { readonly below: number }[]).map(({ below }) => ({ below, dot: top.get(actor) }));
     }),
   },
   'window: the longest retention': {
     bug: 'of two retentions of an actor, a merge keeps the longer one instead of the later one',
-    subject: merging(window, (sides) => {
+    subject: withMergeBug(window, (sides) => {
       const retentionsOf = (actor: number): number[] =>
         (bothStates<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
       const actors = [...(bothStates<WindowState>(sides)?.[0].contributions.keys() ?? [])];

@@ -82,7 +82,7 @@ export class History {
   }
 
   /** Records that a running process has switched to a higher incarnation number. It keeps its `id` and its writes. */
-  rename(id: number, incarnation: number): void {
+  renumber(id: number, incarnation: number): void {
     const own = this.processes[id] as ProcessRecord;
     this.#index.set(`${incarnation}@${own.node}`, id);
     this.processes[id] = { ...own, incarnation };

@@ -179,7 +179,7 @@ export class Process {
   /** Records an event that the replicator reports. */
   noteEvent(event: PeerEvent, node: string): void {
     if (event === 'fenced') this.fenced = true;
-    if (event === 'renumbered') this.#history.rename(this.id, this.store.replica.incarnation);
+    if (event === 'renumbered') this.#history.renumber(this.id, this.store.replica.incarnation);
     if (event === 'rejected') this.rejected = true;
     if (event === 'accepted') this.rejected = false;
     if (event === 'duplicate') this.duplicate = true;
@@ -205,7 +205,7 @@ export class Process {
    * Called in each step while the node is joining. Starts to serve clients once all peers are live or JOIN_MS has
    * passed, unless the node still expects to reuse an earlier actor.
    */
-  serve(now: number): void {
+  serveIfReady(now: number): void {
     const { membership, actorReuse } = this.replicator;
     const live = this.replicator.peers(now).filter(({ state }) => state === 'live').length;
     const isWaiting = live < this.#otherNodes && now - this.#startedAt < JOIN_MS;

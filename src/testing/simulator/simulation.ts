@@ -294,7 +294,7 @@ export class Simulation implements World {
     if (process.diverged) return this.#stopAndDiscardData(process);
     if (process.duplicate || (this.#isHealing && needsRestartToJoin(process, this.#processes)))
       return this.#stopProcess(process);
-    if (process.isJoining) process.serve(this.now);
+    if (process.isJoining) process.serveIfReady(this.now);
     if (process.fenced || isReadyToLeave(process, this.now)) {
       // An evicted (fenced) process ends without announcing it.
       if (!process.fenced) finishLeaving(process, this.now);
@@ -371,7 +371,7 @@ export class Simulation implements World {
 
   /** Repeats the operations of a turn in the shadow, and records them for the checks. */
   #finishTurn(process: Process, turn: Turn): void {
-    if (turn.made.length > 0) process.shadow.perform(process.id, turn.made);
+    if (turn.operations.length > 0) process.shadow.perform(process.id, turn.operations);
     for (const line of turn.lines) this.#note(() => `${process.title} ${line}`);
     process.noteChange();
     process.vv = process.store.replica.vv.clone();
@@ -450,7 +450,7 @@ export class Simulation implements World {
     if (output.bytes[0] !== HEARTBEAT && output.bytes[0] !== DIGEST) this.#quietSteps = 0;
     if (end === undefined) return;
     const to = this.network.other(end);
-    const sent = (): string => this.transcript.sent(output.bytes, process.store.replica);
+    const sent = (): string => this.transcript.describeOutgoing(output.bytes, process.store.replica);
     if (output.bytes[0] !== HEARTBEAT)
       this.#note(() => `${process.title} → ${to.process.title} [${end.link}] ${sent()}`);
     this.network.send(end, output.bytes, this.now + this.random.between(1, this.#isHealing ? 5 : 40));

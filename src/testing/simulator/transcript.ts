@@ -38,7 +38,7 @@ export class Transcript {
    * @param wireBytes the message, possibly compressed
    * @param replica the sender's replica, which resolves the cell and actor numbers in the frame
    */
-  sent(wireBytes: Uint8Array, replica: Replica): string {
+  describeOutgoing(wireBytes: Uint8Array, replica: Replica): string {
     const bytes = plain(wireBytes);
     const whole = bytes[0] === wire.FRAGMENT ? this.#addFragment(bytes) : bytes;
     const line = describeMessage(bytes);

@@ -35,7 +35,7 @@ class Rollback extends Error {}
  */
 export class Turn {
   /** The operations of the turn, one for each dot. */
-  readonly made: Operation[] = [];
+  readonly operations: Operation[] = [];
   /** The operations as text, for the transcript. */
   readonly lines: string[] = [];
   /** The failure message of the first check that failed in this turn. */
@@ -94,8 +94,8 @@ export class Turn {
   /** Adds the turn to the history as one transaction, and checks invariants such as the bounds of a bounded counter. */
   #commit(history: History): void {
     const { store, id } = this.#process;
-    this.problem ??= history.commit(id, this.made, store.dot, this.#now);
-    for (const { type, key } of this.made) {
+    this.problem ??= history.commit(id, this.operations, store.dot, this.#now);
+    for (const { type, key } of this.operations) {
       const broken = onStoreOf(type).checkAcknowledged?.(key, history.eventsOn(type, key));
       if (broken !== undefined) this.problem ??= `${type}: ${broken}`;
     }
@@ -115,7 +115,7 @@ export class Turn {
     }
     this.lines.push('rolled back');
     this.wasRolledBack = true;
-    this.made.length = 0;
+    this.operations.length = 0;
     if (store.digest() !== digestBefore || store.dot !== dotBefore)
       this.problem ??= 'rollback: a transaction that threw changed the store';
   }
@@ -225,7 +225,7 @@ export class Turn {
     const context = this.#seen.slice();
     context[this.#process.id] = dot - 1;
     const ofElement = element === undefined ? {} : { element };
-    this.made.push({ type: key.type, key: key.name, ...ofElement, dot, context, op });
+    this.operations.push({ type: key.type, key: key.name, ...ofElement, dot, context, op });
     this.lines.push(`${key.name}${element === undefined ? '' : `[${element}]`} ${JSON.stringify(op)}`);
   }
 }

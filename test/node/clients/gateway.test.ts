@@ -68,7 +68,7 @@ it('serves clients again after a time in which it was suspended and the store re
   gateway.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'), {
     isTemporary: true,
   });
-  gateway.suspend();
+  gateway.refuseClients();
   await (await RawClient.returns(url)).hears('closingError');
   await expect.poll(() => gateway.counts.connections).toBe(0);
   for (let hour = 0; hour < 3; hour++) timers.pass(3_600_000);

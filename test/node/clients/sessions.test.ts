@@ -180,7 +180,7 @@ describe("a client's session", () => {
     const carrier = new Carrier();
     const open = (id: string, owner: string): ClientSession => {
       const { session } = sessions.find(id);
-      session.checkOwner(owner);
+      session.bindOwner(owner);
       session.countsOnce = true;
       sessions.attach(session, carrier);
       return session;

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { DelayedLink, type MerganserNode } from '../../../src/node/index.js';
 import { newSecret } from '../../../src/node/access/secret.js';
 import { type NodeLog, silentLog } from '../../../src/node/log.js';
-import { LASTING_MS } from '../../../src/node/status.js';
+import { REPORT_DIAL_FAILURE_AFTER_MS } from '../../../src/node/status.js';
 import { run } from '../../cli/run.js';
 import { aClosedNode } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -44,7 +44,7 @@ it('a peer that was never linked is no problem, and the status still has the rea
     expect(eu.status().peers).toContainEqual(expect.objectContaining({ node: 'us', state: 'remote' })),
   );
   const forMs = (): number => eu.status().peers.find(({ node }) => node === 'us')?.dialFailure?.forMs ?? 0;
-  await vi.waitFor(() => expect(forMs()).toBeGreaterThan(LASTING_MS));
+  await vi.waitFor(() => expect(forMs()).toBeGreaterThan(REPORT_DIAL_FAILURE_AFTER_MS));
   expect(await run(['status', '--at', urlOf(eu)])).toMatchObject({
     code: 0,
     out: expect.stringContaining(`us is reached through other nodes: ${REASON}\n`) as string,

@@ -107,7 +107,7 @@ it('a script that has removed something completes its writes, while there is any
   expect(await move('list')).toBe(2);
   expect(String(await move('absent'))).toMatch(/^Error: OOM/);
   expect(String(await call('RPUSH other 5'))).toMatch(/^Error: OOM/);
-  engine.replica.checkMemory = refuse;
+  engine.replica.checkMemoryForFrame = refuse;
   expect(String(await move('list'))).toMatch(/^Error: OOM/);
 });
 
@@ -132,7 +132,7 @@ it.each([
 
 it('a long command ends when the node has no room at all, and a long removal continues', async () => {
   engine.admitWrites = () => (engine.type('new') === undefined ? 0 : refuse());
-  engine.replica.checkMemory = refuse;
+  engine.replica.checkMemoryForFrame = refuse;
   expect(String(await call(`SADD new ${ITEMS}`))).toMatch(/^Error: OOM a part of the command has taken effect/);
   expect(String(await call(`SADD new ${ITEMS}`))).toBe('Error: OOM memory is full');
   expect(await call(`SREM new ${ITEMS}`)).toBeGreaterThan(0);

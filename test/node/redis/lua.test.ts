@@ -30,7 +30,7 @@ function withinLimit(lua: Lua, work: () => unknown): void {
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now++);
   try {
-    lua.until({ isOver: () => performance.now() > 100 }, work);
+    lua.withTimeLimit({ isOver: () => performance.now() > 100 }, work);
   } finally {
     clock.mockRestore();
   }

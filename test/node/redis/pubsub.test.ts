@@ -455,7 +455,7 @@ function aSubscriber(push: () => void = () => undefined): Client {
 
 it('many subscriptions end at once, and are freed later, except those that were made again', () => {
   const [channels, client] = [someChannels(), aSubscriber()];
-  const names = finish(channels.names('channel'));
+  const names = finish(channels.subscribersByName('channel'));
   for (const prefix of 'abc') {
     for (let i = 0; i < 100; i++) channels.subscribe(client, 'channel', prefix + i);
     expect([names.size, client.usedBytes() > 30_000]).toEqual([100, true]);
@@ -464,7 +464,7 @@ it('many subscriptions end at once, and are freed later, except those that were 
   expect([names.size > 0, client.isSubscribed, client.usedBytes()]).toEqual([true, false, 0]);
   expect(finish(channels.publish('channel', 'c0', Buffer.from('x')))).toBe(0);
   channels.subscribe(client, 'channel', 'c0');
-  expect([...finish(channels.names('channel')).keys()]).toEqual(['c0']);
+  expect([...finish(channels.subscribersByName('channel')).keys()]).toEqual(['c0']);
   channels.unsubscribe(client, 'channel', 'c0');
   expect(client.usedBytes()).toBe(0);
 });

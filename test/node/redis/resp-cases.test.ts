@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { compareText } from '../../../src/base/text-order.js';
+import { compareUtf16 } from '../../../src/base/text-order.js';
 import { aNode, urlOf } from '../nodes.js';
 import { NOT_SUPPORTED } from './not-supported.js';
 import { RawClient, type Reply } from './raw-client.js';
@@ -45,7 +45,7 @@ function argumentsOf(text: string, isBinary = false): Uint8Array[] {
 
 function inOrder(reply: unknown): unknown {
   if (!Array.isArray(reply)) return reply;
-  return reply.some(Array.isArray) ? reply.map(inOrder) : (reply as unknown[]).map(String).toSorted(compareText);
+  return reply.some(Array.isArray) ? reply.map(inOrder) : (reply as unknown[]).map(String).toSorted(compareUtf16);
 }
 
 /** The first command whose reply differs from that of Redis, with both replies. */

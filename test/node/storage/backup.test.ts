@@ -359,7 +359,7 @@ describe('a backup beside writers', () => {
 
   it('fails if the node needs the memory of its unread parts', async () => {
     const db = largeStore();
-    db.replica.snapshotCopies.harmlessBytes = 1000;
+    db.replica.snapshotCopies.guaranteedBytes = 1000;
     db.replica.isMemoryFull = () => true;
     await copyOf(db, () => {});
     await expect(copyOf(db, (part) => outrun(db, part))).rejects.toEqual(code('OUT_OF_MEMORY'));

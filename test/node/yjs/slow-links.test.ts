@@ -32,8 +32,12 @@ it.each([
     page.getText('body').delete(50, 7);
   });
   const expected = book.toJSON();
-  const hold = vi.spyOn(Editor.prototype, 'hold').mockImplementationOnce(function slowly(this: Editor, bytes, done) {
-    this.hold(bytes, () => done(ms));
+  const hold = vi.spyOn(Editor.prototype, 'measureAndHold').mockImplementationOnce(function slowly(
+    this: Editor,
+    bytes,
+    done,
+  ) {
+    this.measureAndHold(bytes, () => done(ms));
     book.transact((page: Y.Doc) => page.getText('body').insert(0, 'meanwhile'));
   });
   onTestFinished(() => hold.mockRestore());
@@ -52,7 +56,7 @@ it.each([
 it('an editor whose pong is late receives the doc after a probe, with pings in between', async () => {
   const node = await aNode();
   node.store.doc('book').transact((page: Y.Doc) => page.getText('body').insert(0, 'x'.repeat(300_000)));
-  const hold = vi.spyOn(Editor.prototype, 'hold');
+  const hold = vi.spyOn(Editor.prototype, 'measureAndHold');
   onTestFinished(() => hold.mockRestore());
   const socket = new WebSocket(`${urlOf(node)}/doc/book`, { autoPong: false });
   atTheEnd(() => socket.terminate());

@@ -913,7 +913,7 @@ describe('the policy of a collection', () => {
       collection.configure({ indexes: ['state'] });
       expect(code(() => collection.configure({ indexes: ['state', 'at'] }))).toBe('OUT_OF_MEMORY');
       expect(db.collection('calls', { indexes: ['at'] }).count({ at: 1 })).toBe(1);
-      db.replica.checkMemory = () => {
+      db.replica.checkMemoryForFrame = () => {
         throw new MerganserError('OUT_OF_MEMORY', 'no room for frames');
       };
       expect(code(() => db.collection('calls', { indexes: ['agent'] }))).toBe('OUT_OF_MEMORY');

@@ -8,7 +8,7 @@ import { EVERY_ACTOR } from '../../../src/sync/replication/sent-changes.js';
 /** A stream in epoch 3 with three frames of 100 bytes in flight. */
 function sending(): SendStream {
   const stream = new SendStream(new LazyPush(new ActorTable(), undefined, true, 0), 0);
-  stream.rewind(new VersionVector([0]), 3, 0, 0);
+  stream.startEpoch(new VersionVector([0]), 3, 0, 0);
   for (let n = 1; n <= 3; n++) stream.noteSent(EVERY_ACTOR, new VersionVector([n]), 100, n * 10);
   return stream;
 }
@@ -31,7 +31,7 @@ describe('a send stream', () => {
 
   it('starts an epoch from the version vector of the peer, with nothing in flight', () => {
     const stream = sending();
-    stream.rewind(new VersionVector([1]), 4, 0, 90);
+    stream.startEpoch(new VersionVector([1]), 4, 0, 90);
     const { sent, epoch, seq, full, unackedBytes, unacked } = stream;
     expect([sent.vv.dots, epoch, seq, full, unackedBytes, unacked]).toEqual([[1], 4, 0, false, 0, []]);
   });
@@ -40,7 +40,7 @@ describe('a send stream', () => {
     const stream = sending();
     const vv = new VersionVector([3]);
     const isDue = [stream.isDue(vv)];
-    stream.rewind(vv, 4, 0, 90, true);
+    stream.startEpoch(vv, 4, 0, 90, true);
     isDue.push(stream.isDue(vv));
     stream.noteSent(EVERY_ACTOR, vv, 10, 90);
     expect([...isDue, stream.isDue(vv)]).toEqual([false, true, false]);

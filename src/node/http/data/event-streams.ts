@@ -52,7 +52,7 @@ export class EventStreams {
       unfollow();
       this.#open.delete(stream);
     });
-    const stopCounting = this.#memory.countStream(request.socket, () => stream.bytes);
+    const stopCounting = this.#memory.chargeConnection(request.socket, () => stream.bytes);
     response.once('close', stopCounting);
   }
 

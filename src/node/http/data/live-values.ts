@@ -15,7 +15,7 @@ import { MerganserError } from '../../../base/error.js';
 import { listInSteps, type Batches, type Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
-import { bytesOf, type Pieces } from '../../../protocol/pieces.js';
+import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Engine } from '../../../store/engine.js';
 import type { LogEntry, LogPage } from '../../../store/handles/log.js';
 import { performRead } from '../../clients/operations.js';
@@ -95,7 +95,7 @@ export class LiveValue implements LiveSource {
   usedBytes(): number {
     const value = this.#lastRead;
     const isValue = value !== undefined && !(value instanceof MerganserError);
-    const valueBytes = isValue ? bytesOf(value) + bytesOf(EVENTS.get(value)?.json ?? []) : 0;
+    const valueBytes = isValue ? totalLength(value) + totalLength(EVENTS.get(value)?.json ?? []) : 0;
     return (this.#topic.bytes + valueBytes) / Math.max(1, this.#topic.size);
   }
 

@@ -10,7 +10,7 @@ import { MerganserError } from '../../../base/error.js';
 import type { HeaderList } from '../whole-answer.js';
 import { type Address, addressIn, takeSwitch } from './address.js';
 import type { Command } from './command.js';
-import { anyRead } from './store-commands.js';
+import { translateRead } from './store-commands.js';
 
 export interface StampedAnswer {
   readonly stamp: number;
@@ -42,7 +42,7 @@ export class RecentReads {
     const address = addressIn(url);
     refuseFresh(address);
     const isLive = takeSwitch(address.parameters, 'watch');
-    const read: UrlRead = { url, command: anyRead(address), isLive, answer: undefined };
+    const read: UrlRead = { url, command: translateRead(address), isLive, answer: undefined };
     if (url.length > MAX_CHARACTERS) return read;
     if (this.#reads.size >= MAX_READS) {
       const [oldest] = this.#reads.keys();

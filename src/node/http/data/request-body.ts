@@ -9,7 +9,7 @@ import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import { MAX_OPERAND_BYTES } from '../../../base/limits.js';
 import type { Steps } from '../../../base/steps.js';
-import { encodeJson } from '../../../store/export/json-encoder.js';
+import { parseJsonInSteps } from '../../../store/export/json-encoder.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { PIECE_BYTES } from '../unread-body.js';
 
@@ -18,7 +18,7 @@ const BYTE_ORDER_MARK = '\u{feff}';
 /** Up to this length, `JSON.parse` is used. It then takes less than a millisecond, even for deeply nested values. */
 const SHORT_CHARACTERS = 1 << 10;
 /**
- * Matches JSON that needs the stricter parser `encodeJson`: a long integer, which `JSON.parse` might silently round, or
+ * Matches JSON that needs the stricter parser `parseJsonInSteps`: a long integer, which `JSON.parse` might silently round, or
  * an escaped surrogate, which might be unpaired.
  */
 const NEEDS_CHECK = /\d{16}|\\u[dD][89a-fA-F]/;
@@ -105,7 +105,7 @@ function parseJson(text: string): unknown {
 /** Parses JSON in steps, directly into the store's binary encoding (an `EncodedValue`). */
 function* encodeBody(text: string): Steps<unknown> {
   try {
-    return yield* encodeJson(text);
+    return yield* parseJsonInSteps(text);
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'MALFORMED_MESSAGE') throw error;
     throw new MerganserError(

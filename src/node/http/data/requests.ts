@@ -240,7 +240,7 @@ export class DataRequests {
   ): Promise<T> {
     const closed = new AbortController();
     const abort = (): void => closed.abort(CLIENT_LEFT);
-    const stopCounting = this.#host.connectionMemory.countStream(socket, () => WAIT_BYTES + heldBytes);
+    const stopCounting = this.#host.connectionMemory.chargeConnection(socket, () => WAIT_BYTES + heldBytes);
     if (socket.destroyed) abort();
     else socket.on('close', abort);
     try {
@@ -281,7 +281,10 @@ export class DataRequests {
     const retry = ({ code }: MerganserError): boolean => {
       const mayReceiveRights = code === 'INSUFFICIENT_RIGHTS' && performance.now() < deadline;
       if (!mayReceiveRights) return false;
-      stopCounting = this.#host.connectionMemory.countStream(exchange.request.socket, () => WAIT_BYTES + body.length);
+      stopCounting = this.#host.connectionMemory.chargeConnection(
+        exchange.request.socket,
+        () => WAIT_BYTES + body.length,
+      );
       this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
       return true;
     };

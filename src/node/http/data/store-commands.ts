@@ -2,7 +2,7 @@
  * Requests that concern keys of any type: `/v1/keys` lists them, and `/v1/keys/KEY` shows, expires or deletes one.
  * `/v1/transaction` executes several writes together, each written like a request of its own.
  *
- * `anyRead` and `anyWrite` are the entry points for translating a request into a `Command`. They dispatch by the path
+ * `translateRead` and `translateWrite` are the entry points for translating a request into a `Command`. They dispatch by the path
  * to this file, collections.ts or command.ts.
  */
 import { checkArray, checkString, isPlainObject, wrongArgument } from '../../../base/argument.js';
@@ -123,20 +123,20 @@ function transactionPart(
   const isConditionOnly = method === 'GET' && (ifMatch ?? ifNoneMatch) !== undefined;
   if (!isVerb(method) && !isConditionOnly)
     throw wrongArgument('method must be PUT, POST, PATCH or DELETE, or GET with ifMatch or ifNoneMatch', method);
-  const write = isVerb(method) ? anyWrite(store, method, address, body) : undefined;
-  return { write, condition: preconditionOf(context, write ?? anyRead(address), headers) };
+  const write = isVerb(method) ? translateWrite(store, method, address, body) : undefined;
+  return { write, condition: preconditionOf(context, write ?? translateRead(address), headers) };
 }
 
 /**
  * Translates a GET request by the first part of its path. Errors: BAD_ARGUMENT, NOT_FOUND, and those of the operands.
  */
-export function anyRead(address: Address): Command {
+export function translateRead(address: Address): Command {
   if (address.resource === 'keys') return readKeys(address);
   return address.resource === 'collections' ? readCollection(address) : readCommand(address);
 }
 
 /** Translates a write by the first part of its path. Errors: BAD_ARGUMENT, and those of the operands. */
-export function anyWrite(store: Engine, verb: Verb, address: Address, body: unknown): Command {
+export function translateWrite(store: Engine, verb: Verb, address: Address, body: unknown): Command {
   if (address.resource === 'keys') return writeKey(verb, address, body);
   if (address.resource === 'collections') return writeCollection(verb, address, body, store);
   return writeCommand(verb, address, body);

@@ -12,7 +12,7 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
-import { bytesOf, type Pieces } from '../../../protocol/pieces.js';
+import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Engine } from '../../../store/engine.js';
 import { performRead } from '../../clients/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
@@ -161,7 +161,7 @@ function inOneStep(bytes: number, work: () => void): Attempt<void> {
 function sendInSteps(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
   function* steps(): Steps<void> {
     const pieces = yield* encoding.steps;
-    response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${bytesOf(pieces)}`]);
+    response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${totalLength(pieces)}`]);
     for (const piece of pieces) response.write(piece);
     response.end();
   }

@@ -15,7 +15,7 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
 import { isSteps, type Steps } from '../../../base/steps.js';
-import { compareText } from '../../../base/text-order.js';
+import { compareUtf16 } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
@@ -35,7 +35,7 @@ import type { Command } from './command.js';
 import { preconditionOf, refuseConditions } from './preconditions.js';
 import { bodyValue } from './request-body.js';
 import { isVerb, MethodRefused, type Verb } from './resources.js';
-import { anyWrite, transactionOf, transactionCommand } from './store-commands.js';
+import { translateWrite, transactionOf, transactionCommand } from './store-commands.js';
 
 /** The answer to a write. */
 export interface Reply {
@@ -144,7 +144,7 @@ export class WriteRequest {
     const { method, url } = this.#request;
     const { resource, key, element, parameters } = addressIn(url as string);
     parameters.delete('durable');
-    const query = [...parameters].sort(([a], [b]) => compareText(a, b));
+    const query = [...parameters].sort(([a], [b]) => compareUtf16(a, b));
     const identity = [idempotencyKey, method, { resource, key, element }, query, this.#permissions.owner];
     const hash = createHash('sha256').update(JSON.stringify(identity));
     return `http/${hash.update(this.#body).digest('base64url')}`;
@@ -245,7 +245,7 @@ export class WriteRequest {
       refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
       return transactionCommand(store, context, value);
     }
-    const command = anyWrite(store, method as Verb, address, value);
+    const command = translateWrite(store, method as Verb, address, value);
     const { code } = command.operation;
     const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
     if (changesFields && MERGE_PATCH.test(headers['content-type'] ?? '')) refuseNestedMerge(value);

@@ -49,7 +49,7 @@ export async function sendObject(
 ): Promise<void> {
   const { req: request } = response;
   const { info } = reader;
-  const isChanged = checkConditions(info, conditionsIn(request.headers));
+  const isChanged = needsFullResponse(info, conditionsIn(request.headers));
   // A 304 omits the headers that describe the body, such as its checksum (RFC 9110, section 15.4.5).
   if (!isChanged) return void response.writeHead(304, validatorsOf(info)).end();
   const range = part ?? rangeIn(request.headers, info);
@@ -134,7 +134,7 @@ export function conditionsIn(headers: IncomingHttpHeaders): ReadConditions {
 /**
  * Returns false if the client has the present version already. Errors: VERSION_CHANGED if it expects another version.
  */
-export function checkConditions({ etag, modified }: ObjectInfo, conditions: ReadConditions): boolean {
+export function needsFullResponse({ etag, modified }: ObjectInfo, conditions: ReadConditions): boolean {
   const { ifMatch, ifNoneMatch, ifModifiedSince, ifUnmodifiedSince } = conditions;
   // HTTP dates have no milliseconds.
   const modifiedAt = Math.floor(modified / 1000) * 1000;

@@ -5,15 +5,15 @@ import { Glob } from '../glob.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import type { Library } from '../scripts/functions.js';
-import { type Callee, evaluate, isReady, KILL, whenReady } from './scripts.js';
+import { type Callee, scriptCommand, isReady, KILL, whenReady } from './scripts.js';
 
 /** The flag of a function that changes nothing. */
 const NO_WRITES = 'no-writes';
 const LAST_LOADED_WINS = 'all regions have the libraries; of two with the same name, the last one that was loaded wins';
 
 export const FUNCTIONS: Commands = {
-  fcall: evaluate(functionIn, { isReadOnly: false }),
-  fcall_ro: evaluate(functionIn, { isReadOnly: true }),
+  fcall: scriptCommand(functionIn, { isReadOnly: false }),
+  fcall_ro: scriptCommand(functionIn, { isReadOnly: true }),
   function: { ...withSubcommands(() => SUBCOMMANDS), isReady, mergeNote: LAST_LOADED_WINS },
 };
 

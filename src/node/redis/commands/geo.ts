@@ -14,7 +14,7 @@ import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { setScoreAgainIfSame } from '../scores.js';
+import { setScoreEvenIfSame } from '../scores.js';
 import { replaceMembers } from './sorted-sets.js';
 
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];
@@ -125,7 +125,7 @@ function add({ store, reply }: Context, request: Request): void {
     const isRefused = before === undefined ? words.has('xx') : words.has('nx');
     if (isRefused) continue;
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
-    setScoreAgainIfSame(store, sorted, member, score, before);
+    setScoreEvenIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (before !== score) changed++;
   }

@@ -11,7 +11,7 @@ import { finishWithinMemory, uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
-  afterExpiryOf,
+  removingExpiredTarget,
   beginPopped,
   blockOnKeys,
   blockingMultiPop,
@@ -448,8 +448,8 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];
       const timeoutMs = timeoutIn(request, arity - 1);
       const move = (): boolean => moveOne(context, source, target, ends);
-      // If the target is a large expired key, `afterExpiryOf` removes it in steps before the move.
-      return afterExpiryOf(source, target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
+      // If the target is a large expired key, `removingExpiredTarget` removes it in steps before the move.
+      return removingExpiredTarget(source, target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
     },
   };
 }

@@ -124,7 +124,7 @@ function listChannels(kind: SubscriptionKind) {
   return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
     const pattern = request.count > 2 ? new Glob(request.name(2)) : undefined;
     const found: string[] = [];
-    for (const name of (yield* server.channels.names(kind)).keys()) {
+    for (const name of (yield* server.channels.subscribersByName(kind)).keys()) {
       if (client.permissions.allows('read', name) && (pattern?.matches(name) ?? true)) found.push(name);
       yield;
     }
@@ -133,13 +133,13 @@ function listChannels(kind: SubscriptionKind) {
 }
 
 function* countPatterns({ server, reply }: Context): Steps<void> {
-  const { size } = yield* server.channels.names('pattern');
+  const { size } = yield* server.channels.subscribersByName('pattern');
   reply.integer(size);
 }
 
 function countSubscribers(kind: SubscriptionKind) {
   return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
-    const subscribers = yield* server.channels.names(kind);
+    const subscribers = yield* server.channels.subscribersByName(kind);
     const names = request.names(2);
     for (const name of names) client.permissions.check('read', name);
     reply.array(2 * names.length);

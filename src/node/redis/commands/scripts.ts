@@ -21,10 +21,10 @@ const RUNS_IN_ONE_REGION =
   'the script runs in one region, and its effects merge with changes elsewhere like those of its commands';
 
 export const SCRIPTS: Commands = {
-  eval: evaluate(scriptBySource, { isReadOnly: false }),
-  evalsha: evaluate(scriptByHash, { isReadOnly: false }),
-  eval_ro: evaluate(scriptBySource, { isReadOnly: true }),
-  evalsha_ro: evaluate(scriptByHash, { isReadOnly: true }),
+  eval: scriptCommand(scriptBySource, { isReadOnly: false }),
+  evalsha: scriptCommand(scriptByHash, { isReadOnly: false }),
+  eval_ro: scriptCommand(scriptBySource, { isReadOnly: true }),
+  evalsha_ro: scriptCommand(scriptByHash, { isReadOnly: true }),
   script: {
     ...withSubcommands(() => SUBCOMMANDS),
     isReady,
@@ -95,7 +95,7 @@ export interface Callee {
  * EVAL, FCALL and their variants: SCRIPT NUMKEYS KEY … ARG …
  * @param find returns the script that argument 1 stands for
  */
-export function evaluate(
+export function scriptCommand(
   find: (context: Context, request: Request, isReadOnly: boolean) => Callee,
   { isReadOnly }: { readonly isReadOnly: boolean },
 ): Command {

@@ -14,7 +14,7 @@ import { randomItems } from '../random-items.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { addToScore, checkScore, scoreOf, setScore, setScoreAgainIfSame } from '../scores.js';
+import { addToScore, checkScore, scoreOf, setScore, setScoreEvenIfSame } from '../scores.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../sorted-ranges.js';
 import { checkType } from '../types.js';
@@ -176,7 +176,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
     if (!optionsAllow(words, before, score)) continue;
     if (isIncrement) addToScore(sorted, member, n);
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
-    else setScoreAgainIfSame(store, sorted, member, score, before);
+    else setScoreEvenIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (score !== before) changed++;
     result = scoreOf(sorted, member);

@@ -18,7 +18,7 @@ import { LongReplyError, RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
 import { lowerBound, parseId, replyEntry } from '../stream-arguments.js';
-import { firstPending, groupIn, idleTime, MAX_DELIVERED_BYTES, oneMoreDelivery } from './stream-groups.js';
+import { firstPending, groupOfCommand, idleTime, MAX_DELIVERED_BYTES, oneMoreDelivery } from './stream-groups.js';
 
 const CLAIMS = 'both may receive the same entry; the last one is its consumer';
 
@@ -189,7 +189,7 @@ function* xclaim(context: Context, request: Request): Steps<void> {
     ids.push(parseId(request.text(i)));
     if (ids.length % ITEMS_AT_ONCE === 0) yield;
   }
-  const group = groupIn(context, request);
+  const group = groupOfCommand(context, request);
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
   // At least one ID is required. Parsing the argument in its place throws the error for an invalid ID.
   if (ids.length === 0) parseId(request.text(end));
@@ -223,7 +223,7 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
     else throw syntaxError();
     if (limit < 1 || limit > MAX_CLAIMED) throw new RedisError(COUNT_RANGE);
   }
-  const group = groupIn(context, request);
+  const group = groupOfCommand(context, request);
   const now = store.replica.clock.wall;
   const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
   const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };

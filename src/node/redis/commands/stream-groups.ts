@@ -76,7 +76,7 @@ export const STREAM_GROUPS: Commands = {
 };
 
 /** The group that KEY GROUP names, in the arguments 1 and 2. Errors: NOGROUP. */
-export function groupIn(context: Context, request: Request): StreamGroup {
+export function groupOfCommand(context: Context, request: Request): StreamGroup {
   const group = existingGroup(context, request.key(1), request.name(2));
   if (group !== undefined) return group;
   throw new RedisError(`NOGROUP No such key '${request.text(1)}' or consumer group '${request.text(2)}'`);
@@ -357,7 +357,7 @@ export function* firstPending(
 function* xpending(context: Context, request: Request): Steps<void> {
   const { store, reply } = context;
   const isSummary = request.count === 3;
-  if (isSummary) return yield* summarize(groupIn(context, request), reply);
+  if (isSummary) return yield* summarize(groupOfCommand(context, request), reply);
   const hasIdle = request.word(3) === 'idle';
   const start = hasIdle ? 5 : 3;
   const hasConsumer = request.count === start + 4;
@@ -372,7 +372,7 @@ function* xpending(context: Context, request: Request): Steps<void> {
     idleTime(entry, now) >= minIdle &&
     !(from.isExcluded && entry.id === from.id) &&
     !(to.isExcluded && entry.id === to.id);
-  const pending = groupIn(context, request).pendingInSteps(from.id, to.id);
+  const pending = groupOfCommand(context, request).pendingInSteps(from.id, to.id);
   const found = yield* firstPending(pending, isWanted, limit);
   const begin = (): void => reply.array(found.length);
   return yield* replyInParts(reply, found, begin, (entry) => {

@@ -14,7 +14,7 @@ import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
-import { checkRoom } from '../large-reads.js';
+import { checkFreeMemory } from '../large-reads.js';
 import { checkKeyCount } from '../long-requests.js';
 import { ReplyParts } from '../long-replies.js';
 import { RedisError, textOfError } from '../redis-error.js';
@@ -35,7 +35,7 @@ export const TRANSACTIONS: Commands = {
     mergeNote: 'other regions see the effects of EXEC as a whole',
     run({ client, reply }) {
       if (client.queue !== undefined) {
-        client.cancelTransaction();
+        client.markTransactionFailed();
         throw new RedisError('ERR MULTI calls can not be nested');
       }
       client.queue = [];
@@ -151,7 +151,7 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     if (refusal !== undefined || !client.connection.isReachable) return;
     try {
       // Joining the parts at the end will copy them, so the same amount of memory is needed again.
-      checkRoom(context, parts.bytes, parts.bytes);
+      checkFreeMemory(context, parts.bytes, parts.bytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       refusal = textOfError(error);

@@ -15,7 +15,7 @@
  * integers in the variable-length encoding of payload-reader.ts. Sources: rdb.c and t_stream.c in Valkey.
  */
 import { forEachInSteps, type Steps } from '../../../base/steps.js';
-import { bytesOf } from '../../../protocol/pieces.js';
+import { totalLength } from '../../../protocol/pieces.js';
 import { FIRST_ID, isAfter } from '../../../crdt/stream-id.js';
 import { integerIn } from '../request.js';
 import { listpackItems, listpackOf } from './packed-lists.js';
@@ -209,7 +209,7 @@ function endOfNode(entries: readonly Entry[], from: number): number {
   let end = from;
   for (let bytes = 0; end < last && bytes < BYTES_PER_NODE; end++) {
     const [, fields] = entries[end] as Entry;
-    bytes += fields.length + bytesOf(fields);
+    bytes += fields.length + totalLength(fields);
   }
   return end;
 }

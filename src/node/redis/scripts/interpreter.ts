@@ -96,7 +96,7 @@ export class Interpreter {
 
   /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
   until<T>(timeLimit: TimeLimit, work: () => T): T {
-    return this.#lua.until(timeLimit, work);
+    return this.#lua.withTimeLimit(timeLimit, work);
   }
 
   /** Executes a script. Errors: those of the script, and of `Lua.call`. */

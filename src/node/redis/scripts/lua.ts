@@ -273,7 +273,7 @@ export class Lua {
   }
 
   /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
-  until<T>(timeLimit: Pick<TimeLimit, 'isOver'>, work: () => T): T {
+  withTimeLimit<T>(timeLimit: Pick<TimeLimit, 'isOver'>, work: () => T): T {
     this.#timeLimit = timeLimit;
     try {
       return work();
