@@ -90,7 +90,7 @@ export class ActorTable {
     return actorA.incarnation - actorB.incarnation;
   }
 
-  /** How many more actors this replica accepts from peers that relay them. */
+  /** How many more *relayed* actors fit into the table: actors that a peer reports on behalf of other nodes. */
   get room(): number {
     return Math.max(0, MAX_RELAYED_ACTORS - this.size);
   }
@@ -116,11 +116,12 @@ export class ActorTable {
   }
 
   /**
-   * Gives this process another, later incarnation. Allowed only while no other replica has any write of this process.
+   * Gives this process a later incarnation, for example after a peer has refused the present one as too old. This
+   * renames INITIAL_ACTOR, so it is allowed only while no other replica has any write of this process.
    */
   beginIncarnation(incarnation: number): void {
     const { node, incarnation: previous } = this.get(INITIAL_ACTOR);
-    // `#byIncarnation` keeps the previous incarnation, because session tokens name it.
+    // `#byIncarnation` keeps the previous incarnation, because session tokens that clients already hold refer to it.
     this.#numbers.delete(idOf(node, previous));
     this.nodes.setOwn({ node, incarnation });
     this.#numbers.set(idOf(node, incarnation), INITIAL_ACTOR);
@@ -219,6 +220,7 @@ export class ActorTable {
    */
   contradictsRunning(node: string, issuers: Issuers): boolean {
     const running = this.nodes.running(node);
+    // The first issuer began the actor, so only a longer list claims that it was continued.
     return issuers.length > 1 && running !== undefined && newestOf(issuers).incarnation > running;
   }
 

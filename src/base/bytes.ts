@@ -3,8 +3,9 @@
  * package. Reader reads what the method of the same name in Writer wrote. If a message ends early or announces a length
  * that it does not contain, Reader throws MALFORMED_MESSAGE before it allocates memory.
  *
- * Example: the integer 300 takes two bytes, 172 and 2. Each has seven bits, the lowest first, and 128 is added to all
- * but the last. A signed integer has only six bits in its first byte, and 64 is added there if it is negative.
+ * Integers are varints: each byte carries seven bits, the lowest first, and its top bit (128) means that another byte
+ * follows. Example: 300 = 44 + 2 × 128 is written as 172 (44 + 128) and 2. The first byte of a signed integer carries
+ * only six bits, and the sign (64).
  */
 import { assert } from './assert.js';
 import { isBytes } from './byte-array.js';
@@ -130,12 +131,13 @@ export class Writer {
     this.#reversed(DOUBLE_BYTES);
   }
 
-  /** Writes the bytes of a floating-point number, the highest first. */
+  /** Writes the little-endian scratch bytes of a float in reverse, because the format is big-endian. */
   #reversed(bytes: Uint8Array): void {
     const buffer = this.#roomFor(bytes.length);
     for (let i = bytes.length - 1; i >= 0; i--) buffer[this.#length++] = bytes[i] as number;
   }
 
+  /** Writes the length in bytes, followed by the text in UTF-8. */
   string(s: string): void {
     assert(typeof s === 'string', 'a written text is a string');
     const { length } = s;
@@ -178,6 +180,7 @@ export class Writer {
     this.#length = at;
   }
 
+  /** Writes the length, followed by the bytes. */
   bytes(b: Uint8Array): void {
     this.uint(b.length);
     this.rest(b);
@@ -355,7 +358,7 @@ export class Reader {
     return DOUBLE[0] as number;
   }
 
-  /** Reads the bytes of a floating-point number, which begin with the highest. */
+  /** Reads a big-endian float into the little-endian scratch array `bytes`. */
   #reversed(bytes: Uint8Array): void {
     if (this.left < bytes.length) throwTruncated();
     for (let i = bytes.length - 1; i >= 0; i--) bytes[i] = this.source[this.position++] as number;
@@ -440,6 +443,7 @@ export class Reader {
         const fields: Record<string, unknown> = {};
         // A field takes at least two bytes: the length of its name and the kind of its value.
         const count = this.count(2);
+        // `addField` assigns the field, but keeps V8 from allocating a large array for a numeric name such as "1000".
         for (let i = 0; i < count; i++) addField(fields, this.string(this.left), this.#any(), count);
         return fields;
       }

@@ -20,7 +20,7 @@ export interface BackingRequest {
   readonly id?: string | undefined;
 }
 
-/** Errors: BAD_KEY, KEY_TOO_LONG. */
+/** Returns a valid name unchanged. A leading NUL is reserved for internal keys. Errors: BAD_KEY, KEY_TOO_LONG. */
 export function checkCollectionName(name: string): string {
   if (typeof name !== 'string' || name === '' || name.includes(SEPARATOR) || name.startsWith('\u0000'))
     throw new MerganserError('BAD_KEY', `a collection needs a name without "${SEPARATOR}", not ${describeValue(name)}`);

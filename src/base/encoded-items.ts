@@ -4,6 +4,10 @@
  *
  * Example: the array [1, "a"] is encoded as the kind "array", the length 2, and its two items. The end of each item
  * follows from its kind and length, so the array can be skipped without creating it.
+ *
+ * A value is *storable* if a key may hold it: it contains no undefined, NaN or infinity, no invalid UTF-8, no field
+ * `__proto__`, and is not nested too deeply. The `endOf…` functions check this while they skip. Each returns the offset
+ * after the data at `start`, or INVALID. They never read at or beyond `limit`, the end of the input.
  */
 import {
   ANY_ARRAY,
@@ -56,6 +60,8 @@ export function fieldOf({ encoded }: EncodedValue, name: string): unknown {
   r.byte(); // The kind.
   let found: unknown;
   for (let left = r.uint(); left > 0; left--) {
+    // Skip the field's name, which then lies between `start` and `r.position`. `r.left`, the number of unread bytes,
+    // serves as its maximum length.
     const start = r.skipBytes(r.left);
     let isWanted = r.position - start === wanted.length;
     for (let i = 0; isWanted && i < wanted.length; i++) isWanted = encoded[start + i] === wanted[i];
@@ -122,25 +128,25 @@ function hasLength(kind: number): boolean {
 }
 
 /**
- * The end of the value at `start`; INVALID if there is no value, or if it ends after `end`. Accepts the same values as
- * `isStorable` (storable.ts), to the same depth.
+ * The end of the value at `start`. Must accept the same values as `isStorable` (storable.ts).
+ * @param depth the number of arrays and objects around the value
  */
-function endOf(source: Uint8Array, start: number, end: number, depth: number): number {
+function endOf(source: Uint8Array, start: number, limit: number, depth: number): number {
   const at = start + 1;
-  const kind = start < end ? source[start] : undefined;
+  const kind = start < limit ? source[start] : undefined;
   if (kind === ANY_NULL || kind === ANY_TRUE || kind === ANY_FALSE) return at;
-  if (kind === ANY_INTEGER) return endOfInteger(source, at, end);
-  if (kind === ANY_FLOAT32) return at + 4 <= end && isFiniteAt(source, at, FLOAT32_EXPONENT) ? at + 4 : INVALID;
-  if (kind === ANY_FLOAT64) return at + 8 <= end && isFiniteAt(source, at, FLOAT64_EXPONENT) ? at + 8 : INVALID;
+  if (kind === ANY_INTEGER) return endOfVarint(source, at, limit);
+  if (kind === ANY_FLOAT32) return at + 4 <= limit && isFiniteAt(source, at, FLOAT32_EXPONENT) ? at + 4 : INVALID;
+  if (kind === ANY_FLOAT64) return at + 8 <= limit && isFiniteAt(source, at, FLOAT64_EXPONENT) ? at + 8 : INVALID;
   if (kind === undefined || !hasLength(kind)) return INVALID;
   // A varint follows the kind: the byte length of a text or byte array, or the number of items or fields.
-  const content = endOfInteger(source, at, end);
-  if (content === INVALID) return INVALID;
-  const count = lengthAt(source, at, content);
-  if (kind === ANY_STRING) return endOfText(source, content, content + count, end);
+  const contentStart = endOfVarint(source, at, limit);
+  if (contentStart === INVALID) return INVALID;
+  const count = decodeVarint(source, at, contentStart);
+  if (kind === ANY_STRING) return endOfText(source, contentStart, contentStart + count, limit);
   if (depth > MAX_VALUE_DEPTH) return INVALID;
-  if (kind === ANY_BYTES) return content + count <= end ? content + count : INVALID;
-  return endOfItems(source, content, end, count, kind, depth + 1);
+  if (kind === ANY_BYTES) return contentStart + count <= limit ? contentStart + count : INVALID;
+  return endOfItems(source, contentStart, limit, count, kind, depth + 1);
 }
 
 /** Whether a floating-point number is finite. Infinite numbers and NaN have all bits of the exponent set. */
@@ -153,43 +159,44 @@ function isFiniteAt(source: Uint8Array, at: number, exponentBits: number): boole
 function endOfItems(
   source: Uint8Array,
   start: number,
-  end: number,
+  limit: number,
   count: number,
   kind: number,
   depth: number,
 ): number {
   let at = start;
   for (let left = count; left > 0 && at !== INVALID; left--) {
-    if (kind === ANY_OBJECT) at = endOfName(source, at, end);
-    if (at !== INVALID) at = endOf(source, at, end, depth);
+    if (kind === ANY_OBJECT) at = endOfName(source, at, limit);
+    if (at !== INVALID) at = endOf(source, at, limit, depth);
   }
   return at;
 }
 
 /** The end of the name of a field; INVALID also for `__proto__`. */
-function endOfName(source: Uint8Array, start: number, end: number): number {
-  const content = endOfInteger(source, start, end);
-  if (content === INVALID) return INVALID;
-  const length = lengthAt(source, start, content);
-  const after = endOfText(source, content, content + length, end);
-  const isProto = length === PROTO.length && after !== INVALID && fromUtf8(source.subarray(content, after)) === PROTO;
+function endOfName(source: Uint8Array, start: number, limit: number): number {
+  const contentStart = endOfVarint(source, start, limit);
+  if (contentStart === INVALID) return INVALID;
+  const length = decodeVarint(source, start, contentStart);
+  const after = endOfText(source, contentStart, contentStart + length, limit);
+  const isProto =
+    length === PROTO.length && after !== INVALID && fromUtf8(source.subarray(contentStart, after)) === PROTO;
   return isProto ? INVALID : after;
 }
 
-/** Returns `after` if the bytes from `start` to `after` are UTF-8 and do not exceed `end`; otherwise INVALID. */
-function endOfText(source: Uint8Array, start: number, after: number, end: number): number {
-  return after <= end && isUtf8(source, start, after) ? after : INVALID;
+/** Returns `after` if the bytes from `start` to `after` are UTF-8 and do not exceed `limit`; otherwise INVALID. */
+function endOfText(source: Uint8Array, start: number, after: number, limit: number): number {
+  return after <= limit && isUtf8(source, start, after) ? after : INVALID;
 }
 
 /** The end of an integer of variable length, whose last byte is below 128. */
-function endOfInteger(source: Uint8Array, start: number, end: number): number {
-  const limit = Math.min(end, start + MAX_INTEGER_BYTES);
-  for (let at = start; at < limit; at++) if ((source[at] as number) < 128) return at + 1;
+function endOfVarint(source: Uint8Array, start: number, limit: number): number {
+  const maxEnd = Math.min(limit, start + MAX_INTEGER_BYTES);
+  for (let at = start; at < maxEnd; at++) if ((source[at] as number) < 128) return at + 1;
   return INVALID;
 }
 
 /** The unsigned integer from `start` to `end`. */
-function lengthAt(source: Uint8Array, start: number, end: number): number {
+function decodeVarint(source: Uint8Array, start: number, end: number): number {
   let n = 0;
   for (let at = end - 1; at >= start; at--) n = n * 128 + ((source[at] as number) & 127);
   return n;

@@ -2,6 +2,13 @@
  * Reads an encoded string, number, boolean or null in place, without a `Reader` or a copy. Indexes compare strings by
  * their bytes, so most of them are never decoded.
  *
+ * An encoded value begins with a byte for its kind:
+ *
+ *   ANY_STRING                      then the length as a varint, and the UTF-8 bytes
+ *   ANY_INTEGER                     then a signed varint
+ *   ANY_FLOAT32, ANY_FLOAT64        then 4 or 8 bytes, big-endian
+ *   ANY_TRUE, ANY_FALSE, ANY_NULL   nothing follows
+ *
  * The bytes must be valid, as those in the store are: nothing is checked here. One instance serves many reads, and its
  * fields describe the last one.
  * Cost: some nanoseconds, and the decoding of a string if `value` is read.
@@ -48,7 +55,7 @@ export class EncodedPrimitive {
   }
 
   #locateString(bytes: Uint8Array, lengthAt: number): void {
-    // The length has seven bits per byte, the lowest first; 128 is added to all bytes but the last.
+    // Read the varint: seven bits per byte, the lowest first. The top bit (128) means that another byte follows.
     let at = lengthAt;
     let byte = bytes[at++] as number;
     let length = byte & 127;
@@ -102,14 +109,13 @@ function integerAt(bytes: Uint8Array, start: number): number {
 /** The longest string whose length takes one byte. */
 const MAX_SHORT_CHARACTERS = 127;
 /**
- * Returned by `writeShortPrimitive` for a value that it cannot encode. It may still have overwritten bytes from `at`
- * on.
+ * Returned by `writeShortPrimitive` for a value that it cannot encode. Bytes from `at` on may be overwritten anyway.
  */
 export const NOT_WRITTEN: number = 0;
 
 /**
- * Writes a finite number, a boolean, null or a short string in ASCII, exactly as `Writer.any` does. Returns the position
- * after it, or NOT_WRITTEN for any other value.
+ * Writes a finite number, a boolean, null or a short ASCII string, exactly as the general encoder `Writer.any` does.
+ * Returns the position after the value, or NOT_WRITTEN for any other value.
  */
 export function writeShortPrimitive(view: DataView, at: number, value: unknown): number {
   if (typeof value === 'string') return writeAscii(view, at, value);

@@ -10,16 +10,19 @@ import { compareBytes } from './byte-array.js';
 
 /** The escape of the byte 0. */
 export const FIRST_ESCAPE = 0x10fe00;
-/** U+10FF00, the escape that represents a name of zero bytes. */
+/** U+10FF00, the escape for the empty name. */
 export const EMPTY_NAME: string = String.fromCodePoint(FIRST_ESCAPE + 256);
 /** In UTF-8, every escape begins with this byte and is ESCAPE_BYTES long. */
 export const ESCAPE_LEAD = 0xf4;
 const ESCAPE_BYTES = 4;
+/** The result of `escapedAt` for `EMPTY_NAME`, the only escape that stands for no byte. */
+const NO_BYTE = 256;
 
 /** Compares two escaped names in UTF-8 by their original bytes. A tie is broken by the escaped bytes. */
 export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
   for (let i = 0, j = 0; ;) {
     const [escapedA, escapedB] = [escapedAt(a, i), escapedAt(b, j)];
+    // Skip `EMPTY_NAME` on either side. If both names then end, their original bytes are equal.
     if (escapedA === NO_BYTE) i += ESCAPE_BYTES;
     else if (escapedB === NO_BYTE) j += ESCAPE_BYTES;
     else if (i === a.length && j === b.length) return compareBytes(a, b);
@@ -32,9 +35,6 @@ export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
     }
   }
 }
-
-/** What `escapedAt` returns for `EMPTY_NAME`. */
-const NO_BYTE = 256;
 
 /**
  * Decodes the escape that begins at this position of a name in UTF-8. Returns its byte; undefined if none begins there.

@@ -1,7 +1,8 @@
 /**
- * The *issuers* of an actor: the incarnations (runs) of its node that have made its numbered writes (*dots*), one after
- * the other. A restarted node may continue with an earlier actor of its own (sync/replication/actor-reuse.ts). Each
- * issuer issued the dots above its `since`, up to the `since` of the next one.
+ * Records which run of a node has made which writes. A node writes under an identity, its *actor*, and numbers its
+ * writes 1, 2, 3… (*dots*). After a restart, the new run (*incarnation*) may continue with the same actor
+ * (sync/replication/actor-reuse.ts). The incarnations that have used an actor are its *issuers*. Each issuer issued the
+ * dots above its `since`, up to the `since` of the next issuer.
  *
  * A dot identifies an operation only together with its issuer. Writes that seemed lost in a crash may still exist
  * somewhere, while a later incarnation has issued the same dots again. Therefore a node that claims "I have this actor
@@ -13,8 +14,7 @@
  * wakes up, it claims 7 dots, all issued by 10: its dots 6 and 7 are diverged writes.
  *
  * Invariants: incarnations and `since` ascend, and each issuer but the last has issued at least one dot. The list
- * starts with the incarnation that names the actor, at 0, or with the oldest issuer still known if there were more than
- * MAX_ISSUERS.
+ * starts with the incarnation that created the actor, since 0, unless it was truncated to the last MAX_ISSUERS.
  */
 
 /**
@@ -54,6 +54,7 @@ export function mergeIssuers(a: Issuers, b: Issuers): Issuers {
   const newestFirst = [...a, ...b]
     .filter(({ incarnation }) => incarnation >= oldest)
     .sort((first, second) => second.incarnation - first.incarnation || second.since - first.since);
+  // Build the result from its end. Keep an issuer only if it has at least one dot before the next issuer begins.
   const merged: Issuer[] = [];
   for (const issuer of newestFirst) {
     const later = merged[0];

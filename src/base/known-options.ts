@@ -1,6 +1,8 @@
 /**
  * Refuses unknown options. Otherwise a misspelt option would silently keep its default; TypeScript finds such mistakes,
  * plain JavaScript does not.
+ *
+ * The *embedded* store is the synchronous API of a node that runs inside the application, as opposed to the client SDK.
  */
 import { checkOptions, describeValue, isPlainObject } from './argument.js';
 import { MerganserError } from './error.js';
@@ -53,6 +55,7 @@ export function checkEmbeddedOptions<O extends object>(
 ): O {
   if (!isPlainObject(options))
     throw new MerganserError('BAD_ARGUMENT', `one argument too many: ${describeValue(options)}`);
+  // Writes of the client SDK accept `durable`, so this likely mistake gets a message of its own.
   if (Object.hasOwn(options, 'durable')) {
     const remedy = 'after a write, call node.durable(regions)';
     throw new MerganserError('BAD_ARGUMENT', `there is no option "durable" in the embedded store; ${remedy}`);
@@ -60,7 +63,7 @@ export function checkEmbeddedOptions<O extends object>(
   return checkKnown(options, known);
 }
 
-/** The one of `names` that is most similar to `name`; undefined if it differs too much for a misspelling. */
+/** Returns the entry of `names` that is most similar to `name`; undefined if none is close enough for a typo. */
 export function nearestTo<Name extends string>(name: string, names: readonly Name[]): Name | undefined {
   const distances = names.map((other) => distance(name.slice(0, MAX_CHARACTERS).toLowerCase(), other.toLowerCase()));
   const shortest = Math.min(...distances);

@@ -4,6 +4,8 @@
  *
  * The *parts* of a value are its arrays, objects, fields and byte arrays. Example: `{ a: [], b: 1 }` has four, the
  * object, its two fields and the array. Cost: one more pass over the encoded value.
+ *
+ * `decodedBytes` estimates the heap memory of a value that is already decoded.
  */
 import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, Reader } from './bytes.js';
 import { EncodedValue } from './encoded-value.js';
@@ -72,7 +74,10 @@ export function decoded(item: unknown): unknown {
   return EncodedValue.is(item) ? decodeLimited(item) : item;
 }
 
-/** Skips a value, and returns the number of its parts. Stops as soon as there are more than `max`. */
+/**
+ * Skips a value, and returns the number of its parts. Stops as soon as there are more than `max`. An encoded value
+ * begins with its type byte. `skipBytes(r.left)` skips one length-prefixed string; the argument is only a length limit.
+ */
 function countParts(r: Reader, max: number): number {
   const kind = r.source[r.position];
   if (kind === ANY_STRING || kind === ANY_BYTES) {
@@ -86,6 +91,7 @@ function countParts(r: Reader, max: number): number {
   }
   r.byte();
   let parts = 1;
+  // `count(1)` reads the number of items, and checks that the message has at least one byte for each.
   for (let left = r.count(1); left > 0 && parts <= max; left--) {
     if (kind === ANY_OBJECT) {
       r.skipBytes(r.left); // The name of the field.

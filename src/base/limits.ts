@@ -18,7 +18,7 @@ export const MAX_ELEMENT_BYTES: number = 4096;
 export const MAX_VALUE_BYTES: number = 1 << 20;
 /** Nesting of a value. Deeper values are refused, because recursion could overflow the stack. */
 export const MAX_VALUE_DEPTH: number = 64;
-/** Cells in one store: 26 bits in the key index, the value 0 reserved. */
+/** Cells in one store. The hash index has 26 bits for a cell number, and 0 means no cell. */
 export const MAX_CELLS: number = (1 << 26) - 1;
 /**
  * `version(key)`, which transactions use as a condition, works only for keys with at most this many elements. It is
@@ -53,8 +53,8 @@ export const MAX_QUANTILES: number = 1000;
 export const DEFAULT_BUCKET_MS: number = 60_000;
 export const DEFAULT_KEEP_MS: number = 90_000_000;
 /**
- * How much longer than `keep` a window keeps a bucket: an hour so that a `keep` of 24 hours covers a day of 25 hours,
- * an hour for a clock in the wrong time zone, and a minute.
+ * How long a window keeps a bucket beyond its retention time `keep`: two hours and a minute. One hour lets a `keep` of
+ * 24 hours cover a day of 25 hours. The other hour allows for a clock in the wrong time zone.
  */
 export const WINDOW_GRACE_MS: number = 7_260_000;
 /** Buckets of one window. A series is computed and sent as a whole. */
@@ -171,8 +171,9 @@ export const MAX_CLIENT_SNAPSHOTS: number = 4;
 /** How long a snapshot stays open. A longer report needs an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED. */
 export const MAX_SNAPSHOT_MS: number = 600_000;
 /**
- * How long nodes keep a session with `exactlyOnce` after its client was lost. Afterwards the sums of its increments
- * become part of the counters, and would count twice if the client sent them again (store/handles/session-sums.ts).
+ * How long nodes keep a session with `exactlyOnce` after its client was lost. Until then, counters keep a separate sum
+ * for the session, which makes its retries idempotent (store/handles/session-sums.ts). Afterwards that sum is folded
+ * into the counter, and a retried increment would count twice.
  */
 export const EXACTLY_ONCE_MS: number = 3_600_000;
 
@@ -189,8 +190,8 @@ export const MAX_EXACTLY_ONCE_SESSIONS: number = 10_000;
 /** Actors that one replica can distinguish: 15 bits in a slot, two values reserved. */
 export const MAX_ACTORS: number = 32_766;
 /**
- * Actors that a node accepts from peers that only forward their writes. The rest of MAX_ACTORS is reserved for directly
- * linked nodes, so that a faulty peer cannot lock them out.
+ * Actors that a node accepts second-hand, from peers that forward the writes of these actors. The rest of MAX_ACTORS is
+ * reserved for directly linked nodes, so that a faulty peer cannot lock them out.
  */
 export const MAX_RELAYED_ACTORS: number = MAX_ACTORS - 2048;
 /** A dot is 48 bits in a slot. */

@@ -10,6 +10,9 @@
  * Example: `eu-1` runs as incarnation 5000, and a write of incarnation 9000 arrives. Incarnation 5000 counts as running
  * until the member table names 9000 as well.
  *
+ * The class also stores each node's `PendingReuse`: its announcement to continue the writes of its previous run from a
+ * certain number on. Replication reads it to refuse late writes of the previous run beyond that number.
+ *
  * Invariant: the incarnation of this process always runs.
  */
 

@@ -12,7 +12,7 @@ import { isWellFormed } from './text.js';
 /** The name of a field that would change the prototype of an object. */
 export const PROTO = '__proto__';
 
-/** The reason why a value cannot be stored, and the path to it, innermost step first. */
+/** Why a value cannot be stored. `path` leads to the faulty part, in reverse: ['due', 'order'] for `order.due`. */
 interface Fault {
   readonly why: string;
   readonly path: (string | number)[];
@@ -28,6 +28,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   Promise: 'await it first',
 };
 
+/** The fault for a value of an unsupported kind, such as a Date or a function. */
 function faultOfKind(value: unknown): Fault {
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
   const remedy = Object.hasOwn(REMEDIES, kind) ? `: ${REMEDIES[kind]}` : '';
@@ -94,7 +95,10 @@ function formatPath(path: readonly (string | number)[]): string {
   return steps.join('') + (path.length > MAX_STEPS ? '…' : '');
 }
 
-/** Errors: BAD_VALUE. @param name the field or member that has the value, if there is one; the error begins with it */
+/**
+ * Throws BAD_VALUE if the value cannot be stored.
+ * @param name the field or member under which the value is stored, if any. The path in the error begins with it
+ */
 export function checkStorable(value: unknown, name: string | undefined): void {
   const fault = faultIn(value, 0);
   if (fault === undefined) return;

@@ -72,6 +72,7 @@ export function decodeShort(bytes: Uint8Array, start: number, end: number): stri
     bits |= code;
     text += String.fromCharCode(code);
   }
+  // `bits` is the OR of all bytes, so it is below 128 only if all of them are ASCII.
   return bits < 128 ? text : undefined;
 }
 
@@ -91,7 +92,8 @@ export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length)
 
 /**
  * `String.prototype.charCodeAt`, for calls without a method lookup. Once any class in the process extends String, as
- * some database clients do, V8 repeats that lookup for every character, which makes an increment three times slower.
+ * some database clients do, V8 repeats that lookup for every character, which makes a counter increment three
+ * times slower.
  */
 export const charCodeAt: (this: string, at: number) => number = Reflect.get(String.prototype, 'charCodeAt');
 

@@ -4,7 +4,7 @@
  *   Value         a deeply frozen JavaScript value
  *   EncodedValue  its bytes in messages (encoded-value.ts)
  *   LazyValue     either of the two: large values stay encoded until a reader needs them
- *   Storable      the form that a register stores: a primitive as it is, any other value encoded
+ *   Storable      the form that a register stores: most primitives as they are, any other value encoded
  *
  * How a value is read depends on its origin:
  *
@@ -90,6 +90,7 @@ export function toLazyValue(value: unknown): LazyValue {
  * @param name the field or member that has the value; errors begin with it
  */
 export function toStorable(value: unknown, name?: string): Storable {
+  // Primitives and encoded values have no getters, so they need no second validation (see below).
   if (typeof value !== 'object' || value === null || EncodedValue.is(value)) return toOperand(value, name);
   // Reuse one writer, because allocating it takes longer than encoding a small object. Clear `idleWriter` meanwhile: a
   // getter of the value may re-enter this function, and the nested call needs a writer of its own.
@@ -139,6 +140,7 @@ function asValueError(error: unknown): MerganserError {
 
 function decodeStorable(value: Storable): Value {
   if (EncodedValue.is(value)) return freeze(value.decode());
+  // `ownText` copies the string, because a slice of a longer string would keep all of that string in memory.
   return typeof value === 'string' ? ownText(value) : value;
 }
 
