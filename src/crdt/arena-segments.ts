@@ -10,6 +10,10 @@
  * Example: a string of 9 bytes takes a block of four words, one for the owner and three for the bytes. The class for
  * blocks of four words begins with a segment of eight of them. Each further segment enlarges the class by half.
  *
+ * *Compaction* frees memory after many releases. The arena queues a class that `isWorthCompacting`, picks a segment
+ * with `closeEmptiestSegment`, moves the segment's strings to other segments, and calls `removeSegment`. Moving a
+ * string changes its address. Each block names its owner so that the arena can update the owner's reference.
+ *
  * Source: slab allocation (Bonwick 1994).
  */
 
@@ -119,6 +123,7 @@ export function removeSegment(segment: Segment): void {
 
 function blockSizes(): number[] {
   const sizes = Array.from({ length: 64 }, (_, i) => i + 1);
+  // 72, 80, … 128, then 144, 160, … 256, and so on up to 2,048.
   for (let step = 8; step <= 128; step *= 2) for (let i = 9; i <= 16; i++) sizes.push(i * step);
   return sizes;
 }
@@ -129,14 +134,15 @@ export function takeBlock(segment: Segment): number {
   sizeClass.live++;
   segment.live++;
   if (segment.live === segment.capacity) sizeClass.withFreeBlocks.pop();
+  // If the free list is empty, take the first block that was never used.
   if (free === NONE) return segment.begunBlocks++ * sizeClass.size;
-  segment.free = linkTo(segment.words[free] as number);
+  segment.free = decodeLink(segment.words[free] as number);
   return free;
 }
 
 /** Puts a block on the free list. If the segment was full, the caller must add it to `withFreeBlocks` again. */
 export function releaseBlock(segment: Segment, offset: number): void {
-  segment.words[offset] = linkTo(segment.free);
+  segment.words[offset] = encodeLink(segment.free);
   segment.free = offset;
   segment.isImmovable = false;
   segment.live--;
@@ -166,11 +172,15 @@ export function closeSegment(segment: Segment): void {
 }
 
 /**
- * Converts the offset of a free block into a link to it, and a link back into the offset. Links stand in the place of
- * the owner, and are negative so that they differ from cell numbers.
+ * Encodes the offset of the next free block for the first word of a free block. Links are negative, so that they differ
+ * from the cell numbers of owners: NONE becomes -1, offset 0 becomes -2, and so on.
  */
-function linkTo(offset: number): number {
+function encodeLink(offset: number): number {
   return -2 - offset;
+}
+
+function decodeLink(link: number): number {
+  return -2 - link;
 }
 
 /** The address of a block: the id of its segment and its offset, packed into 32 bits. */

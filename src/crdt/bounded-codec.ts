@@ -1,5 +1,14 @@
 /**
- * Encodes the state of a bounded counter (bounded-state.ts) for messages and digests. In a message:
+ * Encodes the state of a bounded counter (bounded-state.ts) for messages and digests. The state consists of:
+ *
+ *   - the bounds
+ *   - the *generation*, which each delete of the counter increments
+ *   - one *row* per actor (writer): the sum of its changes, and its *rights*, the amounts by which it may change the
+ *     counter without asking other nodes
+ *
+ * In memory, the counter is a linked list of slots that begins at `head`. Each actor has a slot with the generation and
+ * the *dot* (sequence number) of its last change. One more slot refers to an object with the bounds and the rows. A
+ * deleted counter has no such object. In a message:
  *
  *   byte         flags: HAS_STATE, HAS_BOUNDS, HAS_MIN, HAS_MAX
  *   bounds       with HAS_BOUNDS: initial, [min,] [max]
@@ -31,10 +40,7 @@ const HAS_MAX = 8;
 /** An actor takes at least its number and its dot. */
 const MIN_ACTOR_BYTES = 2;
 
-/**
- * Encodes the rows that have changed after `since`, the receiver's version vector; without `since`, all rows. A row is
- * the record in which one actor accounts for its changes and rights.
- */
+/** Encodes the rows that have changed after `since`, the receiver's version vector; without `since`, all rows. */
 export function write(
   slots: Slots,
   head: number,
@@ -53,6 +59,7 @@ export function write(
     w.uint(withFlag(actor, row !== undefined));
     writeDot(w, actor, slots.dot(slot), top);
     if (row === undefined) continue;
+    // A row contains maps from actors to rights. The callback encodes such a map, identifying the actors by number.
     writeRow(row, w, (rightsByActor) => {
       for (const [other, rights] of rightsByActor) {
         w.uint(other);
@@ -73,7 +80,7 @@ function slotsChangedSince(slots: Slots, head: number, since: VersionVector | un
   return changed;
 }
 
-/** Writes the flags, the bounds and the generation, which each delete of the counter increments. */
+/** Writes the flags, the bounds and the generation. */
 function writeHeader(slots: Slots, head: number, w: Writer): void {
   const bounds = stateOf(slots, head)?.bounds;
   if (bounds === undefined) w.byte(HAS_STATE);
@@ -96,6 +103,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   let head = NO_SLOT;
   for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
     const actorAndFlag = r.uint();
+    // Translate the sender's number for the actor into the local number, and refuse an actor that appears twice.
     const actor = context.actor(withoutFlag(actorAndFlag));
     checkNewInChain(slots, head, actor);
     head = slots.push(head, actor, readDot(r, actor, context), generation);

@@ -1,15 +1,24 @@
 /**
- * Computes the rights of an actor in a bounded counter. A right is the permission to change the counter by one. Each
- * actor writes only its own *row* (escrow.ts), so a gift is recorded by the giver alone, and the rights of one actor
- * are a sum over all rows.
+ * Computes the rights of an actor in a bounded counter. A right is the permission to change the counter by one. An
+ * actor spends only its own rights, so the counter stays within its bounds without coordination (escrow).
  *
- * Example: `us` and `eu` have each taken parts of the initial rights that contain 45. The row of `eu` states that it
- * has given 10 to `us`. So `us` has 55 rights, and `eu` 35.
+ * Each actor writes only its own *row* (escrow.ts), so the rights of one actor are a sum over all rows. A row has:
+ *
+ *   parts            a bit mask: which of the 30 parts of the counter's initial rights the actor has taken
+ *   given            the rights that it has given away, by receiver. The receiver records nothing
+ *   takenOver        the unspent rights that it has claimed from ended actors of its node, by ended actor
+ *   lost             the rights that it may have spent in writes that a crash has lost
+ *   requested        the total that it wants to have received
+ *   publishedLimit   its promise to spend no more than this. `position` returns how much it is known to have spent
+ *
+ * Example: `us` and `eu` have each taken parts worth 45 rights. The row of `eu` states that it has given 10 to `us`. So
+ * `us` has 55 rights, and `eu` 35.
  *
  * The totals in the rows only grow, so their sums can leave the safe integers although the value is small. They are
  * added exactly, and a larger result counts as 2^53 − 1, so no actor ever counts more rights than it has.
  *
- * A counter is passed as `slots` and `head` (slots.ts). `side` selects the rights to decrement or to increment.
+ * A counter is passed as `slots` and `head` (slots.ts). `side` selects the rights to decrement or to increment; all
+ * fields but `parts` exist once per side.
  */
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { rowOf, rowsOf } from './bounded.js';
@@ -19,8 +28,7 @@ import { ALL_PARTS, NO_PARTS, type PartSet, rightsIn, withoutParts } from './esc
 import type { Slots } from './slots.js';
 
 /**
- * The total rights of an actor, spent or not: initial + received − given − lost, adjusted for takeovers. In a takeover,
- * a new actor of a node claims the unspent rights of an ended actor of that node.
+ * The total rights of an actor, spent or not: initial + received − given − lost, adjusted for takeovers.
  *
  * Only the rows that have arrived here count. For this replica's own actor, later rows can only raise the total.
  * @param row replaces the actor's stored row, so that the caller can include crash losses that are not stored yet
@@ -76,17 +84,15 @@ export interface RightsOfEnded {
 export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side): RightsOfEnded {
   const row = rowOf(slots, head, actor);
   const rights = rightsOf(slots, head, actor, side);
-  const farthest = Math.max(row[side].publishedLimit, position(row, side));
-  const possiblySpent = addExactly(Math.min(farthest, rights), -position(row, side));
+  const maxSpent = Math.max(row[side].publishedLimit, position(row, side));
+  const possiblySpent = addExactly(Math.min(maxSpent, rights), -position(row, side));
   return {
     lost: Math.max(0, clamp(addExactly(row[side].lost, possiblySpent))),
-    unspent: Math.max(0, clamp(addExactly(rights, -farthest))),
+    unspent: Math.max(0, clamp(addExactly(rights, -maxSpent))),
   };
 }
 
-/**
- * A counter's initial rights are divided into 30 parts (escrow-parts.ts). Returns the parts that any actor has taken.
- */
+/** The parts of the initial rights that any actor has taken. */
 export function takenParts(slots: Slots, head: number): PartSet {
   let parts = NO_PARTS;
   for (const row of rowsOf(slots, head).values()) parts |= row.parts;

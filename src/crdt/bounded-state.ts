@@ -1,13 +1,14 @@
 /**
- * The state of a bounded counter (bounded.ts). It is one JavaScript object in the counter's cell, beside the dot of
- * each actor's last change (cell-object.ts).
+ * The state of a bounded counter (bounded.ts). Like every state, it is a linked list of *slots* that begins at `head`.
+ * One slot, under the pseudo-actor CELL, refers to the `BoundedState` object. Each real actor (writer) has a further
+ * slot, with the dot of its last change.
  *
  * Example: of 90 seats, `us` has sold 10 and `eu` 5.
  *
  *   { bounds: { min: 0, initial: 90 }, rows: { us → { net: −10, … }, eu → { net: −5, … } } }
  *
- * The *generation* is 0 at first, and each delete begins the next one. It is the value of every actor's slot, so that a
- * deleted counter needs no object.
+ * The *generation* is 0 at first, and each delete begins the next one. It is stored as the value of every actor's slot
+ * instead of in the object, so that a deleted counter needs no object.
  */
 import { cellObject } from './cell-object.js';
 import type { Bounds, Row } from './escrow.js';
@@ -16,7 +17,9 @@ import { CELL, NO_SLOT, type Slots } from './slots.js';
 
 export interface BoundedState {
   bounds: Bounds;
-  /** By actor. A row is the record in which one actor accounts for its changes and its rights (escrow.ts). */
+  /**
+   * One row per actor: its net change of the counter, and its *rights*, which limit how far it may change the counter.
+   */
   readonly rows: Map<number, Row>;
   /**
    * The spending limits that this process has announced to other nodes in its own row; undefined until it first writes

@@ -1,8 +1,11 @@
 /**
  * Bounded counter: a number that never leaves its bounds, although every region changes it without asking the others.
- * An actor may only use up its own *rights*, each of which allows a change by one. It accounts for them in its *row*,
- * separately for each *side* (`down` towards the minimum, `up` towards the maximum). So that a crash cannot lose track
- * of spent rights, it stays within a *limit* that it has published. escrow.ts explains the arithmetic.
+ * An *actor* (a writing node) may only use up its own *rights*, each of which allows a change by one. It accounts for
+ * them in its *row*, separately for each *side* (`down` towards the minimum, `up` towards the maximum). escrow.ts has
+ * the arithmetic.
+ *
+ * A crash can lose an actor's last writes. So the actor publishes a *limit* in advance, and never spends beyond it.
+ * Example: it has published 40, and crashes when its peers have seen it spend 20. All 40 rights then count as gone.
  *
  * State: one row per actor, which only that actor writes. Of two versions of a row, the one with the later dot is
  * newer. The value is the initial one plus the changes (`net`) in all rows. Example: 90 seats, of which `us` has sold
@@ -18,7 +21,10 @@
  * also remove unseen rows. Only the generation identifies these rows, and they can arrive at any later time, for
  * example from a node that restarts from an old disk.
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * A state is a linked list in `slots` that begins at `head`. Each actor has a slot with the generation and its last
+ * `dot` (the number of its write). One JavaScript object is attached to the list (`addObject`, `stateOf`). It has the
+ * bounds, the rows, and `ownLimits`: the limits that this process has published, which are not replicated. Writes
+ * return the new head.
  *
  * Guaranteed: the bounds hold for every visible value and every acknowledged operation, under partitions, crashes and
  * restarts, provided that one node survives which knew the actor's last published limit.
@@ -48,6 +54,7 @@ export function value(slots: Slots, head: number, initial: number): number {
   if (state === undefined) return initial;
   let sum: ExactSum = state.bounds.initial;
   for (const { net } of state.rows.values()) sum = addExactly(sum, net);
+  // `clamp` converts the exact sum to a safe integer. It does not apply the counter's bounds.
   return clamp(sum);
 }
 
@@ -116,6 +123,7 @@ export function updateRow(
   const before = isInherited(slots, head, actor) ? withCrashLosses(stored as Row, bounds) : (stored ?? EMPTY_ROW);
   const after = change(before);
 
+  // `change` has succeeded, so the state may be modified from here on.
   const state = existing ?? stateWithoutRows(bounds);
   state.bounds = bounds;
   state.rows.set(actor, after);
@@ -160,17 +168,17 @@ function merge(slots: Slots, head: number, localContext: VersionVector, otherSlo
     const mine = existing ?? stateWithoutRows(theirs.bounds);
     mine.bounds = tightest(mine.bounds, theirs.bounds);
     for (const [actor, row] of theirs.rows)
-      if (existing === undefined || isLaterThere(actor, slots, newHead, otherSlots, otherHead))
+      if (existing === undefined || isOtherRowNewer(actor, slots, newHead, otherSlots, otherHead))
         mine.rows.set(actor, row);
     if (existing === undefined) newHead = addObject(slots, newHead, mine);
   }
-  // The dots are merged last, because `isLaterThere` compares them.
+  // The dots are merged last, because `isOtherRowNewer` compares them.
   newHead = mergeLatest(slots, newHead, localContext, otherSlots, otherHead);
   return setGeneration(slots, newHead, Math.max(myGeneration, theirGeneration));
 }
 
 /** Whether the other state has a later change of the actor than the local one. */
-function isLaterThere(actor: number, slots: Slots, head: number, otherSlots: Slots, otherHead: number): boolean {
+function isOtherRowNewer(actor: number, slots: Slots, head: number, otherSlots: Slots, otherHead: number): boolean {
   const localSlot = slots.find(head, actor);
   return localSlot === NO_SLOT || otherSlots.dot(otherSlots.find(otherHead, actor)) > slots.dot(localSlot);
 }

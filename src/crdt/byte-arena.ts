@@ -1,17 +1,24 @@
 /**
  * Memory for sequences of bytes ("strings") outside the JavaScript heap, such as the values of registers.
  *
- * A string is stored in a block of a segment, together with its owner: the cell whose state refers to it
- * (arena-segments.ts). Callers keep a *reference* to it, which is one number:
+ * It is a slab allocator (arena-segments.ts). Offsets and block sizes are counted in *words* of four bytes.
+ *
+ *   block     holds one string, after a header word with its *owner*: the cell whose state refers to the string
+ *   segment   a typed array with `capacity` blocks of one size. `live` of them are in use, and only the first
+ *             `begunBlocks` have ever been used
+ *   class     all segments with the same block size. New strings go to the segments in its list `withFreeBlocks`;
+ *             *closing* a segment takes it off that list
+ *
+ * Callers keep a *reference* to each string, which is one number:
  *
  *   positive   a block: length · 2^32 + segment · 2^16 + offset of the block. The lower 32 bits are its *address*
  *   negative   a string over 8 KiB (long-strings.ts), or a string on disk (spilled-bytes.ts)
  *
  * Example: a string of 9 bytes is stored in segment 2 at the offset 40. Its reference is 9 · 2^32 + 2 · 2^16 + 40.
  *
- * Compaction: all blocks of one size form a *class*. When many of them are free, `compact` moves the strings of the
- * class's emptiest segment to other segments, and releases that segment. Memory therefore shrinks with the data,
- * regardless of the order of writes and sizes.
+ * Compaction: when many blocks of a class are free, `compact` *evacuates* its emptiest segment. It closes the segment,
+ * moves a few strings per call to other segments, and finally releases it. Memory therefore shrinks with the data. A
+ * move must update the reference to the string, which is why each block names its owner.
  *
  * When memory is short, `compact` also moves strings to disk (spilled-bytes.ts): the long ones first, then the segments
  * with the largest blocks, so that as few strings as possible become slower to read.
@@ -112,7 +119,7 @@ export class ByteArena {
     if (owner === NO_OWNER && this.#disk?.takesNew(length) === true)
       return this.#disk.add(bytes.subarray(start, start + length), owner);
     if (length > MAX_BLOCK_BYTES) return this.#keepLong(bytes.slice(start, start + length), owner);
-    const segment = this.#segmentFor(length);
+    const segment = this.#makeRoomFor(length);
     if (segment === undefined) return this.#keepLong(bytes.slice(start, start + length), owner);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
@@ -126,7 +133,7 @@ export class ByteArena {
    * @param length in bytes
    */
   storeWords(words: Int32Array, start: number, length: number, owner: number): number {
-    const segment = this.#segmentFor(length);
+    const segment = this.#makeRoomFor(length);
     if (segment === undefined) return this.store(new Uint8Array(words.buffer), start * 4, length, owner);
     const offset = takeBlock(segment);
     const block = segment.words;
@@ -136,10 +143,11 @@ export class ByteArena {
   }
 
   /**
-   * A segment with a free block for a string that is about to be stored. Undefined if all addresses are in use, at
-   * 16 GiB of blocks; short strings are then kept like long ones.
+   * Returns a segment with a free block for a new string, and adds a segment if necessary. While memory is short, also
+   * adds the string to `excessBytes`. Returns undefined if all addresses are in use, at 16 GiB of blocks; the caller
+   * then keeps the string like a long one.
    */
-  #segmentFor(length: number): Segment | undefined {
+  #makeRoomFor(length: number): Segment | undefined {
     const sizeClass = this.#classFor(blockWordsFor(length));
     const { withFreeBlocks } = sizeClass;
     if (withFreeBlocks.length === 0 && this.#segments.length - this.#freeIds.length === MAX_SEGMENTS) return undefined;
@@ -152,6 +160,7 @@ export class ByteArena {
    * block.
    */
   replace(reference: number, bytes: Uint8Array, start: number, length: number, owner: number): number {
+    // `>>> 0` keeps the lower 32 bits.
     const address = reference >>> 0;
     const segment = isBlock(reference) ? this.segmentOf(address) : undefined;
     const fitsBlock =
@@ -167,8 +176,8 @@ export class ByteArena {
   }
 
   /**
-   * Loads a block into the CPU cache. Tolerates invalid references, because the caller passes slot values of any type,
-   * and the large sum of a counter looks like a reference.
+   * Loads a block into the CPU cache. Any number is safe to pass, because the caller does not check whether a value is
+   * a reference or, for example, the sum of a counter.
    */
   prefetch(reference: number): void {
     const segment = this.#segments[reference >>> OFFSET_BITS];
@@ -181,7 +190,7 @@ export class ByteArena {
       const bytes = from.view(reference);
       return bytes.length > MAX_BLOCK_BYTES ? this.#keepLong(bytes, owner) : this.store(bytes, 0, bytes.length, owner);
     }
-    // Both arenas can share the buffer of a long string, because strings never change.
+    // Both arenas can share the buffer of a long string, because long strings are never changed in place.
     if (!isBlock(reference)) {
       this.sharedBytes += from.lengthOf(reference);
       return this.#keepLong(from.#long.get(reference), owner);
@@ -255,7 +264,7 @@ export class ByteArena {
    * @param relocate moves one string, and updates the reference in its owner's state
    */
   compact(relocate: Relocate): void {
-    if (this.excessBytes > 0) this.#releaseExcess(relocate);
+    if (this.excessBytes > 0) this.#reduceExcess(relocate);
     if (this.#disk?.needsCompaction === true) this.#disk.compact(relocate);
     const [sizeClass] = this.#toCompact;
     if (sizeClass === undefined) return;
@@ -300,6 +309,7 @@ export class ByteArena {
     return words * 4;
   }
 
+  /** For temporary arenas: releases a segment once each of its blocks has been used and released. */
   #removeIfUsedUp(segment: Segment): void {
     if (segment.live > 0 || segment.begunBlocks < segment.capacity) return;
     closeSegment(segment);
@@ -313,18 +323,19 @@ export class ByteArena {
   }
 
   /** Moves some strings to disk, and lowers `excessBytes` by the freed memory. Gives up if nothing can be moved. */
-  #releaseExcess(relocate: Relocate): void {
+  #reduceExcess(relocate: Relocate): void {
     const previousBytes = this.bytes;
-    const hasSpilled = this.#spill(relocate);
+    const hasSpilled = this.#spillSome(relocate);
     this.excessBytes = hasSpilled ? this.excessBytes - (previousBytes - this.bytes) : 0;
   }
 
   /** Moves some strings to disk. Returns false if none is left, or if the disk takes no more. */
-  #spill(relocate: Relocate): boolean {
+  #spillSome(relocate: Relocate): boolean {
     // `retryWrites` retries failed disk writes, and returns whether the disk accepts more strings.
     const diskHasRoom = this.#disk?.retryWrites() === true;
     if (!diskHasRoom) return false;
     if (this.#evacuation === undefined) {
+      // Long strings go first. `moveNext` returns false when none is left to move.
       if (this.#long.moveNext(relocate, this.#toDisk)) return true;
       const segment = this.#segmentWithLargestBlocks();
       if (segment === undefined) return false;
@@ -367,6 +378,7 @@ export class ByteArena {
       if (owner < 0 || owner === NO_OWNER) continue;
       const address = addressOf(segment, offset);
       const hasMoved = relocate(owner, address, move);
+      // The owner now refers to the copy, so free the old block. `release` needs only the address part of a reference.
       if (hasMoved) this.release(address);
     }
     const hasMoreToMove = evacuation.next < segment.begunBlocks && segment.live > 0;

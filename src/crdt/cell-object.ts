@@ -5,6 +5,8 @@
  *
  * Example, a window to which two regions have added: { us, dot 12 } → { CELL, the buckets } → { eu, dot 7 }.
  *
+ * `head` is the first slot of the chain. The value of the CELL slot is an index into the table `slots.objects`.
+ *
  * Encoding of the mods: count, then for each actor its number and the distance of the dot below `top`, the sender's
  * version vector. The type encodes its object.
  */
@@ -26,7 +28,7 @@ export function cellObject<T>(slots: Slots, head: number): T | undefined {
 
 /** Adds the object to a chain that has none. Returns the new head. */
 export function addObject(slots: Slots, head: number, object: unknown): number {
-  return slots.insert(head, CELL, 0, slots.objects.add(object));
+  return slots.insert(head, CELL, /* dot */ 0, slots.objects.add(object));
 }
 
 /** Frees the object of a chain, if it has one. Returns the new head. */
@@ -40,7 +42,7 @@ export function removeObject(slots: Slots, head: number): number {
 /** Records `dot` as the actor's last dot on the cell. Returns the new head. */
 export function recordDot(slots: Slots, head: number, actor: number, dot: number): number {
   const slot = slots.find(head, actor);
-  if (slot === NO_SLOT) return slots.push(head, actor, dot, 0);
+  if (slot === NO_SLOT) return slots.push(head, actor, dot, /* value */ 0);
   slots.setDot(slot, dot);
   return head;
 }
@@ -103,9 +105,12 @@ export function objectInCell<T>(
 ): Pick<Crdt, 'hasChildren' | 'causal' | 'content' | 'isGhost' | 'forget' | 'clone' | 'free'> {
   return {
     hasChildren: false,
+    // Removals are recorded explicitly, so a message may omit the unchanged parts of a state.
     causal: false,
     content: 'object per cell',
+    // Only an empty chain counts as a tombstone that can be dropped.
     isGhost: (_slots, head) => head === NO_SLOT,
+    // Keep the state even if a peer's list of all its cells omits this cell.
     forget: (_slots, head) => head,
     clone: (slots, head) => cloneWithObject(slots, head, copy),
     free: freeWithObject,

@@ -1,9 +1,19 @@
 /**
- * Encodes a chain of slots (slots.ts) with integer values, such as the state of a counter or of a set element. Other
- * types use its functions for dots and actors.
+ * Encodes a state with integer values, such as that of a counter or of a set element. Other types use only the
+ * functions for dots and actors.
  *
- *   count     of the slots, with a flag for whether they are the whole state; and for each slot:
- *     actor   its number, with a flag for a BASE slot: the actor's second slot, with the part of its sum that was reset
+ * A state is a *chain* (linked list) of slots { actor, dot, value }, identified by its first slot, the *head*. Despite
+ * its name, `slots.actor` returns the *kind* of a slot, which is one of these:
+ *
+ *   actor slot   the actor's value, and the dot of its last change. The kind is the actor's number
+ *   BASE slot    an optional second slot of an actor: the part of its sum that was reset
+ *   CELL slot    belongs to no actor. Here it only marks a decoded state as whole
+ *
+ * A sender encodes either the *whole* state, or a *delta* with the slots that the receiver lacks. In the format, a flag
+ * is one bit that is packed into a number:
+ *
+ *   count     of the slots; flag: they are the whole state. Then for each slot:
+ *     actor   its number; flag: this is a BASE slot
  *     dot     as the distance below `top`, the sender's version vector
  *     value
  *
@@ -19,6 +29,8 @@ import type { VersionVector } from './version-vector.js';
 
 /** `readChain` marks a whole state, as opposed to a delta, by prepending a slot of the kind CELL with this value. */
 export const IS_WHOLE = 1;
+/** The marker slot belongs to no actor, so it has no dot. */
+const NO_DOT = 0;
 
 /** An encoded slot consists of three numbers. */
 const MIN_SLOT_BYTES = 3;
@@ -38,6 +50,7 @@ export function writeChain(
   if (head !== NO_SLOT && slots.next(head) === NO_SLOT) {
     const kind = slots.actor(head);
     if (isActorKind(kind) && (since === undefined || slots.dot(head) > since.get(kind))) {
+      // The count is 1, and the flag means "whole state".
       w.uint(withFlag(1, since === undefined));
       return writeSlot(slots, head, w, top);
     }
@@ -65,8 +78,8 @@ function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): v
  * There are two cases, both recognised by the dot of a BASE slot:
  *
  *   - `eu` resets the counter with its dot 9, and so has a BASE slot at 9. A receiver with eu:8 lacks the reset.
- *   - The slots of the reset counter were dropped, and `us` increments it with its dot 12. Its new BASE slot is at 11.
- *     A receiver with us:11 may still have the dropped slots, which is why an equal dot counts too.
+ *   - After a reset, the counter's slots were garbage-collected. `us` then increments it with its dot 12, and gets a
+ *     new BASE slot just below, at 11. A receiver with us:11 may still have the old slots, so the test uses `>=`.
  */
 function mayLackReset(slots: Slots, head: number, since: VersionVector): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -105,7 +118,7 @@ export function readChain(slots: Slots, r: Reader, context: WireContext, hasBase
     head = slots.push(head, kind, dot, r.int());
   }
   const isWhole = hasFlag(countAndFlag);
-  return isWhole ? slots.push(head, CELL, 0, IS_WHOLE) : head;
+  return isWhole ? slots.push(head, CELL, NO_DOT, IS_WHOLE) : head;
 }
 
 /**
@@ -133,6 +146,7 @@ export function writeDot(w: Writer, actor: number, dot: number, top: VersionVect
 export function readDot(r: Reader, actor: number, context: WireContext): number {
   const dot = context.top.get(actor) - r.uint();
   if (dot < 0) throw new MerganserError('MALFORMED_MESSAGE', 'a dot is not positive');
+  // A repair collects the decoded dots, to check that its replica has seen them all.
   context.highestDots?.raise(actor, dot);
   return dot;
 }

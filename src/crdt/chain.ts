@@ -1,6 +1,10 @@
 /**
  * Functions over chains of slots (slots.ts) that several types share: their dots, merging, and copying. A chain is the
  * state of one cell, and is identified by its first slot, the `head`. chain-codec.ts encodes chains.
+ *
+ * A chain is a linked list with one slot per actor that changed the cell. The slot has a value, and the actor's last
+ * *dot* (sequence number of a write) on the cell. A chain can also have slots of other kinds, such as CELL for data
+ * of the whole cell. `slots.actor` then returns that kind instead of an actor, and `isActorKind` is false.
  */
 import { CELL, isActorKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
@@ -23,7 +27,7 @@ export function hasDotsWithin(slots: Slots, head: number, context: VersionVector
   return false;
 }
 
-/** Raises `into` to the cell's *mods*: the last dot of each actor that changed the cell. */
+/** Raises the version vector `into`, so that it covers every write to the cell. */
 export function joinDotsInto(slots: Slots, head: number, into: VersionVector): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);

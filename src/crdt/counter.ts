@@ -6,9 +6,12 @@
  * actor: the *base*. value = Σ sums − Σ bases. An increment that is concurrent with a reset has a later dot than the
  * base and survives exactly.
  *
- * Example: `us` has added 5 and `eu` 3, so the value is 8. `eu` resets the counter: the bases are 5 and 3, the value is
- * 0. An increment of 2 that `us` made at the same time raises its sum to 7. After merging, the value is 7 + 3 − 5 − 3 =
- * 2.
+ * Example:
+ *
+ *                                    sum of us   base of us   sum of eu   base of eu   value
+ *   `us` adds 5, `eu` adds 3         5                        3                        8
+ *   `eu` resets                      5           5            3           3            0
+ *   a concurrent +2 of `us` arrives  7           5            3           3            2
  *
  * Only its actor writes a sum, so of two versions of a slot the one with the later dot is newer. A base is "the sum at
  * this dot", which is the same number wherever it was observed.
@@ -18,7 +21,8 @@
  * writes a base of zero, just below its new dot. Example: `us` has dropped its sum 5 with the base 5, and adds 2 with
  * its dot 12. Without a new base, `eu` would compute 2 − 5. The base 0 at dot 11 replaces the base 5 there.
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * A state is a linked list in the storage `slots`, and begins at the slot `head`. `slots.actor(slot)` gives the *kind*
+ * of a slot: the actor's number for a sum, and `baseKindOf(actor)` for a base. Writes return the new head.
  *
  * Source: PN-counter of Shapiro et al. 2011; δ-form of Almeida, Shoker, Baquero (JPDC 2018); reset after Baquero et al.
  * (PaPoC 2016) and Weidner, Almeida (PaPoC 2022), with dots in place of monotone pairs, which halves the size.
@@ -42,7 +46,7 @@ export const LARGE_SUM: number = 2 ** 37;
 
 /**
  * Adds `n`, a safe integer of either sign. Errors: COUNTER_OVERFLOW; then nothing has changed.
- * @param wasDropped whether this replica may have dropped a tombstone of this counter (`Slots.hasDroppedSums`)
+ * @param wasDropped whether this replica may have dropped a tombstone of this counter
  */
 export function increment(
   slots: Slots,
@@ -127,11 +131,13 @@ function exactSum(slots: Slots, head: number): bigint {
   return sum;
 }
 
+/** Whether the counter exists for readers: it has an increment that no reset has observed. */
 function isLive(slots: Slots, head: number): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasUnresetSum(slots, head, slot)) return true;
   return false;
 }
 
+/** Merges another replica's state into the local state. The contexts are the version vectors of the two replicas. */
 function merge(
   slots: Slots,
   head: number,
@@ -140,16 +146,18 @@ function merge(
   otherHead: number,
   otherContext: VersionVector,
 ): number {
-  // A frame has either the whole state or only the changed slots. Only in a whole state does a missing slot mean
-  // removal.
+  // A peer sends either its whole state or only the changed slots. If a whole state lacks a slot that the peer has
+  // seen, the peer has dropped that slot after a reset, so drop it here too.
   const isWhole = isSentWhole(otherSlots, otherHead);
   const remaining = isWhole ? dropRemoved(slots, head, otherSlots, otherHead, otherContext) : head;
+  // For each actor, keep the sum with the later dot, and then call `mergeBase`.
   return mergeSums(slots, remaining, localContext, otherSlots, otherHead, mergeBase);
 }
 
 /**
  * Keeps the later of two bases of an actor. Also sets `slots.hasLargeSums` if the other side has a large number.
- * `otherSum` and `otherBase` are the actor's two slots in `otherSlots`.
+ * `otherSum` and `otherBase` are the actor's two slots in `otherSlots`. `isSumLater` is true if `otherSum` has just
+ * replaced the local sum.
  */
 const mergeBase: MergeBase = (slots, head, otherSlots, otherSum, otherBase, isSumLater) => {
   if (isLarge(otherSlots, otherSum) || (otherBase !== NO_SLOT && isLarge(otherSlots, otherBase)))
@@ -176,6 +184,7 @@ function forget(slots: Slots, head: number, otherContext: VersionVector): number
   return dropRemoved(slots, head, slots, NO_SLOT, otherContext);
 }
 
+/** Encodes the state so that equal counters give equal bytes at every replica, for comparing replicas. */
 function canonical(slots: Slots, head: number, w: Writer): void {
   for (const actor of actorsInOrder(slots, head)) {
     const slot = slots.find(head, actor);
@@ -194,9 +203,12 @@ export const counter: Crdt = {
   tag: 1,
   name: 'counter',
   hasChildren: false,
+  // Bases record removals explicitly, so it is safe to send only the changed slots.
   causal: false,
+  // A sum still includes increments that were reset, so a tombstone must stay until the other replicas have seen it.
   cumulative: true,
-  // Large frames may copy a small sum directly. A large sum must pass through `merge`, which sets `hasLargeSums`.
+  // Whether a received sum may be copied into an empty cell without `merge`. A large sum may not, because `merge` must
+  // set `hasLargeSums`.
   isSlotKept: (sum) => Math.abs(sum) <= LARGE_SUM,
   isLive,
   isGhost: (slots, head) => !isLive(slots, head),

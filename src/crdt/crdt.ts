@@ -1,10 +1,13 @@
 /**
  * The interface of a CRDT data type, and the laws that every type obeys.
  *
- * A type is a table of functions over a state. A state is a chain of slots (slots.ts), identified by its first slot,
- * the `head`. It changes in place; apart from that the functions are pure: they read no clock, draw no random numbers
- * and keep nothing. A local operation receives its actor and its dot (its number among the actor's operations) as
- * arguments.
+ * A type is a table of functions over the state of a *cell*: one key, or one element or field of a key. An *actor* is
+ * the identity under which a node writes, and a *dot* numbers one of its operations. A state is a linked list of
+ * *slots*, records of (actor, dot, number) that `Slots` stores, and is identified by its first slot, the `head`.
+ * Example: a counter has a slot for each actor, with the dot of its last increment and the sum of its increments.
+ *
+ * A state changes in place. Apart from that the functions are pure: they read no clock, draw no random numbers and keep
+ * nothing. A local operation receives its actor and its dot as arguments.
  *
  * In the signatures below, L is the local state of a cell and R the state of the same cell on another replica. The
  * version vectors of the two replicas, `localContext` and `otherContext`, serve as causal contexts. A dot is covered by
@@ -158,8 +161,9 @@ export interface Crdt {
   /** Whether the value depends on which nodes are up, and so can change without a write. */
   readonly dependsOnLiveness?: true;
   /**
-   * Whether a state can be a running sum that still includes increments which another replica has removed, as in a
-   * counter. A tombstone is then kept until every replica that could send such a sum has seen the removal.
+   * Set if the state has running sums, as a counter does. Example: `us` removes a counter at 5, while `eu` raises its
+   * sum from 5 to 6. The result must be 1, so `us` needs its tombstone to subtract the 5. A tombstone is therefore kept
+   * until every replica that could send such a sum has seen the removal.
    */
   readonly cumulative?: true;
   /**

@@ -7,7 +7,8 @@
  * returned as 100.5.
  *
  * Each sketch has one writer. Bucket counts only grow, so of two versions the larger is newer. Each count has the dot
- * (the writer's operation number) of its last change, or a later dot, so that a peer receives only what it lacks.
+ * (the writer's operation number) of its last change, so that a peer is sent only the buckets that it lacks. A bucket
+ * received from another replica may carry a later dot than its last change, which at worst causes a redundant send.
  *
  * Source: Masson, Rim, Lee, "DDSketch" (PVLDB 12, 2019) with its logarithmic mapping. Buckets are never collapsed,
  * since there are at most 5,529.
@@ -25,7 +26,7 @@ const LN_GAMMA = Math.log(GAMMA);
 const SMALLEST = 1e-9;
 /** Largest absolute value that can be added. */
 export const LARGEST: number = 1e15;
-/** Offset of the exponent, so that the smallest value has key 1. */
+/** Added to the exponent, which is negative for values below 1, so that SMALLEST has the key 1. */
 const SHIFT = 1037;
 export const MAX_KEY: number = Math.ceil(Math.log(LARGEST) / LN_GAMMA) + SHIFT;
 /** Initial capacity of a sketch. */
@@ -33,17 +34,19 @@ const FIRST_BUCKETS = 8;
 
 /** The bucket of a value within ±LARGEST. */
 export function keyOf(value: number): number {
-  const size = Math.abs(value);
-  if (size < SMALLEST) return 0;
-  const key = Math.ceil(Math.log(size) / LN_GAMMA) + SHIFT;
+  const magnitude = Math.abs(value);
+  if (magnitude < SMALLEST) return 0;
+  const key = Math.ceil(Math.log(magnitude) / LN_GAMMA) + SHIFT;
   return value < 0 ? -key : key;
 }
 
 /** The representative of a bucket, at most 1 % from any of its values. */
 export function valueOf(key: number): number {
   if (key === 0) return 0;
-  const size = (2 * GAMMA ** (Math.abs(key) - SHIFT)) / (GAMMA + 1);
-  return key < 0 ? -size : size;
+  // The bucket spans (upper / GAMMA, upper], with upper = GAMMA ** exponent. The point 2 * upper / (GAMMA + 1) has the
+  // same relative error towards both limits.
+  const magnitude = (2 * GAMMA ** (Math.abs(key) - SHIFT)) / (GAMMA + 1);
+  return key < 0 ? -magnitude : magnitude;
 }
 
 /** The sketch of one actor. Only non-empty buckets are stored, sorted by key; `i` is a position in that order. */
@@ -75,7 +78,9 @@ export class Buckets {
     return this.#counts[2 * i + 1] as number;
   }
 
-  /** Whether `n` more values fit. The limit keeps the total count of all actors within the safe integers. */
+  /**
+   * Whether `n` more values fit. With at most LARGE_SUM (2^37) per actor, the total of all actors is a safe integer.
+   */
   hasRoom(n: number): boolean {
     return this.total + n <= LARGE_SUM;
   }
@@ -170,7 +175,7 @@ export class Buckets {
 /**
  * The keys of the values at the given ranks, over several sketches combined. Counts are integers, so the order of the
  * sketches has no effect.
- * @param ranks ascending, from 0, below the number of values
+ * @param ranks positions in the sorted list of all values (0 is the minimum), in ascending order
  */
 export function keysAt(sketches: readonly Buckets[], ranks: readonly number[]): number[] {
   const keys: number[] = [];
@@ -178,7 +183,7 @@ export function keysAt(sketches: readonly Buckets[], ranks: readonly number[]): 
   const positions = sketches.map(() => 0);
   // A k-way merge: each round finds the smallest remaining key, adds its counts from all sketches, and outputs the key
   // for each rank that the running count has passed.
-  let countBelow = 0;
+  let runningCount = 0;
   while (keys.length < ranks.length) {
     let key = Number.POSITIVE_INFINITY;
     for (let i = 0; i < sketches.length; i++) {
@@ -191,10 +196,10 @@ export function keysAt(sketches: readonly Buckets[], ranks: readonly number[]): 
       const sketch = sketches[i] as Buckets;
       const position = positions[i] as number;
       if (position === sketch.used || sketch.key(position) !== key) continue;
-      countBelow += sketch.count(position);
+      runningCount += sketch.count(position);
       positions[i] = position + 1;
     }
-    while (keys.length < ranks.length && (ranks[keys.length] as number) < countBelow) keys.push(key);
+    while (keys.length < ranks.length && (ranks[keys.length] as number) < runningCount) keys.push(key);
   }
   return keys;
 }

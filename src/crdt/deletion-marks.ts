@@ -1,19 +1,24 @@
 /**
- * Deletion without a permanent tombstone, for logs, sketches and docs. Beside its last dot (cell-object.ts), each
- * actor's slot has a *mark*: the actor's writes to the cell up to this dot are deleted. A slot is *empty* if its mark
- * equals its dot.
+ * Deletion without a permanent tombstone, for logs, sketches and docs.
  *
- * Example: `us` has written with the dots 3 and 5, and `eu` deletes the key. The slot of `us` then has the dot 5 and
- * the mark 5. If `us` has meanwhile written with the dot 8, merging gives the dot 8 and the mark 5.
+ * The state of such a cell is a linked list of slots that begins at `head`. One slot, with the pseudo-actor CELL,
+ * refers to the *object* that holds the content. Every other slot belongs to an actor, and has two sequence numbers:
  *
- * A mark covers only writes that the deleting replica had seen. So the version vector can stand in for it: if a replica
- * has no slot of an actor, or an empty one, then all writes of that actor to the cell that it has seen are deleted.
+ *   dot    the actor's last change to the cell
+ *   mark   the actor's writes up to this number are deleted. The slot is *empty* if its mark equals its dot
+ *
+ * Example: `us` has written to a log with the dots 3 and 5, and `eu` deletes the key. The slot of `us` then has the dot
+ * 5 and the mark 5. If `us` has meanwhile written with the dot 8, merging gives the dot 8 and the mark 5: write 8
+ * survives.
+ *
+ * A mark covers only writes that the deleting replica had seen. So the version vector can replace it: if an actor's
+ * slot is missing or empty, its writes to the cell count as deleted up to its entry in the replica's version vector.
  * A cell with only empty slots is therefore a *ghost*, a tombstone that may be dropped. Dropping it changes no later
  * merge, whichever replicas still have it, and whichever writes arrive late.
  *
  * Invariant: the mark is the `value` of the slot. Every message, even a delta, has all slots of the cell.
- * Encoding: count, then for each slot its actor, the distance of its dot below `top`, and the distance of its mark
- * below the dot.
+ * Encoding: count, then for each slot its actor, the distance of its dot below `top` (the sender's version vector), and
+ * the distance of its mark below the dot.
  * Source: causal contexts in place of tombstones (Almeida, Shoker, Baquero, JPDC 2018).
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -42,7 +47,7 @@ export function markOf(slots: Slots, head: number, actor: number): number {
 
 /** Records a write. If the actor has no surviving write yet, its mark is set just below `dot`. Returns the new head. */
 export function recordWrite(slots: Slots, head: number, actor: number, dot: number): number {
-  return record(slots, head, actor, dot, dot - 1);
+  return setLastDot(slots, head, actor, dot, /* markIfEmpty */ dot - 1);
 }
 
 /**
@@ -50,14 +55,14 @@ export function recordWrite(slots: Slots, head: number, actor: number, dot: numb
  * the new head.
  */
 export function recordChange(slots: Slots, head: number, actor: number, dot: number): number {
-  return record(slots, head, actor, dot, dot);
+  return setLastDot(slots, head, actor, dot, /* markIfEmpty */ dot);
 }
 
-/** Sets the actor's last dot. `mark` applies only if the slot is missing or empty; otherwise the old mark stays. */
-function record(slots: Slots, head: number, actor: number, dot: number, mark: number): number {
+/** Sets the actor's last dot. A missing or empty slot gets `markIfEmpty`; any other slot keeps its mark. */
+function setLastDot(slots: Slots, head: number, actor: number, dot: number, markIfEmpty: number): number {
   const slot = slots.find(head, actor);
-  if (slot === NO_SLOT) return slots.push(head, actor, dot, mark);
-  if (!hasWrites(slots, slot)) slots.setValue(slot, mark);
+  if (slot === NO_SLOT) return slots.push(head, actor, dot, markIfEmpty);
+  if (!hasWrites(slots, slot)) slots.setValue(slot, markIfEmpty);
   slots.setDot(slot, dot);
   return head;
 }
@@ -95,8 +100,9 @@ export function mergeMarks(
   onDeleted: (actor: number) => void,
 ): number {
   const raiseMark = (slot: number, mark: number): void => {
-    if (mark > slots.value(slot))
-      slots.setValue(slot, scope === 'whole run' ? slots.dot(slot) : Math.min(mark, slots.dot(slot)));
+    if (mark <= slots.value(slot)) return;
+    const lastDot = slots.dot(slot);
+    slots.setValue(slot, scope === 'whole run' ? lastDot : Math.min(mark, lastDot));
   };
   // First, apply the other side's deletions to the local writes.
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -113,12 +119,14 @@ export function mergeMarks(
     const actor = other.slots.actor(theirs);
     if (actor === CELL) continue;
     const dot = other.slots.dot(theirs);
+    // Report to the store that the merge has brought a new change, so that it forwards the cell to other peers.
     if (dot > context.get(actor)) slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
     if (mine !== NO_SLOT && dot <= slots.dot(mine)) continue;
-    // Their slot replaces the local one. Reapply the local mark afterwards, because they may lack a local deletion.
+    // Their slot replaces the local one. Reapply the local mark afterwards, because the other side may not have seen a
+    // local deletion.
     const myMark = knownMark(slots, mine, context.get(actor));
-    if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, 0);
+    if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, /* mark, set below */ 0);
     const slot = slots.find(newHead, actor);
     slots.setDot(slot, dot);
     slots.setValue(slot, other.slots.value(theirs));
@@ -137,11 +145,12 @@ function knownMark(slots: Slots, slot: number, seen: number): number {
   return hasWrites(slots, slot) ? slots.value(slot) : Math.max(slots.dot(slot), seen);
 }
 
+/** Encodes the slots as the header describes. `writeMods` writes the count, actors and dots. */
 export function writeMarks(slots: Slots, head: number, w: Writer, top: VersionVector): void {
   writeMods(slots, head, w, top, (slot) => w.uint(slots.dot(slot) - slots.value(slot)));
 }
 
-/** Returns the head. Errors: MALFORMED_MESSAGE. */
+/** Decodes the output of `writeMarks`, and returns the head. Errors: MALFORMED_MESSAGE. */
 export function readMarks(slots: Slots, r: Reader, context: WireContext): number {
   let head = NO_SLOT;
   for (let left = r.count(MIN_SLOT_BYTES); left > 0; left--) {
@@ -183,6 +192,8 @@ export function objectWithMarks<T>(
     isGhost,
     merge: (slots, head, context, otherSlots, otherHead, otherContext) =>
       merge({ slots, head, context }, { slots: otherSlots, head: otherHead, context: otherContext }),
+    // Called when a peer has seen everything in `context`, but no longer has the cell. Merging with its empty state
+    // deletes the writes that the peer has seen.
     forget: (slots, head, context) => merge({ slots, head, context: NO_CONTEXT }, { slots, head: NO_SLOT, context }),
   };
 }

@@ -1,5 +1,7 @@
 /**
- * Removes deleted content from stored updates without the help of Yjs, for the export of a document on which Yjs fails.
+ * Removes deleted content from the stored updates of a Yjs document. Exports use this as a fallback if Yjs itself fails
+ * on the document, so the updates are parsed here without Yjs.
+ *
  * Deleted letters become spaces, and deleted values null. Each operation keeps its place and its length, so all updates
  * together still give the same document.
  *
@@ -46,7 +48,7 @@ function* deletionsIn(updates: readonly Uint8Array[]): Steps<Map<number, Range[]
   for (const update of updates) {
     yield* scanInSteps(
       update,
-      () => undefined,
+      /* onOperations */ () => undefined,
       (client, clock, end) => addRange(deletions, client, clock, end),
     );
     yield;
@@ -58,7 +60,11 @@ function* deletionsIn(updates: readonly Uint8Array[]): Steps<Map<number, Range[]
   return deletions;
 }
 
-/** Copies one update operation by operation, and blanks the content that `deletions` covers. */
+/**
+ * Copies one update operation by operation, and blanks the content that `deletions` covers. The layout is:
+ *
+ *   update = number of clients, (number of operations, client, first clock, operation…)…, deleted ranges
+ */
 function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonly Range[]>): Steps<Uint8Array> {
   const reader = new UpdateReader(update);
   const out = encoding.createEncoder();
@@ -73,18 +79,21 @@ function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonl
     const deleted = deletions.get(position.client) ?? [];
     for (let i = 0; i < count; i++) {
       if (i % ITEMS_PER_STEP === 0) yield;
-      const [start, first] = [reader.pos, { ...position }];
+      const start = reader.pos;
+      const first = { ...position };
       // A sequence (a text or an array of values) can be partly deleted, so it is blanked piece by piece.
       const sequence = openSequence(reader, position);
       if (sequence !== undefined) {
+        // Copy the operation's header unchanged. The reader now stands at the content.
         encoding.writeUint8Array(out, sequence.head);
         yield* (sequence.isText ? blankText : blankValues)({ reader, out, position, deleted }, sequence);
         continue;
       }
-      // Any other operation loses its content only if it is deleted entirely.
+      // Any other operation loses its content only if it is deleted entirely. Skipping it advances `position`, so the
+      // operation spans the clocks from `first` to `position`.
       skipOperation(reader, position);
       const operation = update.subarray(start, reader.pos);
-      const range = rangeFrom(deleted, first.clock);
+      const range = rangeAtOrAfter(deleted, first.clock);
       const isDeleted = range.clock <= first.clock && position.clock <= range.end;
       encoding.writeUint8Array(out, isDeleted ? asDeleted(operation, first, position.clock - first.clock) : operation);
     }
@@ -98,6 +107,7 @@ function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonl
 interface Copying {
   readonly reader: UpdateReader;
   readonly out: encoding.Encoder;
+  /** The clock of the next letter or value. `blankText` and `blankValues` advance it. */
   readonly position: Position;
   readonly deleted: readonly Range[];
 }
@@ -108,8 +118,9 @@ function* blankText({ reader, out, position, deleted }: Copying, { left: textByt
   reader.pos += textBytes;
   const text = fromUtf8(reader.arr, start, reader.pos);
   const parts: string[] = [];
+  // Each iteration handles one run of letters that are all deleted or all kept.
   for (let at = 0; at < text.length;) {
-    const range = rangeFrom(deleted, position.clock + at);
+    const range = rangeAtOrAfter(deleted, position.clock + at);
     const isDeleted = range.clock <= position.clock + at;
     const end = Math.min(text.length, (isDeleted ? range.end : range.clock) - position.clock);
     parts.push(isDeleted ? ' '.repeat(end - at) : text.slice(at, end));
@@ -122,20 +133,21 @@ function* blankText({ reader, out, position, deleted }: Copying, { left: textByt
 
 /** Copies the array at the reader's position, with null in place of deleted values. */
 function* blankValues({ reader, out, position, deleted }: Copying, sequence: Sequence): Steps<void> {
+  // `sequence.left` is the number of unread values, which at this point is the length of the array.
   encoding.writeVarUint(out, sequence.left);
   for (; sequence.left > 0; position.clock++) {
     if (sequence.left % ITEMS_PER_STEP === 0) yield;
     const start = reader.pos;
     // `skipPiece` skips whole values, so a limit of one byte skips exactly one. It also decrements `sequence.left`.
     skipPiece(reader, sequence, start + 1);
-    const isDeleted = rangeFrom(deleted, position.clock).clock <= position.clock;
+    const isDeleted = rangeAtOrAfter(deleted, position.clock).clock <= position.clock;
     if (isDeleted) encoding.writeUint8(out, ANY_NULL);
     else encoding.writeUint8Array(out, reader.arr.subarray(start, reader.pos));
   }
 }
 
 /** The range that contains the clock, or else the next range. After the last range, returns one at Infinity. */
-function rangeFrom(ranges: readonly Range[], clock: number): Range {
+function rangeAtOrAfter(ranges: readonly Range[], clock: number): Range {
   let [low, high] = [0, ranges.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -5,6 +5,17 @@
  * In the terms of Yjs, a *client* is one editor, a *struct* one operation, and a *clock* the position of an operation
  * among those of its client. A *flaw* is a part of an update that Yjs can decode but not reliably encode again, such as
  * a value that is nested too deeply (doc-flaws.ts).
+ *
+ * The entry points for updates:
+ *
+ *   function                result                   a flaw is     pauses for other work
+ *   `checkUpdate`           none                     refused       no
+ *   `scanInSteps`           reports clock ranges     refused       yes
+ *   `repairUpdate`          the repaired bytes       replaced      no
+ *   `decodeUpdate`          the decoded operations   not noticed   no
+ *   `decodeUpdateInSteps`   the decoded operations   refused       yes
+ *
+ * The first three only *scan*: they walk over the bytes without creating Yjs objects, which is much faster.
  */
 import * as decoding from 'lib0/decoding';
 import * as Y from 'yjs';
@@ -26,7 +37,10 @@ import {
 /** Bytes that a scan reads in one step. */
 export const SCANNED_PER_STEP: number = 4096;
 
-/** Empty deletions are refused: Yjs accepts them, but throws when it passes them on. */
+/**
+ * The decoder calls these checks for each operation and deletion. Empty deletions are refused, because Yjs accepts them
+ * but throws when it passes them on.
+ */
 const CHECKS: UpdateChecks = { operation: checkOperation, deletion: checkRange };
 
 /** Decodes an update, without looking for flaws (doc-flaws.ts): `checkUpdate` does that. Errors: BAD_VALUE. */
@@ -71,11 +85,13 @@ export function repairUpdate(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Whether the clients of a checked update descend, and the clocks of each ascend. Yjs writes updates in this order, and
- * applies them in any. But `Y.mergeUpdates` silently drops operations that are out of order.
+ * Whether a checked update is sorted by descending client id, and within each client by ascending clock. Yjs writes
+ * this order, and can apply any order. But `Y.mergeUpdates` silently drops operations that are out of order.
  */
 export function isInMergeOrder(bytes: Uint8Array): boolean {
-  let [lastClient, lastEnd, isInOrder] = [Number.POSITIVE_INFINITY, 0, true];
+  let lastClient = Number.POSITIVE_INFINITY;
+  let lastEnd = 0;
+  let isInOrder = true;
   const note: OnRange = (client, start, end) => {
     if (client > lastClient || (client === lastClient && start < lastEnd)) isInOrder = false;
     [lastClient, lastEnd] = [client, end];
@@ -103,6 +119,7 @@ function* scan(reader: UpdateReader, onOperations: OnRange, onDeletion: OnRange)
   }
 }
 
+/** Scans the first half of an update: the number of clients, then for each: count, id, first clock, operations. */
 function* scanOperations(reader: UpdateReader, onOperations: OnRange): Steps<void> {
   const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
@@ -116,12 +133,13 @@ function* scanOperations(reader: UpdateReader, onOperations: OnRange): Steps<voi
       skipOperation(reader, position, JSON.parse);
       checkRange(clock, position.clock - clock);
       if (!isMissing) onOperations(position.client, clock, position.clock);
-      if (pace.isStepOver()) yield;
+      if (pace.endStepIfDue()) yield;
     }
-    if (pace.isStepOver()) yield;
+    if (pace.endStepIfDue()) yield;
   }
 }
 
+/** Scans the second half of an update: the number of clients, then for each: id, count, pairs of clock and length. */
 function* scanDeletions(reader: UpdateReader, onDeletion: OnRange): Steps<void> {
   const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
@@ -131,9 +149,9 @@ function* scanDeletions(reader: UpdateReader, onDeletion: OnRange): Steps<void> 
       const length = decoding.readVarUint(reader);
       checkRange(clock, length);
       onDeletion(client, clock, clock + length);
-      if (pace.isStepOver()) yield;
+      if (pace.endStepIfDue()) yield;
     }
-    if (pace.isStepOver()) yield;
+    if (pace.endStepIfDue()) yield;
   }
 }
 
@@ -147,7 +165,8 @@ class Pace {
     this.#start = reader.pos;
   }
 
-  isStepOver(): boolean {
+  /** Returns true if the caller must pause now, and then begins to count the bytes of the next step. */
+  endStepIfDue(): boolean {
     if (this.#reader.pos - this.#start < SCANNED_PER_STEP) return false;
     this.#start = this.#reader.pos;
     return true;
@@ -163,10 +182,10 @@ function notAnUpdate(error: unknown): MerganserError {
 
 function checkOperation(struct: DecodedUpdate['structs'][number]): void {
   checkRange(struct.id.clock, struct.length);
-  if (struct instanceof Y.Item) checkOrder(struct);
+  if (struct instanceof Y.Item) checkReferences(struct);
 }
 
-/** Errors: BAD_ARGUMENT if the bytes are not the state vector of a Yjs client. */
+/** Errors: BAD_ARGUMENT if the bytes are not the state vector of a Yjs client: a map from client ids to clocks. */
 export function checkStateVector(bytes: Uint8Array): void {
   try {
     if (isBytes(bytes)) return void Y.decodeStateVector(bytes);
@@ -180,7 +199,8 @@ export function checkStateVector(bytes: Uint8Array): void {
  * Checks that an operation does not refer to itself or to a later operation of its own client. Yjs waits for missing
  * operations of other clients, but assumes without checking that those of the same client exist.
  */
-function checkOrder({ id, origin, rightOrigin, parent }: Y.Item): void {
+function checkReferences({ id, origin, rightOrigin, parent }: Y.Item): void {
+  // An insertion refers to its left and right neighbours, or to the structure that contains it.
   for (const reference of [origin, rightOrigin, parent])
     if (reference instanceof Y.ID && reference.client === id.client && reference.clock >= id.clock)
       throw new MerganserError('BAD_VALUE', `operation ${id.clock} refers to the later operation ${reference.clock}`);

@@ -1,15 +1,20 @@
 /**
- * Encodes the state of a doc (doc-state.ts) for messages and digests. In a message:
+ * Encodes the state of a doc, a shared Yjs document (doc-state.ts), for messages and digests. The functions implement
+ * the `Crdt` interface, which passes a state as `slots` and `head`; `cellObject` returns its logs.
  *
- *   marks        the last dot of each actor, and its deleted writes (deletion-marks.ts)
- *   count        of the logs with updates that the receiver lacks. For each of them its actor, its founder, and a count
- *                of these updates:
- *     last dot   as the distance below `top`, the sender's version vector
- *     first dot  as the distance below the last one
- *     bytes      the Yjs update
+ *   dot       the sequence number of an actor's write
+ *   log       the Yjs updates of one actor. An update can combine several writes, and so has a range of dots
+ *   founder   the actor that created the document. Deleting the founder's writes deletes the log (doc.ts)
+ *   mark      the dot up to which an actor's writes are deleted (deletion-marks.ts)
  *
- * A *log* holds the Yjs updates of one actor. Its *founder* is the actor that created the document; deleting the
- * founder's writes deletes the log (doc.ts). A stored update can combine several writes, and so has a range of dots.
+ * Layout in a message:
+ *
+ *   the last dot and the mark of each actor
+ *   the number of logs with updates that the receiver lacks, and for each log:
+ *     its actor, its founder, the number of updates, and for each update:
+ *       last dot    as the distance below `top`, the sender's version vector
+ *       first dot   as the distance below the last dot
+ *       bytes       the Yjs update
  *
  * A part of a large doc has the same form, with some of the updates (`divide`).
  */
@@ -83,7 +88,7 @@ export function divide(
 ): StateParts | undefined {
   const state = cellObject<DocState>(slots, head);
   if (state === undefined || bytesOf(state) <= partBytes) return undefined;
-  const marks = new Map([...state].map(([actor, log]) => [actor, markOf(slots, head, founderOf(log))]));
+  const marksAtStart = new Map([...state].map(([actor, log]) => [actor, markOf(slots, head, founderOf(log))]));
   const parts = partsOf(newerThan(state, since), partBytes);
   return {
     writeNext(presentHead, w, top) {
@@ -91,7 +96,7 @@ export function divide(
       // Leave out the logs that were deleted since `divide` was called, which has changed their founder's mark. The
       // part carries the current marks, so the receiver would add these logs to the founder's next document.
       const remaining = [...part].filter(
-        ([actor, log]) => markOf(slots, presentHead, founderOf(log)) === marks.get(actor),
+        ([actor, log]) => markOf(slots, presentHead, founderOf(log)) === marksAtStart.get(actor),
       );
       writeMarks(slots, presentHead, w, top);
       writeLogs(new Map(remaining), w, top);
@@ -128,6 +133,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   const head = readMarks(slots, r, context);
   const state: DocState = new Map();
   for (let left = r.count(MIN_LOG_BYTES); left > 0; left--) {
+    // `context.actor` translates the sender's number of an actor into the local number.
     const actor = context.actor(r.uint());
     const founder = context.actor(r.uint());
     const log: UpdateRange[] = [];
@@ -153,6 +159,7 @@ function readUpdateRange(
     throw new MerganserError('MALFORMED_MESSAGE', 'the updates of a document are out of order');
   const bytes = r.bytes(/* maximum length */ r.left);
   try {
+    // Repair flaws of the Yjs update instead of refusing it, because a node has already accepted the update.
     return { from, dot, founder, bytes: repairUpdate(bytes) };
   } catch (error) {
     throw new MerganserError('MALFORMED_MESSAGE', (error as Error).message);
@@ -171,11 +178,15 @@ export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
   }
 }
 
-/** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
+/**
+ * Encodes the doc for a digest: which operations of each Yjs client it contains, and which are deleted. The bytes are
+ * equal on all replicas with the same writes, even if the replicas have combined the updates differently.
+ */
 export function canonical(slots: Slots, head: number, w: Writer): void {
   finish(canonicalInSteps(slots, head, w));
 }
 
+/** Like `canonical`, but yields regularly, so that a large doc does not block the node. */
 export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> {
   const state = cellObject<DocState>(slots, head);
   if (state === undefined) return;
@@ -195,9 +206,9 @@ export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<
   yield* deletions.write(w);
 }
 
-/** Collects ranges of operations by Yjs client (editor), which numbers its operations by its clock. */
+/** Collects ranges of operations for each Yjs client (editor). A *clock* is the sequence number of an operation. */
 class ClockRanges {
-  /** The first clock of each range, and the one after its last. */
+  /** For each client, range `i` covers the clocks from `starts[i]` up to, but excluding, `ends[i]`. */
   readonly #byClient = new Map<number, { readonly starts: number[]; readonly ends: number[] }>();
   /** Caches the entry of `#byClient` that `add` used last. */
   #client = -1;

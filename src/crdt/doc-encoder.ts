@@ -24,6 +24,8 @@ const WRITES_PER_STEP = 256;
 const BYTES_PER_STEP = 16_384;
 /** How often `encodeInSteps` catches up with operations that arrived while it was encoding. */
 const MAX_ROUNDS = 8;
+/** The counterpart of PARENT_IS_NAMED: the parent of an item is given as the id of another item. */
+const PARENT_IS_ITEM = 0;
 
 type Struct = Y.Item | Y.GC;
 
@@ -64,7 +66,10 @@ export function* disjoint(ranges: readonly Range[]): Steps<Range[]> {
   return joined;
 }
 
-/** Caches the name of each top-level type. `Y.findRootTypeKey` would do a linear search for each operation. */
+/**
+ * Caches the name of each top-level *type*, the term of Yjs for a shared text, array or map. `Y.findRootTypeKey` would
+ * do a linear search for each operation.
+ */
 const ROOT_NAMES = new WeakMap<object, string>();
 
 /** Like `doc.get(name)`, and remembers the name for the encoder. */
@@ -77,23 +82,25 @@ export function rootOf(doc: Y.Doc, name: string): Y.Item['parent'] {
 /**
  * Encodes a document, as `Y.encodeStateAsUpdate` does. Changes between two steps may be missing.
  * Errors: BAD_ARGUMENT for an invalid state vector.
+ * @param stateVector the receiver's state vector; operations that the receiver already has are left out
  */
 export function* encodeInSteps(doc: Y.Doc, stateVector?: Uint8Array): Steps<Uint8Array> {
-  const knownClocks = stateVector === undefined ? new Map<number, number>() : yield* clocksIn(stateVector, doc);
+  const knownClocks =
+    stateVector === undefined ? new Map<number, number>() : yield* decodeStateVector(stateVector, doc);
   const states = yield* statesOf(doc, doc.store.clients.keys());
   const writer = new UpdateWriter();
-  yield* writer.operations(doc, states, knownClocks);
+  yield* writer.writeOperations(doc, states, knownClocks);
   const deletions = yield* deletionsOf(doc, states);
   // Catch up with the operations that arrived between steps. If one of them has overwritten a field, the old value may
   // have been encoded as deleted. Without the new value, the field would vanish at the receiver.
   for (let round = 0; round < MAX_ROUNDS; round++) {
-    const grown = [...doc.store.clients.keys()].filter(
+    const clientsWithNewOperations = [...doc.store.clients.keys()].filter(
       (client) => Y.getState(doc.store, client) > writer.nextClock(client, knownClocks),
     );
-    if (grown.length === 0) break;
-    yield* writer.operations(doc, yield* statesOf(doc, grown), knownClocks);
+    if (clientsWithNewOperations.length === 0) break;
+    yield* writer.writeOperations(doc, yield* statesOf(doc, clientsWithNewOperations), knownClocks);
   }
-  yield* writer.deletions(deletions);
+  yield* writer.writeDeletions(deletions);
   return yield* writer.finish();
 }
 
@@ -103,10 +110,11 @@ export function* encodeSince(doc: Y.Doc, starts: Map<number, number>): Steps<Uin
   return yield* encodeChanges(doc, { starts, deletions });
 }
 
+/** Encodes only the given changes: the operations from the clocks in `starts` on, and the ranges in `deletions`. */
 export function* encodeChanges(doc: Y.Doc, { starts, deletions }: DocChanges): Steps<Uint8Array> {
   const writer = new UpdateWriter();
-  yield* writer.operations(doc, yield* statesOf(doc, starts.keys()), starts);
-  yield* writer.deletions(deletions);
+  yield* writer.writeOperations(doc, yield* statesOf(doc, starts.keys()), starts);
+  yield* writer.writeDeletions(deletions);
   return yield* writer.finish();
 }
 
@@ -116,8 +124,8 @@ export function* encodeOperations(
   deletions: ReadonlyMap<number, readonly Range[]>,
 ): Steps<Uint8Array> {
   const writer = new UpdateWriter();
-  for (const structs of byClient.values()) yield* writer.decodedOperations(structs);
-  yield* writer.deletions(deletions);
+  for (const structs of byClient.values()) yield* writer.writeDecoded(structs);
+  yield* writer.writeDeletions(deletions);
   return yield* writer.finish();
 }
 
@@ -141,7 +149,7 @@ function* statesOf({ store }: Y.Doc, clients: Iterable<number>): Steps<State[]> 
  * Decodes a state vector. It can name millions of clients, so only those of the document are kept. Errors:
  * BAD_ARGUMENT.
  */
-function* clocksIn(stateVector: Uint8Array, doc: Y.Doc): Steps<Map<number, number>> {
+function* decodeStateVector(stateVector: Uint8Array, doc: Y.Doc): Steps<Map<number, number>> {
   const clocks = new Map<number, number>();
   try {
     const reader = decoding.createDecoder(stateVector);
@@ -161,6 +169,7 @@ export function notAStateVector(given: unknown): MerganserError {
   return wrongArgument('stateVector must be that of a Yjs client', given);
 }
 
+/** Collects the deleted ranges of each client in `states`, by scanning all its operations. */
 function* deletionsOf(doc: Y.Doc, states: readonly State[]): Steps<Map<number, Range[]>> {
   const deletions = new Map<number, Range[]>();
   let visited = 0;
@@ -201,27 +210,33 @@ interface Section extends Range {
 }
 
 /**
- * Builds an update. Call `operations` or `decodedOperations` any number of times, then `deletions` once, then `finish`.
- * Each client has a section of its own, so that later calls can append to it.
+ * Builds an update. Call `writeOperations` or `writeDecoded` any number of times, then `writeDeletions` once, then
+ * `finish`. Each client has a section of its own, so that later calls can append to it. The layout of the result:
+ *
+ *   number of sections
+ *   per section: number of operations, client, first clock, the operations
+ *   number of clients with deletions
+ *   per client: client, number of ranges, and the clock and length of each range
  */
 class UpdateWriter {
   readonly #sections = new Map<number, Section>();
   /** Where `#flush` appends the output of `#encoder`: the chunks of the current section, or of the deletions. */
   #chunks: Uint8Array[] = [];
+  /** Buffers the output until `#flush`. Its `restEncoder` is the underlying byte buffer. */
   #encoder = new Y.UpdateEncoderV1();
   /** Number of writes in the current step. */
   #writes = 0;
 
-  /** The clock at which `operations` would continue for a client. */
+  /** The clock at which `writeOperations` would continue for a client. */
   nextClock(client: number, starts: ReadonlyMap<number, number>): number {
     return this.#sections.get(client)?.end ?? starts.get(client) ?? 0;
   }
 
   /** Writes each client's operations from `nextClock` up to its clock in `states`. */
-  *operations(doc: Y.Doc, states: readonly State[], starts: ReadonlyMap<number, number>): Steps<void> {
+  *writeOperations(doc: Y.Doc, states: readonly State[], starts: ReadonlyMap<number, number>): Steps<void> {
     for (const [client, end] of states) {
       const start = this.nextClock(client, starts);
-      if (this.#isStepFull()) yield* this.#pause();
+      if (this.#countWriteAndCheckFull()) yield* this.#pause();
       if (start >= end) continue;
       const section = this.#sections.get(client) ?? { clock: start, end: start, count: 0, chunks: [] };
       this.#sections.set(client, section);
@@ -229,15 +244,15 @@ class UpdateWriter {
       for (const { struct, clock } of operationsOf(doc, client, start, end)) {
         section.end = struct.id.clock + struct.length;
         section.count++;
-        if (struct instanceof Y.Item) yield* this.#item(struct, clock - struct.id.clock);
+        if (struct instanceof Y.Item) yield* this.#writeItem(struct, clock - struct.id.clock);
         else struct.write(this.#encoder, clock - struct.id.clock);
-        if (this.#isStepFull()) yield* this.#pause();
+        if (this.#countWriteAndCheckFull()) yield* this.#pause();
       }
     }
   }
 
   /** Writes all operations of one client. Each fits into a step, because decoding has already split long ones. */
-  *decodedOperations(structs: Iterable<Struct | Y.Skip>): Steps<void> {
+  *writeDecoded(structs: Iterable<Struct | Y.Skip>): Steps<void> {
     let section: Section | undefined;
     for (const struct of structs) {
       if (section === undefined) {
@@ -249,18 +264,18 @@ class UpdateWriter {
       section.end += struct.length;
       section.count++;
       struct.write(this.#encoder, 0);
-      if (this.#isStepFull()) yield* this.#pause();
+      if (this.#countWriteAndCheckFull()) yield* this.#pause();
     }
   }
 
-  *deletions(byClient: ReadonlyMap<number, readonly Range[]>): Steps<void> {
+  *writeDeletions(byClient: ReadonlyMap<number, readonly Range[]>): Steps<void> {
     this.#continueIn([]);
     writeNumbers(this.#encoder.restEncoder, byClient.size);
     for (const [client, ranges] of byClient) {
       writeNumbers(this.#encoder.restEncoder, client, ranges.length);
       for (const { clock, end } of ranges) {
         writeNumbers(this.#encoder.restEncoder, clock, end - clock);
-        if (this.#isStepFull()) yield* this.#pause();
+        if (this.#countWriteAndCheckFull()) yield* this.#pause();
       }
     }
   }
@@ -268,13 +283,15 @@ class UpdateWriter {
   *finish(): Steps<Uint8Array> {
     this.#flush();
     const all = [encodeNumbers(this.#sections.size)];
-    // A client that arrived during a pause was added last, but receivers can merge the update only if clients descend.
+    // Receivers can merge the update only if its clients are in descending order. Sort the sections, because a client
+    // that appeared during a pause was added last.
     const sections = [...this.#sections];
     if (sections.length > 1) yield* sortInSteps(sections, ([a], [b]) => b - a);
     yield* forEachInSteps(sections, ([client, { clock, count, chunks }]) => {
       all.push(encodeNumbers(count, client, clock));
       for (const chunk of chunks) all.push(chunk);
     });
+    // `writeDeletions` ran last, so `#chunks` holds the deletions.
     return yield* joinInSteps(all.concat(this.#chunks));
   }
 
@@ -288,18 +305,19 @@ class UpdateWriter {
    * Writes an item without its first `skipped` units. It is safe to yield in the middle of the content, because Yjs
    * replaces the text or array of an item instead of changing it in place.
    */
-  *#item(item: Y.Item, skipped: number): Steps<void> {
+  *#writeItem(item: Y.Item, skipped: number): Steps<void> {
     const { content } = item;
     // The origin is the left neighbour. For the rest of an item, that is the last skipped unit.
     const origin = skipped > 0 ? Y.createID(item.id.client, item.id.clock + skipped - 1) : item.origin;
-    this.#place(item, origin);
-    if (content instanceof Y.ContentString && item.length > BYTES_PER_STEP) yield* this.#text(content.str, skipped);
+    this.#writeItemHeader(item, origin);
+    if (content instanceof Y.ContentString && item.length > BYTES_PER_STEP)
+      yield* this.#writeLongText(content.str, skipped);
     else if (content instanceof Y.ContentAny) {
       const values = content.arr;
       this.#encoder.writeLen(values.length - skipped);
       for (let i = skipped; i < values.length; i++) {
         this.#encoder.writeAny(values[i]);
-        if (this.#isStepFull()) yield* this.#pause();
+        if (this.#countWriteAndCheckFull()) yield* this.#pause();
       }
     } else content.write(this.#encoder, skipped);
   }
@@ -308,7 +326,7 @@ class UpdateWriter {
    * Writes the flags of an item and its *origins*, the neighbours between which it was inserted. An item without
    * origins names its parent instead, and the field of the parent that it sets (`parentSub`), if any.
    */
-  #place({ rightOrigin, parent, parentSub, content }: Y.Item, origin: Y.ID | null): void {
+  #writeItemHeader({ rightOrigin, parent, parentSub, content }: Y.Item, origin: Y.ID | null): void {
     const encoder = this.#encoder;
     encoder.writeInfo(flagsOf(content.getRef(), origin !== null, rightOrigin !== null, parentSub !== null));
     if (origin !== null) encoder.writeLeftID(origin);
@@ -316,14 +334,14 @@ class UpdateWriter {
     if (origin !== null || rightOrigin !== null) return;
     const type = parent as Y.AbstractType<unknown>;
     // A top-level type has no `_item` and is identified by name. A nested type is identified by the id of its item.
-    encoder.writeLen(type._item === null ? PARENT_IS_NAMED : 0);
+    encoder.writeLen(type._item === null ? PARENT_IS_NAMED : PARENT_IS_ITEM);
     if (type._item === null) encoder.writeString(ROOT_NAMES.get(type) ?? Y.findRootTypeKey(type));
     else encoder.writeLeftID(type._item.id);
     if (parentSub !== null) encoder.writeString(parentSub);
   }
 
   /** Writes a long text over several steps. Its length in bytes precedes it, but is filled in last. */
-  *#text(text: string, from: number): Steps<void> {
+  *#writeLongText(text: string, from: number): Steps<void> {
     const lengthAt = this.#leaveGap();
     let length = 0;
     for (let start = from; start < text.length;) {
@@ -339,9 +357,10 @@ class UpdateWriter {
     this.#chunks[lengthAt] = encodeNumbers(length);
   }
 
-  /** Counts one write, and returns whether the step has used up its budget. The caller must then call `#pause`. */
-  #isStepFull(): boolean {
-    return ++this.#writes >= WRITES_PER_STEP || encoding.length(this.#encoder.restEncoder) >= BYTES_PER_STEP;
+  /** Counts one write towards the budget of the current step, and returns whether the caller must now `#pause`. */
+  #countWriteAndCheckFull(): boolean {
+    this.#writes++;
+    return this.#writes >= WRITES_PER_STEP || encoding.length(this.#encoder.restEncoder) >= BYTES_PER_STEP;
   }
 
   *#pause(): Steps<void> {

@@ -1,7 +1,8 @@
 /**
  * Handles the *flaws* of a Yjs update: parts that Yjs decodes, but then cannot encode again, or not on every machine.
  *
- *  - A field `__proto__` in a plain value, which Yjs makes the prototype of the object, unless it is undefined.
+ *  - A field `__proto__` in a plain (JSON-like) value. Yjs would make the field's value the prototype of the object.
+ *    Only the value `undefined` is harmless.
  *  - A plain value that is nested so deeply that the stack may overflow.
  *  - Options of a subdocument that are not an object, or that replace its `guid`.
  *  - A client (the id of an editor) or a clock (its sequence number) that is not a safe integer.
@@ -10,7 +11,9 @@
  * a peer or from disk. Refusing it would also refuse all other keys in the same frame or journal. So its flaws are
  * replaced when it is read, identically on all replicas (doc-codec.ts).
  *
- * Invariant: no update in a cell has a flaw.
+ * doc-operations.ts walks through an update with one of the two readers in this file, and calls `onFlaw` at each flaw.
+ *
+ * Invariant: no stored update has a flaw.
  */
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
@@ -52,6 +55,7 @@ export class UpdateReader extends decoding.Decoder {
     const start = this.pos;
     const client = decoding.readVarUint(this);
     if (Number.isSafeInteger(client)) return client;
+    // Rewind, because `onFlaw` expects the reader at the start of the flaw.
     this.pos = start;
     this.onFlaw(`the client ${client}`, LAST_NUMBER, () => decoding.readVarUint(this));
     return Number.MAX_SAFE_INTEGER;

@@ -3,10 +3,20 @@
  * an update can be cut between its operations, refused before it fills the memory (doc-update.ts), and checked in a
  * tenth of the time that Yjs takes (doc-checks.ts).
  *
- * An operation consists of a byte with flags and the kind of its content, its place in the document, and the content.
- * Each `skip…` function advances the reader, and returns the bytes of memory that the skipped data would take if
- * decoded. Data that Yjs could decode but not encode again is a *flaw* (doc-flaws.ts). It is passed to `reader.onFlaw`,
- * which either throws, or skips the flaw and records a replacement.
+ * An operation is identified by its *client* (editor) and its *clock*, a sequence number. It takes one clock for each
+ * character or value that it inserts. Its encoding has three parts:
+ *
+ *   flags     one byte: the `HAS_…` bits, and the `Kind` of the content
+ *   place     its *origins*: the client and clock of its left and right neighbour at the time of the insertion.
+ *             Without origins: its parent (a text, array or map), and for a map the name of the field
+ *   content   depends on the kind (`skipContent`)
+ *
+ * Each `skip…` function advances the reader, whose bytes are `arr` and whose offset is `pos`. If the function returns a
+ * number, that is the memory in bytes that the skipped data would take if decoded.
+ *
+ * Data that Yjs could decode but not encode again is a *flaw*. It is reported at its first byte, with
+ * `reader.onFlaw(description, replacement, skip)`. For a new update, that call throws. For an update that an earlier
+ * release has accepted, it calls `skip` to pass the flaw, and records the replacement bytes (doc-flaws.ts).
  *
  * Source: version 1 of the encoding of Yjs 13.
  */
@@ -24,12 +34,14 @@ import { LAST_NUMBER, UpdateReader } from './doc-flaws.js';
 export const OPERATION_BYTES = 400;
 export const DOCUMENT_BYTES = 4000;
 
-/** The flags. The *origins* are the operations beside which this one was inserted. */
+/** The bits of the flags. */
 const HAS_LEFT_ORIGIN = 128;
 const HAS_RIGHT_ORIGIN = 64;
 /** The operation sets a named field of its parent. */
 const HAS_NAME = 32;
 const KIND_MASK = 31;
+/** A reference to another operation is encoded as two numbers: its client and its clock. */
+const NUMBERS_PER_REFERENCE = 2;
 
 /**
  * The kinds of content. Three have only a length: `deleted` content keeps its place in the document, `discarded`
@@ -53,6 +65,7 @@ const Kind = {
 export const PARENT_IS_NAMED: number = 1;
 /** The codes of the nested types that have a name: elements and hooks of XML. */
 const NAMED_TYPES: readonly number[] = [3, 5];
+/** The highest code of a nested type. */
 const LAST_TYPE = 6;
 
 /** Estimates the memory of parsed JSON: each of these characters begins an array, object, field or item. */
@@ -101,12 +114,14 @@ export function skipOperation(reader: UpdateReader, position: Position, onJson?:
   const kind = flags & KIND_MASK;
   const hasOnlyLength = flags === Kind.gap || kind === Kind.discarded;
   if (!hasOnlyLength) skipPlace(reader, flags, position);
+  // Gaps and discarded operations have no place, and their content is encoded like deleted content: as a length.
+  const contentKind = hasOnlyLength ? Kind.deleted : kind;
   const start = reader.pos;
-  const bytes = skipContent(reader, hasOnlyLength ? Kind.deleted : kind, onJson);
+  const bytes = skipContent(reader, contentKind, onJson);
   // Rewind and read the content again, to find how many clocks it takes.
   const end = reader.pos;
   reader.pos = start;
-  position.clock += lengthOfContent(reader, hasOnlyLength ? Kind.deleted : kind, end);
+  position.clock += readClockCount(reader, contentKind, end);
   reader.pos = end;
   return OPERATION_BYTES + bytes;
 }
@@ -141,14 +156,17 @@ export function openSequence(reader: UpdateReader, position: Position): Sequence
   return { head, isText: kind === Kind.text, left };
 }
 
-/** Skips whole characters or values until the reader has reached or passed the offset `end`. Lowers `sequence.left`. */
+/**
+ * Skips the next piece of a sequence: whole characters or values, until the reader has reached or passed the offset
+ * `end`. Lowers `sequence.left`.
+ */
 export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number): number {
   const { arr, pos: start } = reader;
   if (sequence.isText) {
     const textEnd = start + sequence.left;
     reader.pos = Math.min(end, textEnd);
     // Do not stop inside a UTF-8 character: also skip its up to three continuation bytes (10xxxxxx).
-    while (reader.pos < Math.min(end + 3, textEnd) && (arr[reader.pos] as number) >> 6 === 2) reader.pos++;
+    while (reader.pos < Math.min(end + 3, textEnd) && (arr[reader.pos] as number) >> 6 === 0b10) reader.pos++;
     sequence.left = textEnd - reader.pos;
     return OPERATION_BYTES + reader.pos - start;
   }
@@ -164,7 +182,7 @@ export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number)
 export function headOfPiece({ head }: Sequence, { client, clock }: Position): Uint8Array {
   const reader = decoding.createDecoder(head);
   const flags = decoding.readUint8(reader);
-  if ((flags & HAS_LEFT_ORIGIN) !== 0) skipNumbers(reader, 2);
+  if ((flags & HAS_LEFT_ORIGIN) !== 0) skipNumbers(reader, NUMBERS_PER_REFERENCE);
   return encoding.encode((encoder) => {
     encoding.writeUint8(encoder, flags | HAS_LEFT_ORIGIN);
     for (const number of [client, clock - 1]) encoding.writeVarUint(encoder, number);
@@ -211,7 +229,9 @@ function skipReference(reader: UpdateReader, { client, clock }: Position): void 
   reader.pos = start;
   // The replacement refers to the highest clock of another client, an operation that will never arrive.
   const neverArriving = joinBytes([Uint8Array.of(client === 0 ? 1 : 0), LAST_NUMBER]);
-  reader.onFlaw(`a reference to operation ${referred} of client ${other}`, neverArriving, () => skipNumbers(reader, 2));
+  reader.onFlaw(`a reference to operation ${referred} of client ${other}`, neverArriving, () =>
+    skipNumbers(reader, NUMBERS_PER_REFERENCE),
+  );
 }
 
 function skipContent(reader: UpdateReader, kind: number, onJson: OnJson | undefined): number {
@@ -219,6 +239,7 @@ function skipContent(reader: UpdateReader, kind: number, onJson: OnJson | undefi
     case Kind.deleted:
       return skipNumbers(reader, 1);
     case Kind.jsonTexts:
+      // Yjs writes an undefined item as the text 'undefined', which is not JSON.
       return skipItems(reader, () => (isNext(reader, 'undefined') ? skipText(reader) : skipJson(reader, onJson)));
     case Kind.bytes:
     case Kind.text:
@@ -243,10 +264,11 @@ function skipContent(reader: UpdateReader, kind: number, onJson: OnJson | undefi
 }
 
 /** The number of clocks that the content up to `end` takes. For a text, that is its length in UTF-16. */
-function lengthOfContent(reader: UpdateReader, kind: number, end: number): number {
+function readClockCount(reader: UpdateReader, kind: number, end: number): number {
   if (kind === Kind.deleted || kind === Kind.jsonTexts || kind === Kind.plainValues)
     return decoding.readVarUint(reader);
   if (kind !== Kind.text) return 1;
+  // Skip the length prefix, which counts bytes of UTF-8.
   skipNumbers(reader, 1);
   return fromUtf8(reader.arr, reader.pos, end).length;
 }
@@ -281,6 +303,9 @@ function skipValue(reader: UpdateReader, depth: number): number {
   }
 }
 
+/**
+ * Skips the name and value of an object's field. `__proto__` is a flaw, because it would set the object's prototype.
+ */
 function skipField(reader: UpdateReader, depth: number): number {
   const isProto = isNext(reader, PROTO);
   const bytes = FIELD_BYTES + skipText(reader);
@@ -301,6 +326,7 @@ function skipOptions(reader: UpdateReader): number {
   return 0;
 }
 
+/** Skips one option of a subdocument. The option 'guid' is a flaw, because it would replace the subdocument's id. */
 function skipOption(reader: UpdateReader, depth: number): number {
   if (!isNext(reader, 'guid')) return skipField(reader, depth);
   // The repair renames the option to the empty string, because Yjs ignores unknown options.
@@ -314,7 +340,8 @@ function skipWithoutRecursion(reader: UpdateReader): void {
   const open = [{ left: 1, hasNames: false }];
   for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
     if (open.length > UNDECODABLE_DEPTH) throw new Error(TOO_DEEP);
-    if (inner.left-- > 0) {
+    if (inner.left > 0) {
+      inner.left--;
       if (inner.hasNames) skipText(reader);
       if (isContainer(reader)) {
         const hasNames = decoding.readUint8(reader) === ANY_OBJECT;
@@ -340,14 +367,15 @@ function isNext(reader: UpdateReader, text: string): boolean {
 
 function skipJson(reader: UpdateReader, onJson: OnJson | undefined): number {
   const from = reader.pos;
-  let bytes = skipBytes(reader);
+  const length = skipBytes(reader);
   // Each level takes at least one byte, so a short text needs no check.
-  if (bytes > MAX_DOC_DEPTH && isJsonTooDeep(reader.arr.subarray(reader.pos - bytes, reader.pos))) {
+  if (length > MAX_DOC_DEPTH && isJsonTooDeep(reader.arr.subarray(reader.pos - length, reader.pos))) {
     reader.pos = from;
     reader.onFlaw(TOO_DEEP, JSON_NULL, () => skipBytes(reader));
     return 0;
   }
-  onJson?.(fromUtf8(reader.arr, reader.pos - bytes, reader.pos));
+  onJson?.(fromUtf8(reader.arr, reader.pos - length, reader.pos));
+  let bytes = length;
   for (let at = from; at < reader.pos; at++) bytes += JSON_BYTES[reader.arr[at] as number] ?? 0;
   return bytes;
 }

@@ -11,10 +11,14 @@ import { isInMergeOrder } from './doc-checks.js';
 
 /** One update, or several merged ones. */
 export interface UpdateRange {
-  /** The range contains the actor's updates from the dot `from` to the dot `dot`, inclusive. */
+  /** The dot (the actor's sequence number) of the first update in the range. */
   readonly from: number;
+  /** The dot of the last update in the range. */
   readonly dot: number;
-  /** The actor that created the document to which the updates belong (doc.ts). Equal for all ranges of a log. */
+  /**
+   * The actor whose first update began the doc. Deleting the doc removes all logs with this founder, so that no edit
+   * outlives the edits that it refers to. Equal for all ranges of a log.
+   */
   readonly founder: number;
   /** A Yjs update in version 1 of its encoding. */
   readonly bytes: Uint8Array;
@@ -85,7 +89,8 @@ function mergePair(older: Uint8Array, newer: Uint8Array): Uint8Array | undefined
  */
 function mayDisagree(a: Uint8Array, b: Uint8Array): boolean {
   if (!hasReplacement(a) && !hasReplacement(b)) return false;
-  // Check whether the updates overlap. `from` and `to` give the range of operations of each Yjs client (editor).
+  // Check whether the updates overlap. Yjs numbers the operations of each client (editor), and an update contains the
+  // numbers [from, to). If `b` has nothing of a client, `?? 0` makes the first comparison fail.
   const [ofA, ofB] = [Y.parseUpdateMeta(a), Y.parseUpdateMeta(b)];
   return [...ofA.from].some(
     ([client, from]) => from < (ofB.to.get(client) ?? 0) && ofB.from.get(client)! < ofA.to.get(client)!,

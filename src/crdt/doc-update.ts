@@ -1,6 +1,9 @@
 /**
- * Decodes Yjs updates in steps, because Yjs needs up to a second for one of several megabytes. An update is
- * cut into small updates, which Yjs decodes one by one: between its operations, and within a long text or array.
+ * Decodes Yjs updates in steps, because Yjs blocks for up to a second on an update of several megabytes. The operations
+ * of an update are divided into *batches*, and a long text or array into *pieces*. Each step decodes one of them.
+ *
+ * Each batch is read twice. First the `skip…` functions find its end without decoding it; `skipOperation` and
+ * `skipPiece` also return the memory that the decoded form will take. Then Yjs decodes exactly those bytes.
  *
  * In the terms of Yjs, a *client* is one editor, a *struct* one operation, and a *clock* the position of an operation
  * among those of its client. `ds` is the set of deleted ranges. A *flaw* is data that Yjs can decode but not reliably
@@ -25,6 +28,8 @@ const OPERATIONS_PER_STEP = 128;
 const BYTES_PER_STEP = 8192;
 const DELETIONS_PER_STEP = 4096;
 const CLIENTS_PER_STEP = 1024;
+/** Merely skipping this many bytes counts as a whole step. Only a batch with a huge single value is that long. */
+const LONG_SKIP_BYTES = 4 * BYTES_PER_STEP;
 /**
  * An update up to this length is decoded in one call of Yjs. Its memory is not estimated: only its length is reserved,
  * although the decoded form can be a hundred times as large.
@@ -72,14 +77,19 @@ export function* decodeInSteps(
     // Yield here too, because the loop below never yields for clients without operations.
     if (clients % CLIENTS_PER_STEP === 0) yield;
     while (remaining > 0) {
-      const [from, first] = [reader.pos, { ...position }];
-      const count = skipOneStep(reader, position, remaining, reserve);
-      // If skipping a huge value has used up this step, decode it in the next one.
-      if (reader.pos - from > 4 * BYTES_PER_STEP) yield;
-      // A count of 0 means that the next operation is a long text or array, which is decoded in pieces.
-      if (count > 0) decodeOperations(first, count, bytes.subarray(from, reader.pos)).forEach(add);
-      else yield* decodePieces(reader, position, reserve, add);
-      remaining -= Math.max(count, 1);
+      // Remember where the batch begins, because `skipBatch` advances both `reader` and `position`.
+      const from = reader.pos;
+      const firstPosition = { ...position };
+      const count = skipBatch(reader, position, remaining, reserve);
+      if (reader.pos - from > LONG_SKIP_BYTES) yield;
+      if (count > 0) {
+        decodeOperations(firstPosition, count, bytes.subarray(from, reader.pos)).forEach(add);
+        remaining -= count;
+      } else {
+        // The batch is empty, because the next operation is a long text or array.
+        yield* decodePieces(reader, position, reserve, add);
+        remaining--;
+      }
       yield;
     }
   }
@@ -103,7 +113,7 @@ export function decodeAtOnce(bytes: Uint8Array, checks: UpdateChecks): DecodedUp
  * Finds the end of the next batch: skips as many of the `remaining` operations as one step can decode, and reserves
  * their memory. Stops before a long text or array. Returns the number of skipped operations.
  */
-function skipOneStep(reader: UpdateReader, position: Position, remaining: number, reserve: Reserve): number {
+function skipBatch(reader: UpdateReader, position: Position, remaining: number, reserve: Reserve): number {
   const maxCount = Math.min(remaining, OPERATIONS_PER_STEP);
   const end = reader.pos + BYTES_PER_STEP;
   let count = 0;
@@ -115,6 +125,7 @@ function skipOneStep(reader: UpdateReader, position: Position, remaining: number
 /** Whether the next operation is a text or array that takes more than one step. */
 function isLongSequence(reader: UpdateReader, position: Position): boolean {
   const start = reader.pos;
+  // Undefined unless the operation is a text or an array. `sequence.left` counts its unread bytes or values.
   const sequence = openSequence(reader, position);
   // A single value or character cannot be cut.
   const isDivisible = sequence !== undefined && sequence.left > 1;
@@ -138,6 +149,7 @@ function* decodePieces(
     // Encode the piece as an operation: the original flags and place (`head`), the piece's size, and its content.
     const content = [encodeNumbers(left - sequence.left), reader.arr.subarray(from, reader.pos)];
     const piece = decodeOperations(position, 1, sequence.head, ...content)[0] as Y.Item;
+    // In Yjs, `origin` is the left neighbour of an insertion. The one in `head` is right only for the first piece.
     if (previous !== undefined) piece.origin = previous.lastId;
     add(piece);
     position.clock += piece.length;
@@ -155,6 +167,7 @@ function* decodeDeletions(reader: UpdateReader, checks: UpdateChecks, reserve: R
     if (count === 0) continue;
     const ranges = ds.clients.get(client) ?? [];
     ds.clients.set(client, ranges);
+    // The memory of the array `ranges`.
     reserve(CONTAINER_BYTES);
     for (let left = count; left > 0; left--) {
       const range = { clock: decoding.readVarUint(reader), len: decoding.readVarUint(reader) };
@@ -174,5 +187,7 @@ const NO_DELETIONS = Uint8Array.of(0);
  * `bytes`, so the result has no references into them.
  */
 function decodeOperations({ client, clock }: Position, count: number, ...bytes: readonly Uint8Array[]): Struct[] {
-  return Y.decodeUpdate(joinBytes([encodeNumbers(1, count, client, clock), ...bytes, NO_DELETIONS])).structs;
+  const clientCount = 1;
+  const header = encodeNumbers(clientCount, count, client, clock);
+  return Y.decodeUpdate(joinBytes([header, ...bytes, NO_DELETIONS])).structs;
 }

@@ -1,20 +1,24 @@
 /**
- * Doc: a Yjs document, such as a text that several users edit, stored as a log of updates per actor. Yjs applies
- * updates in any order and any number of times. Each update has the dot of its write, so a peer receives exactly the
- * updates that it lacks. Diffs against a Yjs state vector do not serve this purpose: each of them repeats all deletions
- * ever made (yjs #374).
+ * Doc: a Yjs document, such as a text that several users edit. It is stored as one *log* of Yjs updates per actor (a
+ * writing node). Yjs can apply updates in any order and any number of times. Each update has the dot (sequence number)
+ * of its write, so a peer receives exactly the updates that it lacks. Yjs's own diffs are not used, because each diff
+ * repeats all deletions ever made (yjs #374).
  *
- * Replicas agree on the Yjs operations and deletions, not on how these are divided into updates (doc-state.ts).
+ * Each replica compacts its logs by merging old updates into *ranges* of dots (`mergeOldUpdates`). So replicas agree on
+ * the content, but not on its division into ranges.
  *
- * An edit refers to earlier ones, so it must not outlive them. Each log therefore has a *founder*: the actor whose
- * first update began the document. A deletion that has seen this update removes all logs of the founder, including
- * concurrent edits. Deletions are tracked by a *mark* per actor, the dot up to which its writes are deleted
- * (deletion-marks.ts). Only the marks of founders matter, so a deleted doc needs no permanent tombstone.
+ * Deleting the key needs care, because an edit refers to earlier edits and must not outlive them. Each log therefore
+ * has a *founder*: the actor whose first update began the document. A deletion that has seen this first update removes
+ * all logs with that founder, including concurrent edits. Example:
  *
- * Example: `us` begins a doc, and `eu` receives it. `us` deletes it, while `eu` and `ap` each edit it. The edit of `eu`
- * is lost. `ap` had not seen the doc yet and is the founder of its own log, which stays.
+ *   1. `us` begins a doc, and so is its founder. `eu` receives the doc, but `ap` does not.
+ *   2. `us` deletes the key, while `eu` and `ap` each write to it.
+ *   3. The log of `eu` has the founder `us`, and is removed. `ap` is the founder of its own log, which stays.
  *
- * If several actors begin a doc at the same time, each is a founder. Later logs belong to the first one by name.
+ * If several actors begin a doc concurrently, each is a founder. Later logs join the founder whose name sorts first.
+ *
+ * A deletion is recorded as the founder's *mark*: the dot up to which its writes are deleted (deletion-marks.ts). The
+ * version vector can stand in for the marks of a deleted doc, so no permanent tombstone is needed.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -46,7 +50,8 @@ export function append(slots: Slots, head: number, actor: number, dot: number, b
   const state: DocState = existing ?? new Map();
   const founder = founderFor(slots, state, actor);
   // Only a founder's update counts as a write that keeps the cell alive. Other actors just record their dot.
-  const newHead = (founder === actor ? recordWrite : recordChange)(slots, head, actor, dot);
+  const recordDot = founder === actor ? recordWrite : recordChange;
+  const newHead = recordDot(slots, head, actor, dot);
   addUpdate(state, actor, { from: dot, dot, founder, bytes });
   mergeOldUpdates(state, actor);
   return existing === undefined ? addObject(slots, newHead, state) : newHead;
@@ -77,31 +82,35 @@ export function update(slots: Slots, head: number): Uint8Array {
   return mergedUpdate(logs(slots, head));
 }
 
+/** Merges the other side's deletions, and then its logs. Returns the new head. `context` is a side's version vector. */
 function merge(local: MergeSide, other: MergeSide): number {
   const { slots, context } = local;
-  let mine = cellObject<DocState>(slots, local.head);
-  // Apply the other side's deletions: when a founder's writes are deleted, all logs of that founder go with them.
+  let localLogs = cellObject<DocState>(slots, local.head);
+  // The callback runs for each founder whose writes the other side has deleted, and removes all logs with that founder.
+  // 'whole run' extends the deletion to the founder's later writes, which build on the deleted writes.
   let head = mergeMarks(local, other, 'whole run', (founder) => {
-    for (const [actor, log] of mine ?? []) if (founderOf(log) === founder) mine?.delete(actor);
+    for (const [actor, log] of localLogs ?? []) if (founderOf(log) === founder) localLogs?.delete(actor);
   });
   for (const [actor, log] of logs(other.slots, other.head)) {
-    // Skip a received log if its founder's document was deleted (the mark is infinite), or was deleted and created
-    // again (the merged mark differs from the sender's).
+    // Skip a received log that belongs to a deleted document. Either no write of its founder survives (the mark is
+    // infinite), or the founder has begun a new document since (the two sides have different marks).
     const mark = markOf(slots, head, founderOf(log));
     const isDeleted = mark === Number.POSITIVE_INFINITY || mark !== markOf(other.slots, other.head, founderOf(log));
     if (isDeleted) continue;
-    mine = cellObject<DocState>(slots, head);
-    if (mine === undefined) {
-      mine = new Map();
-      head = addObject(slots, head, mine);
+    // Look the logs up again, because `mergeMarks` frees them if no write has survived.
+    localLogs = cellObject<DocState>(slots, head);
+    if (localLogs === undefined) {
+      localLogs = new Map();
+      head = addObject(slots, head, localLogs);
     }
-    // An empty context can mean that the parts of a bulk transfer are being combined. Such a log can have gaps, where
-    // the sender has omitted updates that the receiver has. Do not compact it: a range that spans a gap would claim to
-    // contain the omitted updates, and `addUpdate` would later discard the receiver's copies.
+    // This function also combines the chunks of a large transfer before they reach the replica. The context is then
+    // empty, and the log can have gaps where the sender has omitted updates that the receiver has. Do not compact such
+    // a log. Example: the updates 1 and 3 would become the range 1–3, which would later replace the receiver's update 2
+    // without containing it.
     const mayHaveGaps = context.get(actor) === 0;
     for (const range of log) {
-      addUpdate(mine, actor, range);
-      if (!mayHaveGaps) mergeOldUpdates(mine, actor);
+      addUpdate(localLogs, actor, range);
+      if (!mayHaveGaps) mergeOldUpdates(localLogs, actor);
     }
   }
   return head;

@@ -1,13 +1,17 @@
 /**
- * Encodes a row: the record in which one actor accounts for its rights in a bounded counter (escrow.ts).
+ * Encodes the state of a bounded counter (escrow.ts). Such a counter stays within its bounds because each actor
+ * (writer) may change it only by its own quota of *rights*. Each actor accounts for its rights in one *row*:
  *
  *   byte     flags
  *   net      the sum of the actor's changes
- *   parts    only with HAS_PARTS: a bit mask of the parts of the initial rights that the actor has taken
- *   for each side (`down` for decrements, then `up` for increments), if its flag HAS_ACCOUNT is set:
- *     published limit, requested, lost
- *     given        a count, followed by pairs of actor and rights
- *     taken over   the same, with HAS_TAKEOVERS
+ *   parts    only with HAS_PARTS: a new counter's rights are divided into 30 parts. This bit mask has the parts that
+ *            the actor has taken
+ *   for each side (`down` for decrements, then `up` for increments), an *account*, if its flag HAS_ACCOUNT is set:
+ *     published limit   the net change in this direction that the actor has promised not to exceed
+ *     requested         the total of rights that the actor wants to have received from others
+ *     lost              rights that its crashed processes may have spent
+ *     given             rights given to other actors: a count, followed by pairs of actor and rights
+ *     taken over        only with HAS_TAKEOVERS: rights inherited from ended actors of its node, encoded like `given`
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
@@ -16,7 +20,7 @@ import { type Account, EMPTY_ACCOUNT, type RightsByActor, type Row, type Side, S
 import { ALL_PARTS, NO_PARTS } from './escrow-parts.js';
 
 const HAS_PARTS = 1;
-/** Set if `Row.isUsed` is false, as in a row that only requests rights. */
+/** Set if the actor has only requested rights, and never used the counter. Such a row does not create the key. */
 const IS_UNUSED = 2;
 /** An empty account is left out. */
 const HAS_ACCOUNT: Readonly<Record<Side, number>> = { down: 4, up: 8 };
@@ -24,7 +28,10 @@ const HAS_TAKEOVERS: Readonly<Record<Side, number>> = { down: 16, up: 32 };
 
 const MIN_PAIR_BYTES = 2;
 
-/** Writes pairs of actor and rights. Messages identify an actor by its number, and digests by its name. */
+/**
+ * Writes pairs of actor and rights. The caller supplies this function, because a message identifies an actor by its
+ * number, while a digest (a hash for comparing replicas) needs its name.
+ */
 type WritePairs = (rights: RightsByActor) => void;
 
 export function writeRow(row: Row, w: Writer, writePairs: WritePairs): void {
@@ -84,6 +91,10 @@ function readAccount(r: Reader, context: WireContext, flags: number, side: Side)
 
 function readPairs(r: Reader, context: WireContext): RightsByActor {
   const rights = new Map<number, number>();
-  for (let left = r.count(MIN_PAIR_BYTES); left > 0; left--) rights.set(context.actor(r.uint()), r.uint());
+  for (let left = r.count(MIN_PAIR_BYTES); left > 0; left--) {
+    // Translate the sender's actor number into the local one.
+    const actor = context.actor(r.uint());
+    rights.set(actor, r.uint());
+  }
   return rights;
 }

@@ -19,9 +19,13 @@
  *
  * The published limit keeps a right from being spent twice after a crash. The last operations of a crashed node are
  * known to its clients, but to no replica. If `us` crashes now, it may have sold up to 5 more seats, so these 5 rights
- * count as *lost*. The value does not change. Counting the 5 as sold would lower it, and so create rights to increment
- * towards a `max`, although the sales may never have happened. The limit applies to the position, and not to the total
- * spent. So an isolated region, which cannot publish a new limit, can still sell and take back seats for days.
+ * count as *lost*: no node may spend them, but the value does not change.
+ *
+ * Why not count them as sold? That would lower the value, and so create rights to increment towards a `max`, although
+ * the sales may never have happened.
+ *
+ * Why limit the position, and not the total spent? An isolated region cannot publish a new limit. Each seat that it
+ * takes back lowers its position, so it can keep selling and taking back seats for days.
  *
  * Source: Balegas et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants" (SRDS
  * 2015). The published limit replaces its assumption that replicas never lose state.
@@ -48,7 +52,7 @@ export interface Account {
   readonly publishedLimit: number;
   /**
    * The actor requests rights until it has received this many in total. Example: after receiving 20, it requests 10
-   * more by writing 30. As a total, the request needs no reply: the gifts in the other rows fulfil it.
+   * more by writing 30. Other actors fulfil the request by raising `given` in their own rows, so it needs no reply.
    */
   readonly requested: number;
   /** Rights that earlier processes, which wrote as this actor, may have spent before they crashed. */
@@ -65,7 +69,7 @@ export interface Row {
   readonly net: number;
   /** Whether the actor has used the counter. False if it has only requested rights, which must not create the key. */
   readonly isUsed: boolean;
-  /** The parts of the initial rights that the actor has taken (escrow-parts.ts). */
+  /** The initial rights are divided into 30 *parts* (escrow-parts.ts). A bit mask of the parts that this actor took. */
   readonly parts: PartSet;
   readonly down: Account;
   readonly up: Account;

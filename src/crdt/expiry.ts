@@ -11,7 +11,9 @@
  * special time INCOMPLETE, and the key does not expire. INCOMPLETE is later than every real time, and earlier than
  * "never".
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * The state is a linked list in `slots` that begins at `head`. Each *actor* (writer) has one slot, with its time or
+ * REMOVED. A write also takes its `dot` (sequence number), and returns the new head. `overwrite` removes the times of
+ * all actors, and stores the new time in the writer's slot; NUMBERS tells it that the values are plain numbers.
  *
  * Source: observed-remove merging (observed-remove.ts).
  * Cost: a cell of about 80 bytes per key that expires.
@@ -59,6 +61,7 @@ export function isSet(slots: Slots, head: number): boolean {
 export function latestSlot(slots: Slots, head: number): number {
   let latest = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    // A CELL slot holds data of the whole cell, and belongs to no actor.
     const hasTime = slots.actor(slot) !== CELL && slots.value(slot) !== REMOVED;
     if (hasTime && (latest === NO_SLOT || isLater(slots, slot, latest))) latest = slot;
   }
@@ -72,10 +75,12 @@ function isLater(slots: Slots, a: number, b: number): boolean {
 }
 
 export const expiry: Crdt = {
+  // Merging and encoding are the same as for other types that keep one number per actor.
   ...STATE_WITH_NUMBERS,
   tag: 16,
   name: 'expiry',
   hasChildren: false,
+  // Merging a single slot into an empty cell only copies it, so the store may skip `merge` in that case.
   isSlotKept: () => true,
   // Never live, because readers must not see this cell as a key of its own.
   isLive: () => false,

@@ -52,12 +52,13 @@ export function share(slots: Slots, head: number, actor: number): number {
 export function value(slots: Slots, head: number): number {
   let sum: ExactSum = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const isAlive = !isVoid(slots, slot) && !slots.actors.isHidden(slots.actor(slot));
-    if (isAlive) sum = addExactly(sum, slots.value(slot));
+    const isCounted = !isVoid(slots, slot) && !slots.actors.isHidden(slots.actor(slot));
+    if (isCounted) sum = addExactly(sum, slots.value(slot));
   }
   return clamp(sum);
 }
 
+/** Whether the key exists: some share is not zero, even a hidden or void one. */
 function isLive(slots: Slots, head: number): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== 0) return true;
   return false;
@@ -82,6 +83,10 @@ function removeDropped(slots: Slots, head: number, otherSlots: Slots, otherHead:
   return newHead;
 }
 
+/**
+ * Merges a received state into the local one: for each actor, the share with the later dot wins. Returns the new head.
+ * The two contexts are the version vectors of this replica and of the sender.
+ */
 function merge(
   slots: Slots,
   head: number,
@@ -99,6 +104,7 @@ function merge(
     // Skip the CELL slot, which only marks a whole state. Also skip a share that this replica has already seen: it is
     // either still here, or was replaced or dropped and must not return.
     if (actor === CELL || dot <= localContext.get(actor)) continue;
+    // Tell the store that the cell has news, which must be forwarded to other peers.
     slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
     if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, otherSlots.value(theirs));
@@ -111,14 +117,19 @@ export const gauge: Crdt = {
   tag: 2,
   name: 'gauge',
   hasChildren: false,
+  // A removal is an explicit zero, so messages may be deltas.
   causal: false,
   dependsOnLiveness: true,
+  // Each write changes only the slot of its own actor.
   hasIndependentSlots: true,
+  // Merging a single new slot into an empty cell only copies the slot, so the store may skip `merge`.
   isSlotKept: () => true,
   isLive,
+  // A gauge with only zeros is a *ghost*: its cell is dropped once every member has seen the zeros.
   hasGhosts: true,
   isGhost: (slots, head) => !isLive(slots, head),
   merge,
+  // Called if a peer's list of all its cells omits this one. That equals a merge with an empty, whole state.
   forget: (slots, head, otherContext) => removeDropped(slots, head, slots, NO_SLOT, otherContext),
   write: writeChain,
   read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ false),

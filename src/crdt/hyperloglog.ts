@@ -61,9 +61,11 @@ function rotate(word: number, bits: number): number {
  */
 export function entryOf(element: string): number {
   const { length } = element;
+  // The seeds of the two lanes. `a` becomes the upper half of the hash, and `b` the lower half.
   let a = 0x6d657267;
   let b = 0x616e7365;
   for (let i = 0; i < length; i += 2) {
+    // Pack two code units into a word, and run one MurmurHash3 round on each lane.
     const word = element.charCodeAt(i) | (i + 1 < length ? element.charCodeAt(i + 1) << 16 : 0);
     a = (Math.imul(rotate(a ^ Math.imul(rotate(Math.imul(word, 0xcc9e2d51), 15), 0x1b873593), 13), 5) + 0xe6546b64) | 0;
     b = (Math.imul(rotate(b ^ Math.imul(rotate(Math.imul(word, 0x239b961b), 16), 0xab0e9789), 19), 5) + 0x561ccd1b) | 0;
@@ -210,7 +212,11 @@ export class Registers {
   }
 }
 
-/** Ertl's estimate. @param ranks number of registers per rank, starting at 0 */
+/**
+ * Ertl's estimate: REGISTERS² / (2 · ln 2 · z), where z is the sum of 2^−rank over all registers. The loop computes z
+ * by Horner's method. `sigma` and `tau` replace the terms of the registers with rank 0 and MAX_RANK.
+ * @param ranks the number of registers with each rank, starting at rank 0
+ */
 function estimateFrom(ranks: Int32Array): number {
   const countOf = (rank: number): number => ranks[rank] as number;
   let z = REGISTERS * tau(1 - countOf(MAX_RANK) / REGISTERS);
@@ -219,10 +225,14 @@ function estimateFrom(ranks: Int32Array): number {
   return Math.round((REGISTERS / (2 * Math.LN2)) * (REGISTERS / z));
 }
 
-/** Ertl's σ: the correction for the fraction of registers that are 0. Sums a series until `z` stops changing. */
-function sigma(share: number): number {
-  if (share === 1) return Number.POSITIVE_INFINITY;
-  let [x, y, z] = [share, 1, share];
+/**
+ * Ertl's σ, the correction for empty registers: σ(x) = x + Σ x^(2^k) · 2^(k−1) for k ≥ 1. Adds terms until the sum `z`
+ * stops changing.
+ * @param fraction the fraction of registers that are 0
+ */
+function sigma(fraction: number): number {
+  if (fraction === 1) return Number.POSITIVE_INFINITY;
+  let [x, y, z] = [fraction, 1, fraction];
   for (let previous = -1; previous !== z; y += y) {
     x *= x;
     previous = z;
@@ -231,10 +241,13 @@ function sigma(share: number): number {
   return z;
 }
 
-/** Ertl's τ: the correction for saturated registers. `share` is the fraction of registers below the highest rank. */
-function tau(share: number): number {
-  if (share === 0 || share === 1) return 0;
-  let [x, y, z] = [share, 1, 1 - share];
+/**
+ * Ertl's τ, the correction for saturated registers: τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3 for k ≥ 1.
+ * @param fraction the fraction of registers below MAX_RANK
+ */
+function tau(fraction: number): number {
+  if (fraction === 0 || fraction === 1) return 0;
+  let [x, y, z] = [fraction, 1, 1 - fraction];
   for (let previous = -1; previous !== z;) {
     x = Math.sqrt(x);
     previous = z;

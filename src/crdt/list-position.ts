@@ -19,8 +19,10 @@
 const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz';
 /** Digits of a number, and of a mark. */
 const WIDTH = 8;
+const LEVEL_WIDTH = 2 * WIDTH;
 /** Numbers and marks are below this limit. */
 const LIMIT: number = DIGITS.length ** WIDTH;
+/** The first number on a new level. It leaves equal room on both sides. */
 const MIDDLE: string = digitsOf(LIMIT / 2);
 /** The preferred distance from a neighbour on the same level. It can be halved 16 times for further insertions. */
 const STEP = 2 ** 16;
@@ -39,9 +41,9 @@ export function positionBetween(before: string | undefined, after: string | unde
 function prefixBetween(before: string | undefined, after: string | undefined): string {
   // At either end of the list, take only the neighbour's first level, and add or subtract 1. This keeps the positions
   // of a queue short.
-  if (after === undefined) return before === undefined ? MIDDLE : shifted(before.slice(0, 2 * WIDTH), 1);
-  if (before === undefined) return shifted(after.slice(0, 2 * WIDTH), -1);
-  // Searches for a free number on the last level of either neighbour, at falling distances.
+  if (after === undefined) return before === undefined ? MIDDLE : shifted(before.slice(0, LEVEL_WIDTH), 1);
+  if (before === undefined) return shifted(after.slice(0, LEVEL_WIDTH), -1);
+  // Search for a free number on the last level of either neighbour, halving the distance after each miss.
   for (let step = STEP; step >= 1; step /= 2) {
     const next = shifted(before, step);
     // If `after` begins with `next`, the order would depend on the mark, so this number is not free.
@@ -55,7 +57,7 @@ function prefixBetween(before: string | undefined, after: string | undefined): s
 
 /** Adds `by` to the number on the last level, clamped to the valid range, and cuts off the mark of that level. */
 function shifted(position: string, by: number): string {
-  const start = position.length - 2 * WIDTH;
+  const start = position.length - LEVEL_WIDTH;
   let number = 0;
   for (let i = start; i < start + WIDTH; i++) number = number * DIGITS.length + DIGITS.indexOf(position[i] as string);
   return `${position.slice(0, start)}${digitsOf(Math.min(Math.max(number + by, 0), LIMIT - 1))}`;

@@ -5,14 +5,20 @@
  *   caps      the maximum length declared by each actor with uncleared writes. Without such actors, nothing follows
  *   lift      milliseconds added to the time of new entries, so that they sort after an entry from a wrong clock
  *   count     of the trims that the receiver lacks, and for each of them its id and its dots
- *   dots      of the last entry of each actor that a trim has removed; only after at least one trim
+ *   dots      of the last entry of each actor that a trim has removed; omitted if the count above is 0
  *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
  *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
  *     lift    only if the log has one
  *     value
  *
- * A *trim* records that an append has displaced old entries: the entries below an id that the trim's dots cover.
- * A part of a long log has the same form, with some of the entries (`divide`).
+ * A *trim* tells other replicas which old entries an append has displaced. Example: a log with the cap 3 has entries
+ * from 10:00, 10:01 and 10:02. The trim of the next append means "remove the entries before 10:01 (`below`) that the
+ * writer had seen (`dots`)".
+ *
+ * In memory, the marks are a linked list of slots that begins at `head`. Everything else is in one `LogState` object,
+ * which `cellObject` returns. A completely cleared log has only marks: it is a tombstone (`isGhost`).
+ *
+ * A long log is sent in several *parts* (`divide`). Each part has the format above, with some of the entries.
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { EncodedValue } from '../base/encoded-value.js';
@@ -49,7 +55,7 @@ export function entryBytes(value: Storable): number {
   return ENTRY_OBJECT_BYTES + (typeof value === 'string' ? utf8Length(value) : NUMBER_BYTES);
 }
 
-/** @param since the dots that the receiver has; undefined for the whole state */
+/** Encodes the changes that the version vector `since` lacks, or the whole log if `since` is undefined. */
 export function write(
   slots: Slots,
   head: number,
@@ -58,11 +64,12 @@ export function write(
   since: VersionVector | undefined,
 ): void {
   const entries = cellObject<LogState>(slots, head)?.entries;
-  writeWith((since === undefined ? entries?.all() : entries?.newerThan(since)) ?? [], slots, head, w, top, since);
+  const lacking = since === undefined ? entries?.all() : entries?.newerThan(since);
+  writeLogWithEntries(lacking ?? [], slots, head, w, top, since);
 }
 
 /** Encodes the log in the format above, but includes only the given entries. */
-function writeWith(
+function writeLogWithEntries(
   entries: readonly Entry[],
   slots: Slots,
   head: number,
@@ -114,8 +121,11 @@ function readDots(r: Reader, context: WireContext): VersionVector {
 }
 
 /**
- * Divides a long log into parts that are encoded one by one (`Crdt.divide`). Each part has some of the entries as of
- * this call, and the marks, caps and trims as of its encoding. This call is cheap, because it copies no entries.
+ * Divides a long log into parts of about `partBytes`; returns undefined if one part is enough. Each call of `writeNext`
+ * encodes one part, and returns whether more follow.
+ *
+ * The log may change between the parts. Their entries are fixed by this call, which is cheap because it copies none.
+ * Their marks, caps and trims are read anew for each part.
  */
 export function divide(
   slots: Slots,
@@ -124,18 +134,21 @@ export function divide(
   partBytes: number,
 ): StateParts | undefined {
   const state = cellObject<LogState>(slots, head);
-  if (state === undefined || encodedBytes(state.entries.bytes, state.entries.length) <= partBytes) return undefined;
+  if (state === undefined || estimateEncodedBytes(state.entries.bytes, state.entries.length) <= partBytes)
+    return undefined;
   const covered = since?.clone() ?? new VersionVector();
   const entries = notCovered(state.entries.partsNewerThan(covered), covered);
   let next = entries.next();
   return {
     writeNext(presentHead, w, top) {
       const part: Entry[] = [];
-      for (let bytes = 0; next.done !== true && encodedBytes(bytes, part.length) < partBytes; next = entries.next()) {
+      let bytes = 0;
+      while (next.done !== true && estimateEncodedBytes(bytes, part.length) < partBytes) {
         part.push(next.value);
         bytes += next.value.bytes;
+        next = entries.next();
       }
-      writeWith(part, slots, presentHead, w, top, covered);
+      writeLogWithEntries(part, slots, presentHead, w, top, covered);
       return next.done !== true;
     },
   };
@@ -145,12 +158,12 @@ export function divide(
  * Estimates the encoded length of `count` entries from their memory, `bytes`. The values are assumed to take the same
  * space in both forms, so only the overhead per entry is exchanged.
  */
-function encodedBytes(bytes: number, count: number): number {
+function estimateEncodedBytes(bytes: number, count: number): number {
   return bytes + count * (MIN_ENTRY_BYTES - ENTRY_OBJECT_BYTES);
 }
 
-function* notCovered(parts: EntryParts, covered: VersionVector): Generator<Entry, void> {
-  for (const part of parts) for (const entry of part) if (entry.n > covered.get(entry.actor)) yield entry;
+function* notCovered(chunks: EntryParts, covered: VersionVector): Generator<Entry, void> {
+  for (const chunk of chunks) for (const entry of chunk) if (entry.n > covered.get(entry.actor)) yield entry;
 }
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
@@ -218,14 +231,16 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
   for (const entry of state.entries.all()) writeCanonicalEntry(slots, entry, w);
 }
 
+/** Like `canonical`, with pauses. Returns undefined for a small log, for which the caller uses `canonical`. */
 export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined || state.entries.bytes <= BYTES_PER_STEP) return undefined;
   return (function* writeInSteps(): Steps<void> {
     w.uint(capIn(slots, head, state));
     let bytes = 0;
-    for (const part of state.entries.newest(state.entries.length))
-      for (const entry of part) {
+    // `newest` returns immutable chunks, so writes during a pause do not affect the result.
+    for (const chunk of state.entries.newest(state.entries.length))
+      for (const entry of chunk) {
         writeCanonicalEntry(slots, entry, w);
         bytes += entry.bytes;
         if (bytes < BYTES_PER_STEP) continue;

@@ -2,10 +2,15 @@
  * The entries of a capped log: a list sorted by id, stored in chunks. Entries can be added anywhere, and are
  * usually removed at the front.
  *
- * One large array would be moved as a whole whenever its first element is removed. Each chunk has a version vector of
- * its entries (`dots`), so that a search for new entries can skip the chunk. All chunks except the last few also have a
- * common vector (`#frontDots`), so that a reader that is up to date skips them together. Copies share chunks until
- * either side changes them.
+ * Chunks make removal at the front cheap, whereas one large array would have to be moved as a whole. A clone shares the
+ * chunks until either list changes them (copy-on-write).
+ *
+ * Readers search for the entries that their version vector does not cover. Each chunk has a version vector of its
+ * entries (`dots`), so that the search can skip the chunk. All chunks except the last few also have a common vector
+ * (`#frontDots`). Example: in a log of 100 chunks, a reader lacks only the last entry. One comparison with `#frontDots`
+ * skips 96 chunks, and three more comparisons leave only the last chunk to scan.
+ *
+ * Methods take `slots` only for its actor table, which orders the ids of entries with equal times.
  *
  * Invariants: no chunk is empty or longer than CHUNK_LENGTH; ids ascend within and between chunks; `dots`, if present,
  * covers all entries of the chunk.
@@ -27,7 +32,8 @@ export interface Id {
 
 export interface Entry extends Id {
   /**
-   * Milliseconds included in `time` so that the entry sorts after an entry from a clock that was far ahead (log.ts).
+   * Usually 0. After an append with a clock that was far ahead, the log adds this many milliseconds to the `time` of
+   * later entries, so that they still sort last. Readers see `time` without the lift.
    */
   readonly lift: number;
   /** Large values stay encoded, which saves time and memory. */
@@ -76,7 +82,7 @@ export class Entries {
   /** Creates a list from entries that are already sorted. */
   static of(entries: readonly Entry[]): Entries {
     const list = new Entries();
-    list.#replace(0, 0, chunksOf(entries, CHUNK_LENGTH));
+    list.#spliceChunks(0, 0, splitEntries(entries, CHUNK_LENGTH));
     list.#length = entries.length;
     list.#bytes = bytesOf(entries);
     return list;
@@ -143,13 +149,14 @@ export class Entries {
 
   /** The chunks with at least one entry that `covered` does not contain, and perhaps others. */
   #chunksNewerThan(covered: VersionVector): Chunk[] {
+    // Do not filter if there is only one chunk, or if the reader has seen nothing and needs all chunks.
     if (this.#chunks.length === 1 || covered.dots.length === 0) return this.#chunks;
     const frontEnd = this.#chunks.length - RECENT_CHUNKS;
     // `#frontDots` is maintained lazily. Extend it to all chunks except the recent ones.
     for (; this.#frontChunks < frontEnd; this.#frontChunks++)
-      this.#frontDots.join(dotsIn(this.#chunks[this.#frontChunks] as Chunk));
+      this.#frontDots.join(cachedDots(this.#chunks[this.#frontChunks] as Chunk));
     const searched = covered.covers(this.#frontDots) ? this.#chunks.slice(this.#frontChunks) : this.#chunks;
-    return searched.filter((chunk) => !covered.covers(dotsIn(chunk)));
+    return searched.filter((chunk) => !covered.covers(cachedDots(chunk)));
   }
 
   /** The sum of the `bytes` of the first `n` entries. */
@@ -164,7 +171,7 @@ export class Entries {
   }
 
   /**
-   * Removes each entry with a dot up to `lastDotOf` its actor. Chunks without such dots are skipped as a whole.
+   * Removes each entry for which `n <= lastDotOf(actor)`. Skips a chunk if its `lowestDots` rule out any match.
    * @param below only the entries below this id are removed; undefined for no such limit
    */
   removeUpTo(slots: Slots, below: Id | undefined, lastDotOf: (actor: number) => number): void {
@@ -176,12 +183,12 @@ export class Entries {
     for (let at = 0; isBelow(this.#chunks[at]?.entries[0]);) {
       const chunk = this.#chunks[at] as Chunk;
       const { entries } = chunk;
-      const isAffected = lowestDotsIn(chunk).some((dot, actor) => dot <= lastDotOf(actor));
+      const isAffected = cachedLowestDots(chunk).some((dot, actor) => dot <= lastDotOf(actor));
       const kept = isAffected ? entries.filter((entry) => !isBelow(entry) || !isRemoved(entry)) : entries;
       if (kept.length < entries.length) {
         this.#length -= entries.length - kept.length;
         this.#bytes -= bytesOf(entries) - bytesOf(kept);
-        this.#replace(at, 1, chunksOf(kept, CHUNK_LENGTH));
+        this.#spliceChunks(at, 1, splitEntries(kept, CHUNK_LENGTH));
       }
       // If the whole chunk was removed, the next chunk is now at the same index.
       if (kept.length > 0) at++;
@@ -227,7 +234,8 @@ export class Entries {
     const isLastFull = this.#chunks[lastIndex]?.entries.length === CHUNK_LENGTH;
     if (last === undefined || compareIds(slots, last, entry) > 0 || isLastFull) {
       // The general case, for an entry that cannot simply be appended to the last chunk.
-      this.addAll(slots, [entry], entry.arrival - 1);
+      const lastArrival = entry.arrival - 1;
+      this.addAll(slots, [entry], lastArrival);
       return;
     }
     const chunk = this.#ownedChunk(lastIndex);
@@ -247,17 +255,17 @@ export class Entries {
   addAll(slots: Slots, more: readonly Entry[], lastArrival: number): number {
     let arrival = lastArrival;
     for (let next = 0; next < more.length;) {
-      const at = this.#chunkOf(slots, more[next] as Entry);
+      const at = this.#findChunkIndex(slots, more[next] as Entry);
       const nextChunkStart = this.#chunks[at + 1]?.entries[0];
       const end = nextChunkStart === undefined ? more.length : positionOf(slots, more, nextChunkStart, next);
-      arrival = this.#merge(slots, at, more.slice(next, end), arrival);
+      arrival = this.#mergeIntoChunk(slots, at, more.slice(next, end), arrival);
       next = end;
     }
     return arrival;
   }
 
   /** The index of the chunk in which an id belongs: the last chunk that begins at or before the id, or else 0. */
-  #chunkOf(slots: Slots, id: Id): number {
+  #findChunkIndex(slots: Slots, id: Id): number {
     let low = 0;
     let high = this.#chunks.length - 1;
     while (low < high) {
@@ -272,7 +280,7 @@ export class Entries {
    * Merges the ascending entries `more` into the chunk at the index `at`, skipping duplicates. Splits the chunk if it
    * grows too long. Returns the last `arrival` number in use.
    */
-  #merge(slots: Slots, at: number, more: readonly Entry[], lastArrival: number): number {
+  #mergeIntoChunk(slots: Slots, at: number, more: readonly Entry[], lastArrival: number): number {
     const existing = this.#chunks[at]?.entries ?? [];
     const start = positionOf(slots, existing, more[0] as Entry);
     const merged = existing.slice(0, start);
@@ -295,19 +303,20 @@ export class Entries {
     // When appending, fill each chunk completely. Elsewhere, split evenly to leave room for further insertions.
     const chunkCount = Math.ceil(merged.length / CHUNK_LENGTH);
     const length = isAtEnd ? CHUNK_LENGTH : Math.ceil(merged.length / chunkCount);
-    this.#replace(at, 1, chunksOf(merged, length));
+    this.#spliceChunks(at, 1, splitEntries(merged, length));
     return arrival;
   }
 
   /** Replaces `count` chunks, from the index `at`, by new chunks with these entries. */
-  #replace(at: number, count: number, entries: readonly Entry[][]): void {
+  #spliceChunks(at: number, count: number, entries: readonly Entry[][]): void {
     const chunks = entries.map((part) => ({
       entries: part,
       // Compute the dots of full chunks now. Left to the first search, they would take 10 ms per million entries.
-      dots: part.length === CHUNK_LENGTH ? dotsOf(part) : undefined,
+      dots: part.length === CHUNK_LENGTH ? computeDots(part) : undefined,
       lowestDots: undefined,
       isShared: false,
     }));
+    // `#frontDots` may not cover the new chunks, so the front must end before them.
     this.#frontChunks = Math.min(this.#frontChunks, at);
     // Avoid `splice(at, count, ...chunks)`, because too many arguments would overflow the stack.
     if (chunks.length === 1) this.#chunks.splice(at, count, chunks[0] as Chunk);
@@ -337,18 +346,18 @@ function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-function dotsIn(chunk: Chunk): VersionVector {
-  return (chunk.dots ??= dotsOf(chunk.entries));
+function cachedDots(chunk: Chunk): VersionVector {
+  return (chunk.dots ??= computeDots(chunk.entries));
 }
 
-function lowestDotsIn(chunk: Chunk): readonly number[] {
+function cachedLowestDots(chunk: Chunk): readonly number[] {
   if (chunk.lowestDots !== undefined) return chunk.lowestDots;
   const lowest: number[] = [];
   for (const { actor, n } of chunk.entries) lowest[actor] = Math.min(n, lowest[actor] ?? n);
   return (chunk.lowestDots = lowest);
 }
 
-function dotsOf(entries: readonly Entry[]): VersionVector {
+function computeDots(entries: readonly Entry[]): VersionVector {
   const dots = new VersionVector();
   for (const { actor, n } of entries) dots.raise(actor, n);
   return dots;
@@ -358,6 +367,7 @@ function dotsOf(entries: readonly Entry[]): VersionVector {
 function positionOf(slots: Slots, entries: readonly Entry[], id: Id, from = 0): number {
   let low = from;
   let high = entries.length;
+  // Fast path for an append.
   if (high > low && compareIds(slots, entries[high - 1] as Entry, id) < 0) return high;
   while (low < high) {
     const middle = (low + high) >>> 1;
@@ -367,7 +377,7 @@ function positionOf(slots: Slots, entries: readonly Entry[], id: Id, from = 0): 
   return low;
 }
 
-function chunksOf(entries: readonly Entry[], length: number): Entry[][] {
+function splitEntries(entries: readonly Entry[], length: number): Entry[][] {
   const chunks: Entry[][] = [];
   for (let i = 0; i < entries.length; i += length) chunks.push(entries.slice(i, i + length));
   return chunks;

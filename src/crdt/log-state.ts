@@ -4,6 +4,10 @@
  *
  * Example: a log with the cap 3 has entries from 10:00, 10:01 and 10:02. An append at 10:03 removes the first one. Its
  * trim tells other replicas to remove the entries before 10:01 that this replica had seen.
+ *
+ * A *dot* identifies a write by its actor and its sequence number; the dot of an entry is (`actor`, `n`). Beside the
+ * `LogState`, a log has a chain of slots (`slots`, `head`). Each slot has an actor's last dot on the log, and the dot
+ * up to which a clear has removed that actor's entries (`markOf`).
  */
 import { MAX_LOG_CAP } from '../base/limits.js';
 import { joinDotsInto } from './chain.js';
@@ -25,7 +29,7 @@ export interface LogState {
   /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
   entries: Entries;
   /**
-   * The trims to forward to peers, and to apply to late entries. A trim is discarded when another one includes it, so
+   * The trims to forward to peers, and to apply to late entries. A trim is discarded when another one subsumes it, so
    * there is about one trim for each actor that appended concurrently.
    */
   trims: readonly Trim[];
@@ -65,8 +69,8 @@ export function capIn(slots: Slots, head: number, { caps }: LogState): number {
 }
 
 /**
- * Removes all but the newest `n` entries (`n` ≥ 1), and records a trim. Call `recordWrite` first, because the trim
- * takes its dots from the slots and must include the current operation.
+ * Removes all but the newest `n` entries (`n` ≥ 1), and records a trim. The trim takes its dots from the slots, so the
+ * caller must first store the dot of the current operation there (`recordWrite`).
  */
 export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
   const { entries } = state;
@@ -74,7 +78,7 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
   entries.keepNewest(n, state.droppedByCap);
   const below = entries.first as Entry;
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
-  // Usually the log has a single trim, which the new trim includes. Update it in place, to save an allocation in each
+  // Usually the log has a single trim, which the new trim subsumes. Update it in place, to save an allocation in each
   // append to a full log.
   const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
   const trim = isReused ? only : { below, dots: new VersionVector() };
@@ -85,7 +89,7 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
 
 /** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
 export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
-  if (state.trims.some((known) => includes(slots, known, trim))) return;
+  if (state.trims.some((known) => subsumes(slots, known, trim))) return;
   addTrim(slots, state, copyTrim(trim));
   removeTrimmed(slots, state, trim);
 }
@@ -96,7 +100,7 @@ export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots
 
 function addTrim(slots: Slots, state: LogState, trim: Trim): void {
   const trims = [trim];
-  for (const known of state.trims) if (!includes(slots, trim, known)) trims.push(known);
+  for (const known of state.trims) if (!subsumes(slots, trim, known)) trims.push(known);
   state.trims = trims;
 }
 
@@ -105,10 +109,11 @@ function copyTrim({ below, dots }: Trim): Trim {
 }
 
 /** Whether a trim removes all entries that the other one removes. */
-function includes(slots: Slots, trim: Trim, other: Trim): boolean {
+function subsumes(slots: Slots, trim: Trim, other: Trim): boolean {
   return trim.dots.covers(other.dots) && compareIds(slots, trim.below, other.below) >= 0;
 }
 
+/** Whether a known trim removes this entry, for example an entry that arrives late. */
 export function isTrimmed(slots: Slots, { trims }: LogState, entry: Entry): boolean {
   return trims.some(({ below, dots }) => entry.n <= dots.get(entry.actor) && compareIds(slots, entry, below) < 0);
 }
@@ -120,7 +125,7 @@ export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean 
 
 /** Removes cleared entries and obsolete trims. An actor's entries are cleared up to the dot that `markOf` returns. */
 export function removeCleared(slots: Slots, head: number, state: LogState): void {
-  state.entries.removeUpTo(slots, undefined, (actor) => markOf(slots, head, actor));
+  state.entries.removeUpTo(slots, /* below */ undefined, (actor) => markOf(slots, head, actor));
   state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
 }
 

@@ -1,17 +1,22 @@
 /**
- * Capped log: the N entries with the largest ids. An id is (time, actor, dot `n`); the writer provides the time, or the
- * hybrid clock does. An append that is older than these N may never be shown.
+ * Capped log: shows the N entries with the largest ids, where N is the *cap*. An id is (time, actor, dot `n`); the
+ * writer provides the time, or the hybrid clock does. An entry that is older than these N may never be shown.
  *
- * Only operations remove entries, and only entries that their replica has seen. A clear removes all seen entries, by
- * raising each actor's *mark*: the dot up to which its writes are deleted (deletion-marks.ts). An append removes the
- * entries beyond the *cap* N, and records that as a *trim* (log-state.ts). Since removed entries were always seen, the
- * version vector suffices to keep them from returning. So a cleared log is a *ghost*: a tombstone that may be dropped.
+ * Entries are removed in two ways:
  *
- * A merge removes nothing by itself. If it leaves more than N entries, the oldest ones are *hidden* until the next
- * append removes them. They must stay, because a clear of the newer ones may be on its way.
+ *   clear    removes all entries, by raising each actor's *mark*: the dot up to which its writes are deleted
+ *            (deletion-marks.ts)
+ *   append   removes the entries beyond the cap, and records a *trim*: "the entries below this id that I have seen are
+ *            removed" (log-state.ts). Other replicas apply the trim when they merge. `keepNewest` trims too
+ *
+ * Both remove only entries that their replica has seen, so its version vector suffices to keep the entries from
+ * returning. A cleared log is therefore a *ghost*: a tombstone that may be dropped.
+ *
+ * A merge never creates a trim. If it leaves more than N entries, the oldest ones are *hidden* until the next append
+ * removes them. They must stay, because a clear of the newer ones may be on its way.
  *
  * Example: with the cap 1, `us` appends an entry at 12:00 and clears the log, while `eu` appends one at 11:59. `ap`
- * receives both entries, and shows that of 12:00. After the clear it shows that of 11:59, like the other regions.
+ * receives both entries, and shows the 12:00 entry. After the clear it shows the 11:59 entry, like the other regions.
  *
  * Cap: each append declares a cap. The log remembers each actor's last cap until that append is cleared, and uses the
  * smallest. This holds even if the appended entry was too old to be kept, so an empty log can still have a cap, and is
@@ -28,6 +33,7 @@
  * or at another replica.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * The slots hold each actor's last dot and mark. Everything else is in a `LogState` object, which `cellObject` finds.
  *
  * Cost: constant for an append at the end, regardless of the cap; O(log N) for a late one. log-entries.ts gives the
  * cost of finding the entries that a peer lacks.
@@ -82,7 +88,7 @@ export interface NewEntry {
   readonly value: LazyValue;
   /** The memory that the entry takes, from `entryBytes` (log-codec.ts). */
   readonly bytes: number;
-  /** The number of entries to keep: the result of `capOf`, if there is one. */
+  /** The number of entries to keep. If the log has entries, the caller passes its current cap (`capOf`). */
   readonly cap: number;
 }
 
@@ -103,7 +109,9 @@ export function append(
   }
   state.caps[actor] = cap;
   state.lift = Math.max(state.lift, lift);
-  state.entries.add(slots, { time: time + lift, actor, n: dot, lift, value, bytes, arrival: ++state.lastArrival });
+  // `arrival` numbers the entries in the order in which this replica got them.
+  const arrival = ++state.lastArrival;
+  state.entries.add(slots, { time: time + lift, actor, n: dot, lift, value, bytes, arrival });
   trimTo(slots, newHead, state, cap);
   return newHead;
 }
@@ -117,11 +125,12 @@ export function keepNewest(slots: Slots, head: number, actor: number, dot: numbe
   return newHead;
 }
 
-/** The newest `n` entries, ascending by id, in parts that never change. */
+/** The newest `n` entries, ascending by id. To avoid copying, they come in *parts*: consecutive, immutable arrays. */
 export function newest(slots: Slots, head: number, n: number): EntryParts {
   return cellObject<LogState>(slots, head)?.entries.newest(Math.min(n, size(slots, head))) ?? [];
 }
 
+/** The number of visible entries. Hidden entries do not count. */
 export function size(slots: Slots, head: number): number {
   const state = cellObject<LogState>(slots, head);
   return state === undefined ? 0 : Math.min(state.entries.length, capIn(slots, head, state));
@@ -164,12 +173,15 @@ export function lastDropped(slots: Slots, head: number): readonly number[] {
   return cellObject<LogState>(slots, head)?.droppedByCap.dots.slice() ?? [];
 }
 
+/** Merges the other state into the local one, in the order caps, clears, trims, entries. Returns the new head. */
 function merge(local: MergeSide, other: MergeSide): number {
   const { slots } = local;
   let mine = cellObject<LogState>(slots, local.head);
   const theirs = cellObject<LogState>(other.slots, other.head);
   // Merge the caps first, because `mergeCaps` compares the dots that `mergeMarks` overwrites.
   if (mine !== undefined && theirs !== undefined) mergeCaps(local, mine, other, theirs);
+  // Merge the clears. With 'seen writes', an append that is concurrent with a clear survives. The callback runs if a
+  // clear of the other side deletes local writes.
   let wasCleared = false;
   let head = mergeMarks(local, other, 'seen writes', () => (wasCleared = true));
   if (isGhost(slots, head)) return head;
@@ -180,13 +192,15 @@ function merge(local: MergeSide, other: MergeSide): number {
     head = addObject(slots, head, mine);
   }
   mine.lift = Math.max(mine.lift, theirs.lift);
+  // A trim is obsolete once a clear has removed all entries that it covers.
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
   mine.droppedByCap.join(theirs.droppedByCap);
-  // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries.
-  const lacksClear = theirs.caps.some(
+  // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps` is
+  // indexed by actor, and serves here only to list the actors.
+  const senderMissedClear = theirs.caps.some(
     (_, actor) => markOf(other.slots, other.head, actor) < markOf(slots, head, actor),
   );
-  addEntries(slots, head, mine, theirs, lacksClear);
+  addEntries(slots, head, mine, theirs, senderMissedClear);
   return head;
 }
 
@@ -204,9 +218,9 @@ function lastDot({ slots, head }: MergeSide, actor: number): number {
 
 /**
  * Adds the received entries, except those that are cleared or trimmed here.
- * @param lacksClear whether the sender has missed a clear that this replica knows
+ * @param senderMissedClear whether the sender has missed a clear that this replica knows
  */
-function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState, lacksClear: boolean): void {
+function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState, senderMissedClear: boolean): void {
   if (mine.entries.length > 0) {
     const isKept = (entry: Entry): boolean =>
       entry.n > markOf(slots, head, entry.actor) && !isTrimmed(slots, mine, entry);
@@ -219,7 +233,7 @@ function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState
   mine.entries = theirs.entries.clone();
   mine.lastArrival = theirs.lastArrival;
   for (const trim of mine.trims) removeTrimmed(slots, mine, trim);
-  if (lacksClear) removeCleared(slots, head, mine);
+  if (senderMissedClear) removeCleared(slots, head, mine);
 }
 
 export const log: Crdt = {

@@ -1,5 +1,6 @@
 /**
- * Byte strings that are too long for the blocks of an arena (byte-arena.ts). Each has a buffer of its own.
+ * Stores long byte strings, each in a buffer of its own. The *arena* (byte-arena.ts) packs encoded values into small
+ * blocks of shared buffers, and uses this class for the values that are too long for a block.
  *
  * A reference is the negated index of the buffer, so that it differs from the positive references to blocks. An index
  * is used again after its string was released.
@@ -9,17 +10,18 @@ import { NO_OWNER, type Relocate } from './relocation.js';
 
 /** The end of the list of free indices. No string has this index. */
 const NONE = 0;
+const FIRST_INDEX = 1;
 
 export class LongStrings {
   /** By index. Released entries form a list: each holds the index of the next. */
   #buffers: (Uint8Array | number)[] = [NONE];
-  /** By index: the cell whose state refers to the string, or NO_OWNER. */
+  /** By index: the cell that refers to the string. NO_OWNER if there is none, as for a value in a decoded frame. */
   #owners: number[] = [NO_OWNER];
   /** Head of the free list in `#buffers`. */
   #free = NONE;
   #bytes = 0;
   /** The next index that `moveNext` examines. */
-  #cursor = 1;
+  #cursor = FIRST_INDEX;
 
   /** Memory in use. */
   get bytes(): number {
@@ -51,19 +53,19 @@ export class LongStrings {
   }
 
   /**
-   * Moves one string elsewhere and releases it here; the arena moves strings to disk when memory is short. Successive
-   * calls go round all strings. Returns false if no string could be moved.
-   * @param move copies a string to its new place, and returns the new reference
-   * @param relocate calls `move` and stores the new reference in the owner's state
+   * Moves one string to disk, and releases it here. The arena calls this when memory is short. Successive calls visit
+   * the strings round-robin. Returns false if no string could be moved.
+   * @param relocate finds the reference in the owner cell, and replaces it with the result of `move`. Returns false,
+   *   and moves nothing, if the cell no longer has the reference
+   * @param move copies a string to disk, and returns its new reference
    */
   moveNext(relocate: Relocate, move: (reference: number) => number): boolean {
     for (let left = this.#buffers.length - 1; left > 0; left--) {
       const index = this.#cursor;
-      this.#cursor = index + 1 < this.#buffers.length ? index + 1 : 1;
+      this.#cursor = index + 1 < this.#buffers.length ? index + 1 : FIRST_INDEX;
       const isReleased = typeof this.#buffers[index] === 'number';
       const owner = this.#owners[index] as number;
       if (isReleased || owner === NO_OWNER) continue;
-      // A string stays if the owner's present state does not refer to it.
       const hasMoved = relocate(owner, -index, move);
       if (!hasMoved) continue;
       this.release(-index);

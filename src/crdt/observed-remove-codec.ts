@@ -1,6 +1,9 @@
 /**
- * Encodes, copies and frees the states of observed-remove types (observed-remove.ts). Such a state has one slot per
- * actor, which is *live* unless its entry was removed. A live slot has one of three kinds of content:
+ * Encodes, copies and frees the states of observed-remove types (observed-remove.ts). In these types, a removal
+ * affects only the writes that it has seen.
+ *
+ * A state is a linked list that begins at `head`, with one slot per actor. A slot holds the actor's last write, its
+ * *entry*. The slot is *live* unless its value is REMOVED. A live slot has one of three kinds of content:
  *
  *   - a number in the slot itself, such as the time of an expiry (`STATE_WITH_NUMBERS`);
  *   - encoded bytes, such as the value of a register (`stateWithContent`);
@@ -27,11 +30,12 @@ import { NO_SLOT, type Slots } from './slots.js';
 /** An encoded slot has at least its actor and its dot. */
 const MIN_SLOT_BYTES = 2;
 
-/** Encodes the content of live slots, given the value of the slot. */
+/** Encodes content that is stored outside the slots. The `value` of a live slot is then a reference to its content. */
 interface ContentCodec {
+  /** Copies and frees the content. */
   readonly storage: EntryStorage;
   write(slots: Slots, value: number, w: Writer): void;
-  /** Returns the value for a slot. Errors: MALFORMED_MESSAGE. */
+  /** Decodes and stores the content, and returns the reference to it. Errors: MALFORMED_MESSAGE. */
   read(slots: Slots, r: Reader): number;
 }
 
@@ -41,6 +45,7 @@ interface ObjectCodec<T> {
   read(r: Reader): T;
 }
 
+/** The members of `Crdt` that this file provides. Those from `causal` to `forget` come from `observedRemove`. */
 type CommonParts =
   | 'causal'
   | 'isLive'
@@ -64,6 +69,7 @@ export const STATE_WITH_NUMBERS: Pick<Crdt, CommonParts> = {
   free: (slots, head) => slots.freeChain(head),
 };
 
+/** The object of a live slot, in a type built with `stateWithObjects`. */
 export function objectAt<T>(slots: Slots, slot: number): T {
   return slots.objects.get(slots.value(slot)) as T;
 }
@@ -95,7 +101,7 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
         if (value !== REMOVED) codec.write(slots, value, w);
       }
     },
-    read: (slots, r, context) => read(codec, slots, r, context),
+    read: (slots, r, context) => readState(codec, slots, r, context),
     canonical: (slots, head, w) =>
       writeCanonicalEntries(slots, head, w, (slot) => codec.write(slots, slots.value(slot), w)),
     clone: (slots, head) => cloneEntries(slots, head, storage),
@@ -109,7 +115,10 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   };
 }
 
-function read(codec: ContentCodec, slots: Slots, r: Reader, context: WireContext): number {
+/**
+ * Decodes a state, and returns its head. `context.actor` translates the actor numbers of the sender into local ones.
+ */
+function readState(codec: ContentCodec, slots: Slots, r: Reader, context: WireContext): number {
   let head = NO_SLOT;
   for (let left = r.count(MIN_SLOT_BYTES); left > 0; left--) {
     const actorAndFlag = r.uint();

@@ -2,18 +2,21 @@
  * Observed-remove merging, shared by sets, registers, flags and presences: a removal deletes exactly the entries that
  * it has seen, so a concurrent write survives.
  *
- * Each entry has a dot. If one side has an entry that the other lacks, the version vectors show why: if the other side
- * has seen its dot, it has removed the entry; otherwise the entry is new to it. With the version vectors of the two
- * sides, `localContext` and `otherContext`:
+ * An *entry* is the result of one write, such as an add to a set. Its *dot* identifies the write: the actor (author)
+ * and a sequence number. If one side has an entry that the other lacks, the version vectors show why: if the other side
+ * has seen the dot, it has removed the entry; otherwise the entry is new to it. For the local entries L with the
+ * version vector `localContext`, and the remote entries R with `otherContext`:
  *
  *   merge(L, R) = L∩R ∪ {d ∈ L∖R : d not covered by otherContext} ∪ {d ∈ R∖L : d not covered by localContext}
  *
  * Example: `us` has added an element with the dot us:1, and `eu` has received it. Then `us` removes the element, while
- * `eu` adds it again with the dot eu:1. `us` has seen us:1 and lacks it, so it is removed. `us` has not seen eu:1, so
- * it stays.
+ * `eu` adds it again with the dot eu:1. The merge drops us:1, because `us` has seen that dot and lacks its entry. It
+ * keeps eu:1, because `us` has not seen that dot. So the element stays in the set.
  *
- * A cell has one slot per actor, for its last operation, because each operation replaces the previous ones. The slot's
- * value is REMOVED after a removal; otherwise the type defines it, such as the index of an object.
+ * The state of a cell is a linked list (*chain*) in the storage `slots`, beginning at `head`. It has one slot per
+ * actor, because each operation replaces the actor's previous one. The slot's value is REMOVED after a removal;
+ * otherwise the type defines it, such as the index of an object. A slot with the pseudo-actor CELL holds data of the
+ * whole cell instead of an entry, so the loops here skip it.
  *
  * Source: Almeida, Shoker, Baquero (JPDC 2018), causal CRDTs, with one context per replica as in DottedDB (SRDS 2017).
  */
@@ -42,7 +45,10 @@ export const OBJECTS: EntryStorage = {
   release: (slots, value) => slots.objects.drop(value),
 };
 
-/** For types whose live value refers to encoded bytes, or is the mark of an evicted value (evicted.ts). */
+/**
+ * For types whose live value refers to encoded bytes. If a cache has evicted the bytes, the value is only a marker, and
+ * there is nothing to copy or release.
+ */
 export const BYTES: EntryStorage = {
   copy: (slots, from, value) => (isEvicted(value) ? value : slots.copyBytes(from, value)),
   release(slots, value) {
@@ -149,7 +155,6 @@ export function mergeDots(
   let newHead = head;
   for (let slot = otherHead; slot !== NO_SLOT; slot = otherSlots.next(slot)) {
     const actor = otherSlots.actor(slot);
-    // A CELL slot belongs to no actor, and holds no entry.
     if (actor === CELL) continue;
     const dot = otherSlots.dot(slot);
     const isNew = dot > localContext.get(actor);

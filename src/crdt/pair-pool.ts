@@ -1,14 +1,17 @@
 /**
- * Pairs of numbers to which slots refer by index, for types that need two numbers per slot (sorted.ts).
+ * A pool of pairs of numbers. A slot of a CRDT state has room for only one value. A type that needs two, such as the
+ * sorted set, stores them here, and keeps the index of the pair in the slot.
  *
  * The pairs are stored in segments, so growth copies nothing. Dropped pairs form a free list: the first number of each
  * is the index of the next free pair.
  *
- * Invariant: no pair has the index 0.
+ * Invariant: no pair has the index 0, which marks the end of the free list.
  * Cost: 16 bytes per pair.
  */
 const SEGMENT_BITS = 10;
-const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
+const SEGMENT_PAIRS = 1 << SEGMENT_BITS;
+const SEGMENT_MASK = SEGMENT_PAIRS - 1;
+const PAIR_BYTES = 16;
 
 export class PairPool {
   #segments: Float64Array[] = [];
@@ -22,7 +25,7 @@ export class PairPool {
     let index = this.#free;
     if (index === 0) {
       index = this.#end++;
-      if (index >>> SEGMENT_BITS === this.#segments.length) this.#segments.push(new Float64Array(2 << SEGMENT_BITS));
+      if (index >>> SEGMENT_BITS === this.#segments.length) this.#segments.push(new Float64Array(2 * SEGMENT_PAIRS));
     } else this.#free = this.first(index);
     this.set(index, first, second);
     return index;
@@ -56,6 +59,6 @@ export class PairPool {
 
   /** Memory in use. */
   get bytes(): number {
-    return this.#segments.length * (16 << SEGMENT_BITS);
+    return this.#segments.length * SEGMENT_PAIRS * PAIR_BYTES;
   }
 }

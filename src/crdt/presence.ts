@@ -1,5 +1,7 @@
 /**
- * Presence: the state of one member. Each member is a child cell of the presence, like an element of a set. A member is
+ * A *presence* is the set of users (*members*) that are online. This file is the CRDT for one member.
+ *
+ * Each member has a cell of its own, like an element of a set. An *actor* is a node in its role as writer. A member is
  * present through sessions: each actor keeps the sessions that announced the member at its node, with the metadata of
  * each, and only that actor changes them. Two people who log in under the same name are present until both have left.
  *
@@ -10,10 +12,12 @@
  * goes down, visible again if the node was only unreachable. The entries of ended incarnations are deleted by an
  * ordinary observed removal (`removeEnded`), which any replica may perform.
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * A state is a linked list of slots, one per actor. It is passed as the storage `slots` and the first slot, `head`. The
+ * value of a slot refers to the actor's list of sessions (its *entry*) in `slots.objects`, or is REMOVED. Writes also
+ * take an `actor` and a `dot`, the sequence number of the write, and return the new head.
  *
- * Source: OR-set without tombstones (Bieniusa et al. 2012), with one dot per owner that only the owner replaces.
- * Cost: 20 bytes per owner and a small object per session.
+ * Source: OR-set without tombstones (Bieniusa et al. 2012), with one dot per actor that only this actor replaces.
+ * Cost: 20 bytes per actor and a small object per session.
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
@@ -153,6 +157,7 @@ function prepend(sessions: readonly MemberSession[], rest: MemberSession | undef
   return sessions.reduceRight<MemberSession | undefined>((next, { session, meta }) => ({ session, meta, next }), rest);
 }
 
+/** Replaces the actor's entry. `OBJECTS` tells `replaceOwn` how to release the previous list. */
 function setSessions(
   slots: Slots,
   head: number,
@@ -193,6 +198,7 @@ export const presence: Crdt = {
   tag: 11,
   name: 'presence',
   hasChildren: true,
+  // The value can change without a write, when a node goes down or comes back.
   dependsOnLiveness: true,
   // The store sorts children by (score, name), and omits children without a score. So a constant score lists the
   // visible members by name.

@@ -3,6 +3,10 @@
  * of its own (ddsketch.ts, single-writer.ts). A quantile has a relative error of at most 1 %; count, minimum and
  * maximum are exact.
  *
+ * A DDSketch (`Buckets`) is a histogram with bucket limits 2 % apart. A bucket's *key* is its number, from −MAX_KEY to
+ * MAX_KEY: `keyOf` maps a value to its key, and `valueOf` maps a key to a representative value. One actor's DDSketch is
+ * called a *part* of the state, and queries combine all parts.
+ *
  * The sum adds floating-point numbers: per actor in the order of its writes, then over the actors sorted by name. All
  * replicas therefore return identical sums.
  *
@@ -80,6 +84,7 @@ function readBuckets(r: Reader, dot: number): Buckets {
   return sketch;
 }
 
+/** The codec of a part. `singleWriter` adds the merge logic for a part that only its own actor changes. */
 const partType = singleWriter<Buckets>({
   // Three floats of eight bytes, the actor, the dot, and the number of buckets.
   minBytes: 27,

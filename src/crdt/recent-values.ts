@@ -2,9 +2,9 @@
  * A cache of the register values that were written or read last, as JavaScript values. All other values are kept only
  * as bytes (byte-arena.ts), which take less memory but must be decoded for each reader.
  *
- * The cache is a ring of numbered *places*. The slot of a recent value contains the number of its place instead of a
- * reference to bytes. When the places or the memory are used up, the oldest value is encoded and its slot refers to the
- * bytes again.
+ * A register stores each write in a *slot*, which has room for one number. That number is usually a reference to the
+ * value's bytes. For a cached value, it is instead a *place*: a position in this cache's ring buffer. When the places
+ * or the memory are used up, the oldest value is evicted: it is encoded, and its slot gets the reference to the bytes.
  *
  * Invariant: exactly one slot refers to each place in use, and that slot belongs to the current state of the value's
  * `owner` cell.
@@ -34,12 +34,13 @@ export class RecentValues {
   #size = 0;
 
   /** Looks up the number in a slot. Returns undefined if the number is not a place, such as a reference to bytes. */
-  get(value: number): Recent | undefined {
-    return value > 0 && value <= PLACES ? this.#values[value] : undefined;
+  get(slotValue: number): Recent | undefined {
+    return slotValue > 0 && slotValue <= PLACES ? this.#values[slotValue] : undefined;
   }
 
   /**
    * Advances in the ring, evicting the oldest values until the new one fits. Stores it, and returns its place.
+   * @param recent its size must not exceed MAX_BYTES, or the loop would never end
    * @param evict must make the slot of the value at this place refer to bytes, and call `remove`
    */
   add(recent: Recent, evict: (place: number) => void): number {

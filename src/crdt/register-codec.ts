@@ -4,9 +4,14 @@
  *   write           [CACHED] [EXPIRES, ttl] [ADDED or COPIED, sum] time, value
  *   evicted write   EVICTED, time
  *
- * The ttl counts whole milliseconds from the time of the write. CACHED marks a value that replicas may evict. ADDED and
- * COPIED precede the sum of the actor's increments of the value: ADDED if the actor wrote the value itself, COPIED if
- * it copied the write of another actor (register-sums.ts).
+ * Brackets mark optional parts. Each begins with a code:
+ *
+ *   CACHED    the value belongs to a cache, so replicas may evict it. An evicted write keeps only its time
+ *   EXPIRES   `ttl` counts whole milliseconds from the time of the write
+ *   ADDED     the actor has written a number, and has since incremented it by `sum` in total
+ *   COPIED    the same, but the actor has copied another actor's write in order to increment it (register-sums.ts)
+ *
+ * `time` is a timestamp of the hybrid logical clock. Among concurrent writes, the latest time wins.
  *
  * Example: a plain write consists of its time and its value. A write to a cache that expires after a minute is CACHED,
  * EXPIRES, 60000, time, value.

@@ -8,7 +8,14 @@
  *   lazyValue, lazyValues   for a node that sends the value on: a large value stays encoded
  *   shows, showsEncoded     compare without decoding
  *
- * A state is passed as `slots` and `head` (slots.ts). A slot has the last write of one actor (register-writes.ts).
+ * A state is passed as `slots` and `head` (slots.ts). Each slot has the last write of one actor, and `shownSlot` finds
+ * the write that wins. A read must deal with three things:
+ *
+ *   - Storage. A write is a header (its time, expiry and increments) followed by the encoded value. The bytes lie in
+ *     the *arena*, off-heap memory that is addressed by numeric *references*.
+ *   - The cache. A value that was recently written or read also exists in decoded form (`recentWrite`).
+ *   - Increments. They leave the written value unchanged, and are kept as one *sum* per actor. If 10 is written and two
+ *     regions each add 1, the bytes still hold 10, but the register shows 12. `valueWithSums` decodes and adds.
  */
 import { compareBytes } from '../base/byte-array.js';
 import { Reader, Writer } from '../base/bytes.js';
@@ -41,7 +48,7 @@ export function values(slots: Slots, head: number): Value[] {
   return concurrentWrites(slots, head).map((slot) => valueWithSums(slots, head, slot));
 }
 
-/** Whether the register has no value, or shows an integer, as a number or as a text in its shortest form. */
+/** Whether the register has no value, or shows an integer: a number, or a canonical text ("7", but not "07"). */
 export function isIncrementable(slots: Slots, head: number): boolean {
   const shown = valueOnce(slots, head);
   return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
@@ -49,19 +56,20 @@ export function isIncrementable(slots: Slots, head: number): boolean {
 
 /**
  * Like `value`, but does not add the value to the cache, and returns a long value still encoded.
- * @param maxDecoded values of more bytes stay encoded. A limit below MAX_DECODED_BYTES applies even to values that are
- *   already decoded in the cache. It must exceed the length of any integer, because increments are added only to
- *   decoded values
+ * @param maxDecoded values of more bytes stay encoded. Must exceed the encoded length of any integer, because an
+ *   integer that stayed encoded would lack its increments
  */
 export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_DECODED_BYTES): LazyValue | undefined {
-  if (readPrimitive(slots, head, primitive)) return primitive.value;
+  const isPrimitive = readPrimitive(slots, head, primitive);
+  if (isPrimitive) return primitive.value;
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return undefined;
-  const isDecoded = recentWrite(slots, slots.value(slot)) !== undefined;
-  if (isDecoded && maxDecoded >= MAX_DECODED_BYTES) return valueWithSums(slots, head, slot);
+  const isCached = recentWrite(slots, slots.value(slot)) !== undefined;
+  // A cached value needs no decoding, so its size matters only if the caller has lowered the limit.
+  if (isCached && maxDecoded >= MAX_DECODED_BYTES) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
   const { time } = readHeader(r);
-  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES)) return restOf(r);
+  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES)) return encodedValueFrom(r);
   const written = readCheckedValue(r);
   return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
 }
@@ -78,15 +86,18 @@ export function readPrimitive(slots: Slots, head: number, into: EncodedPrimitive
   if (reference === NO_BLOCK) return false;
   const { arena } = slots;
   const { bytes } = arena.segmentOf(reference);
+  // `plainValueAt` skips the header. It returns NOT_PLAIN if the write has increments.
   const valueStart = plainValueAt(bytes, arena.startOf(reference));
   return valueStart !== NOT_PLAIN && into.read(bytes, valueStart);
 }
 
+/** Like `value`, but a value of about LARGE_BYTES or more stays encoded, unless it is a cached primitive. */
 export function lazyValue(slots: Slots, head: number): LazyValue | undefined {
   const slot = shownSlot(slots, head);
   return slot === NO_SLOT ? undefined : lazyValueAt(slots, head, slot);
 }
 
+/** Like `values`, but large values stay encoded as in `lazyValue`. */
 export function lazyValues(slots: Slots, head: number): LazyValue[] {
   return concurrentWrites(slots, head).map((slot) => lazyValueAt(slots, head, slot));
 }
@@ -94,20 +105,20 @@ export function lazyValues(slots: Slots, head: number): LazyValue[] {
 function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
   const stored = slots.value(slot);
   const decoded = recentWrite(slots, stored)?.value;
-  const isDecodedPrimitive = decoded !== undefined && (typeof decoded !== 'object' || decoded === null);
-  if (isDecodedPrimitive) return valueWithSums(slots, head, slot);
+  const isCachedPrimitive = decoded !== undefined && (typeof decoded !== 'object' || decoded === null);
+  if (isCachedPrimitive) return valueWithSums(slots, head, slot);
   const bytes = slots.arena.view(slots.reference(stored));
   if (bytes.length < LARGE_BYTES) return valueWithSums(slots, head, slot);
   const r = new Reader(bytes);
   readHeader(r);
-  return restOf(r);
+  return encodedValueFrom(r);
 }
 
 /**
- * Wraps the rest of the reader, which must stand after the header of a write. A short value is copied, because its
- * block in the arena can be overwritten. A long value has an immutable buffer of its own, which is shared.
+ * Returns a write's value without decoding it. `r` must be positioned after the header. A short value is copied,
+ * because its block in the arena can be overwritten. A long value has an immutable buffer, which is shared.
  */
-function restOf(r: Reader): EncodedValue {
+function encodedValueFrom(r: Reader): EncodedValue {
   return new EncodedValue(r.source.length > MAX_BLOCK_BYTES ? r.rest() : r.rest().slice());
 }
 
@@ -180,6 +191,7 @@ function concurrentWrites(slots: Slots, head: number): number[] {
   if (!showsValue(slots, head)) return writes;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasValue(slots, slot)) writes.push(slot);
   writes.sort((a, b) => (isLater(slots, a, b) ? -1 : 1));
+  // A copy has the same time as its original, so sorting has made them neighbours.
   const isCopyOf = (slot: number, other: number): boolean =>
     headerOf(slots, slot).isCopy && headerOf(slots, other).time === headerOf(slots, slot).time;
   return writes.filter((slot, i) => i === 0 || !isCopyOf(slot, writes[i - 1] as number));

@@ -1,11 +1,14 @@
 /**
  * Merges, encodes and evicts the state of a register (register.ts). The elements of lists and streams have the same
  * state. It has one slot per actor, with the last write of that actor, and merges by observed removal
- * (observed-remove.ts).
+ * (observed-remove.ts): a write or delete removes only the writes that it has seen. Concurrent writes all stay, and
+ * readers see the *winner*, the write with the latest time.
+ *
+ * The number in a slot is a reference to the encoded write, REMOVED, or the marker of an evicted write.
  *
  * Any replica may evict a value that was written to a cache. The write then remains without its value (evicted.ts). If
- * it wins, the register has no value. Example: `us` writes `a`, `eu` concurrently writes the later `b`, and then evicts
- * it. When `a` arrives at `eu`, it must not appear, because the other replicas show `b`.
+ * an evicted write is the winner, the register has no value. Example: `us` writes `a`, `eu` concurrently writes the
+ * later `b`, and then evicts it. When `a` arrives at `eu`, it must not appear, because the other replicas show `b`.
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
@@ -21,6 +24,7 @@ import { NO_SLOT, type Slots } from './slots.js';
 
 /** The part of the `Crdt` interface that registers share with the elements of lists and streams. */
 export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry' | 'cache'> = {
+  // BYTES defines how the shared code copies and frees the encoded write of a slot.
   ...stateWithContent({ storage: BYTES, write: writeContent, read: readContent }),
   content: 'bytes per slot',
   isLive: showsValue,
@@ -37,6 +41,7 @@ export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry
 export const REGISTER_CACHE: NonNullable<Crdt['cache']> = {
   isEvictable,
   evict,
+  // Leave out cache entries, because replicas evict them independently, and their digests must still match.
   canonical: (slots, head, w) =>
     writeCanonical(slots, head, w, (slot) => hasValue(slots, slot) && !headerOf(slots, slot).isCached),
 };
@@ -65,6 +70,7 @@ function evictHiddenValues(slots: Slots, head: number): void {
   if (areHidden && isEvictable(slots, head)) evict(slots, head);
 }
 
+/** Encodes the selected writes in the *canonical* form, which is the same on all replicas and is used for digests. */
 function writeCanonical(slots: Slots, head: number, w: Writer, isIncluded: (slot: number) => boolean): void {
   writeCanonicalEntries(slots, head, w, (slot) => writeContent(slots, slots.value(slot), w), isIncluded);
 }
@@ -80,6 +86,7 @@ function writeContent(slots: Slots, stored: number, w: Writer): void {
 /** Validates and stores an encoded write. Returns the number for its slot. Errors: MALFORMED_MESSAGE. */
 function readContent(slots: Slots, r: Reader): number {
   const start = r.position;
+  // A write begins either with its time, or with a small code such as EVICTED.
   const first = r.uint();
   if (first === EVICTED) return evictedAt(checkTime(r.uint()));
   checkTime(readHeader(r, first).time);

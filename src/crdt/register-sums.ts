@@ -11,10 +11,16 @@
  *   slot of `us`   time 7, value 10, added 1
  *   slot of `eu`   time 7, value 10, added 1, a copy
  *
- * All replicas show 12. If `eu` writes 50 instead of its increment, they show 50. An increment wins over a concurrent
- * deletion, which may still have removed the sums of other actors.
+ * All replicas show 12. If `eu` writes 50 instead of its increment, they show 50.
  *
- * A state is passed as `slots` and `head` (slots.ts).
+ * An increment survives a concurrent deletion, together with its copy of the write. The deletion still removes the
+ * writes of other actors that it has seen, and so their sums.
+ *
+ * A state is a linked list of slots in `slots`, which begins at `head`. Each slot refers to one encoded write: a
+ * *header* (`time`, `added`, `isCopy`, …) and the written value. The *shown* slot has the write that wins. A change
+ * encodes a write with `storeWrite`, and puts it into the actor's slot under the new sequence number `dot`.
+ * `replaceOwn` keeps the writes of other actors, and `overwrite` removes them. Their argument BYTES tells them how to
+ * free a write.
  */
 import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
@@ -46,20 +52,23 @@ export function increment(
   const shown = shownSlot(slots, head);
   if (shown !== NO_SLOT) return addToWrite(slots, head, shown, actor, dot, n);
   // The register has no value. Every actor then acts as if it copied the same write, 0 at the earliest possible time,
-  // so that concurrent increments add up. An evicted write would win over that time, so `overwrite` removes all others.
-  checkSum(0, n, n);
+  // so that concurrent increments add up.
+  const written = 0;
+  checkOverflow(written, n, n);
   const header = { time: FIRST_TIMESTAMP, until, isCached, added: n, isCopy: true };
-  return overwrite(slots, head, actor, dot, storeWrite(slots, header, 0), BYTES);
+  // Remove all other writes. A write whose value a cache has evicted keeps its time, and would win over this write.
+  return overwrite(slots, head, actor, dot, storeWrite(slots, header, written), BYTES);
 }
 
 /** Adds to the actor's sum for the write in the slot `shown`. */
 function addToWrite(slots: Slots, head: number, shown: number, actor: number, dot: number, n: number): number {
   const shownHeader = headerOf(slots, shown);
+  // Continue the actor's sum if its slot already holds the shown write. Otherwise start a copy, with the sum 0.
   const own = slots.find(head, actor);
   const hasWriteOrCopy = own !== NO_SLOT && hasValue(slots, own) && headerOf(slots, own).time === shownHeader.time;
   const header = hasWriteOrCopy ? headerOf(slots, own) : { ...shownHeader, added: 0, isCopy: true };
   const added = header.added + n;
-  checkSum(valueWithSums(slots, head, shown) as number | string, n, added);
+  checkOverflow(valueWithSums(slots, head, shown) as number | string, n, added);
   const written = writtenValue(slots, hasWriteOrCopy ? own : shown) as number | string;
   return replaceOwn(slots, head, actor, dot, storeWrite(slots, { ...header, added }, written), BYTES);
 }
@@ -68,7 +77,7 @@ function addToWrite(slots: Slots, head: number, shown: number, actor: number, do
  * Errors: COUNTER_OVERFLOW if `shown` + `n`, or the actor's own sum, is out of range.
  * @param added the sum of the actor's increments, including `n`
  */
-function checkSum(shown: number | string, n: number, added: number): void {
+function checkOverflow(shown: number | string, n: number, added: number): void {
   if (!Number.isSafeInteger(added) || !isInteger(typeof shown === 'number' ? shown + n : plus(shown, n)))
     throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would leave the safe integers`);
 }

@@ -1,6 +1,10 @@
 /**
- * Stores and reads the writes of a register (register.ts), and decides which of them wins. Each slot of a register has
- * the last write of one actor. The range of the number in the slot (`stored`) tells where that write is:
+ * Stores and reads the writes of a register (register.ts), and decides which of them wins. A register is a linked list
+ * of *slots* that begins at `head`, and each slot has the last write of one actor. A write consists of a header (its
+ * time, expiry and flags) and a value.
+ *
+ * A slot has room for only one number, `stored`, so the write itself is elsewhere: in a small cache of objects, or in
+ * the *arena*, the memory for encoded values outside the JavaScript heap. The range of the number tells where:
  *
  *   1 to 2,048           in the cache of recent writes, as a JavaScript object (recent-values.ts)
  *   larger, or negative  in the arena, as encoded bytes to which the number refers (byte-arena.ts, register-codec.ts)
@@ -27,13 +31,15 @@ const NOT_ENCODED = 0;
 /** Reused to encode each write before it is copied to the arena. */
 const draft = new Writer();
 
-/** A write in the cache of recent writes. `Recent` and `WriteHeader` explain the other fields. */
+/** A write in the cache of recent writes. */
 class RecentWrite implements Recent, WriteHeader {
-  /** The cell of the register. */
+  /** The cell of the register. The cache needs it to find and update the slot when it drops this write. */
   readonly owner: number;
+  /** Approximate memory in bytes. */
   readonly size: number;
   /** The encoded write in the arena, or NOT_ENCODED. */
   reference: number;
+  /** The hybrid timestamp of the write. */
   readonly time: number;
   /** When the value expires, in milliseconds since 1970, or NEVER. */
   readonly until: number;
@@ -69,8 +75,8 @@ class RecentWrite implements Recent, WriteHeader {
 export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): number {
   // The store skips its index of expiring keys until this flag is set.
   if (header.until !== NEVER) slots.mayExpire = true;
-  // The owner is the cell that is about to change (`Slots.home`). The states of a decoded frame have no cell, and
-  // therefore no cache.
+  // `slots.owner` is the cell that is being changed. It is NO_OWNER for a state that was decoded from a peer's message
+  // and belongs to no cell yet. The writes of such a state are not cached.
   const { owner } = slots;
   const isPrimitive = typeof value !== 'object' || value === null;
   if (owner !== NO_OWNER && isPrimitive) {
@@ -108,6 +114,7 @@ export function headerOf(slots: Slots, slot: number): WriteHeader {
 export function untilOf(slots: Slots, slot: number): number {
   const { arena } = slots;
   const stored = slots.value(slot);
+  // Numbers from FIRST_BLOCK on refer to blocks of the arena.
   const neverExpires = stored >= FIRST_BLOCK && !hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored));
   return neverExpires ? NEVER : headerOf(slots, slot).until;
 }
@@ -116,18 +123,17 @@ export function untilOf(slots: Slots, slot: number): number {
 export function writtenValue(slots: Slots, slot: number): Value {
   const stored = slots.value(slot);
   const recent = recentWrite(slots, stored);
-  return recent === undefined ? decode(slots, slot, stored) : recent.value;
+  return recent === undefined ? decodeAndCache(slots, slot, stored) : recent.value;
 }
 
 /** Decodes the value of a slot, and puts the write into the cache for the next reader. */
-function decode(slots: Slots, slot: number, reference: number): Value {
+function decodeAndCache(slots: Slots, slot: number, reference: number): Value {
   const r = readerOf(slots, slot);
   const header = readHeader(r);
   const valueBytes = r.left;
   const decoded = readCheckedValue(r);
   const owner = slots.arena.owner(reference);
-  // A write needs an owner to be cached, because the cache finds the slot through that cell when it drops the write.
-  // Only the current state of a cell has an owner.
+  // Only the current state of a cell has an owner, which the cache needs. Snapshots can turn `cachesReads` off.
   if (owner !== NO_OWNER && slots.cachesReads)
     slots.setValue(slot, slots.storeRecent(new RecentWrite(owner, header, decoded, valueBytes, reference)));
   return decoded;

@@ -8,8 +8,8 @@
  * Example: `us` writes `a`. A moment later `eu` writes `b`, before either write has arrived at the other. All replicas
  * then show `b`, and `values` returns both. The next write has observed both of them, and replaces them.
  *
- * A value can expire: its expiry time is part of the write. Of concurrent writes the latest expiry time counts for the
- * key, and a value without an expiry time does not expire (store/expiry/expiry-index.ts).
+ * A write can include an expiry time. With concurrent writes, the key expires at the latest of their expiry times. If
+ * one of the writes has no expiry time, the key never expires.
  *
  * This file has the writes. The other parts of the type:
  *
@@ -18,7 +18,12 @@
  *   register-state.ts    merging, and eviction from caches
  *   register-writes.ts   where a write is kept, and which one wins
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * The state of a register is a linked list in `slots` that starts at `head`, with one slot per actor (writing node). A
+ * slot refers to the actor's encoded write: a header, followed by the value. Each write function takes the writing
+ * `actor` and its next sequence number, `dot`, and returns the new head.
+ *
+ * The common step is `overwrite`: it removes all writes in the list, and puts the new write into the actor's slot. Its
+ * argument `BYTES` states that the slots refer to encoded bytes.
  *
  * Source: LWW over a multi-value register with causal dots.
  * Cost: 20 bytes per actor, and 4 bytes plus the encoded write (byte-arena.ts).
@@ -40,10 +45,10 @@ export { increment } from './register-sums.js';
 export { writtenValue } from './register-writes.js';
 
 /**
- * Writes a value, which replaces all that this replica has seen.
+ * Writes a value, which replaces all writes that this replica has seen.
  * @param time hybrid timestamp of the write
  * @param until when the value expires, in milliseconds since 1970, or NEVER
- * @param isCached whether replicas may evict the value
+ * @param isCached whether the value is a cache entry, which replicas may evict to free memory
  */
 export function assign(
   slots: Slots,
@@ -55,6 +60,7 @@ export function assign(
   until: number = NEVER,
   isCached = false,
 ): number {
+  // `added` and `isCopy` describe later increments of the value (register-sums.ts). A new write has none.
   const header = { time, until, isCached, added: 0, isCopy: false };
   return overwrite(slots, head, actor, dot, storeWrite(slots, header, value), BYTES);
 }
@@ -73,7 +79,8 @@ export function assignEncoded(
   end: number,
 ): number {
   // Fast path: overwrite the register's only write in place. `rewrite` refuses if another actor made that write.
-  const wasRewritten = slots.soleBlock(head) !== NO_BLOCK && slots.rewrite(head, actor, dot, bytes, start, end - start);
+  const hasSingleWrite = slots.soleBlock(head) !== NO_BLOCK;
+  const wasRewritten = hasSingleWrite && slots.rewrite(head, actor, dot, bytes, start, end - start);
   if (wasRewritten) return head;
   return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
 }
@@ -101,7 +108,7 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   return overwrite(slots, head, actor, dot, REMOVED, BYTES);
 }
 
-/** Whether there is no value, not even an evicted one. */
+/** Whether the register has no write. A cache entry still counts as a write after its value was evicted. */
 export function isCleared(slots: Slots, head: number): boolean {
   return winnerOf(slots, head) === NO_SLOT;
 }

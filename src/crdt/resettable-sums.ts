@@ -1,12 +1,20 @@
 /**
- * Merging of sums that can be reset, shared by counters and sorted sets. Each actor has a slot with the sum of its own
- * increments and, after a reset, a BASE slot with the part of the sum that the reset removed.
+ * Merges sums that can be reset. Counters and the scores of sorted sets share this code.
  *
- * Example: `us` has added 5, a reset removed that, and then `us` has added 3. Its slot has the sum 8 and its BASE slot
- * the number 5, so 3 count.
+ * A state is a linked list of *slots* that begins at `head`. Each slot has a value and a *dot*, the sequence number of
+ * a write. An actor (a writing node) has up to two slots, which differ in their *kind*, as returned by `slots.actor`:
  *
- * If a replica has seen an actor's dot but has no slots of that actor, the sum was reset completely and the slots were
- * dropped. They must not return from a replica that still has them.
+ *   slot   kind                  content
+ *   sum    the actor's number    the total of the actor's increments, with the dot of the last increment
+ *   BASE   `baseKindOf(actor)`   the sum and the dot that the last reset has observed
+ *
+ * The actor contributes sum − BASE. Example: `us` adds 5, a reset follows, and `us` adds 3. Its sum is 8 and its BASE
+ * is 5, so it contributes 3.
+ *
+ * A replica may drop the slots of a sum that was reset completely. Its *context* (version vector) still covers the
+ * sum's dot, which distinguishes a dropped sum from a sum that has not arrived yet. A merge handles both directions:
+ * `mergeSums` does not bring back the sums that were dropped here, and `dropRemoved` drops the sums that the other side
+ * has dropped.
  */
 import { baseKindOf, isActorKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
@@ -50,16 +58,17 @@ export function mergeSums(
     // BASE slots are merged together with the sum of their actor.
     if (!isActorKind(actor)) continue;
     const dot = otherSlots.dot(slot);
-    const mine = slots.find(newHead, actor);
+    const localSum = slots.find(newHead, actor);
     const isNew = dot > localContext.get(actor);
-    const wasDroppedHere = !isNew && mine === NO_SLOT;
+    const wasDroppedHere = !isNew && localSum === NO_SLOT;
     if (wasDroppedHere) continue;
+    // The store reads this flag after the merge, to decide whether to forward the cell to other peers.
     if (isNew) slots.hasNewDots = true;
-    const isSumLater = mine === NO_SLOT || dot > slots.dot(mine);
-    if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, otherSlots.value(slot));
+    const isSumLater = localSum === NO_SLOT || dot > slots.dot(localSum);
+    if (localSum === NO_SLOT) newHead = slots.insert(newHead, actor, dot, otherSlots.value(slot));
     else if (isSumLater) {
-      slots.setDot(mine, dot);
-      slots.setValue(mine, otherSlots.value(slot));
+      slots.setDot(localSum, dot);
+      slots.setValue(localSum, otherSlots.value(slot));
     }
     newHead = mergeBase(slots, newHead, otherSlots, slot, otherSlots.find(otherHead, baseKindOf(actor)), isSumLater);
   }
@@ -68,7 +77,7 @@ export function mergeSums(
 
 /**
  * Removes the slots of actors that the other side has seen and no longer holds. Returns the new head.
- * @param release releases the value of a BASE slot
+ * @param release called with the value of each removed BASE slot, so that the type can free data that it refers to
  */
 export function dropRemoved(
   slots: Slots,
@@ -87,7 +96,8 @@ export function dropRemoved(
       slot = slots.next(slot);
       continue;
     }
-    // From now on, new sums start with a BASE slot of zero, which replaces the old one at replicas that still have it.
+    // A dropped sum restarts from zero, but other replicas may still have its old BASE and would subtract it. This
+    // replica-wide flag makes each new sum start with a BASE of zero, which replaces the old BASE there.
     slots.hasDroppedSums = true;
     const base = slots.find(newHead, baseKindOf(actor));
     newHead = slots.remove(newHead, slot);

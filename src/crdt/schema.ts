@@ -1,20 +1,24 @@
 /**
- * The built-in types as clients see them: tags and methods. Protocol, SDK and console derive their part from this
- * table, and the types of the SDK's methods come from the store's handles (`src/store/handles`). The table contains
- * data only, so a client loads no data type.
+ * The table of the built-in data types and their methods. In messages, a *tag* identifies a type, a *code* identifies a
+ * method, and the *operands* are the method's arguments. A node executes a method on a *handle*, the class with the API
+ * of the type (`src/store/handles`).
+ *
+ * The protocol, the SDK and the console are all driven by this table. It contains only data, so that a client can
+ * import it without the implementations of the types.
  *
  * Example: `counter.increment(5)` travels as the code 1, the key, and one integer.
  *
- * Tags and codes are unique and permanent, and their order means nothing. A new method takes any code that no other
- * method and no `ItemCode` (protocol/methods.ts) has; a test refuses a duplicate. Tag 16 belongs to the expiry of keys
- * (expiry.ts), 12 to an earlier encoding of docs, and 64 to 255 to registered types.
+ * Tags and codes are unique and permanent, and their order means nothing. A new method takes any code that is unused
+ * both here and in protocol/methods.ts, including its `ItemCode`; a test refuses a duplicate. Some tags are reserved:
+ * 16 for the expiry of keys (expiry.ts), 12 for an earlier encoding of docs, and 64 to 255 for custom types.
  */
 interface Method {
   /** The number of the method in messages. */
   readonly code: number;
   /**
    * The layout of the operands in messages (protocol/operands.ts); absent without operands. A layout is named after its
-   * first use, and other methods share it: 'range' is any two numbers, and 'series' any three.
+   * first use, and other methods share it: 'range' is any two numbers, and 'series' any three. A 'named' layout begins
+   * with a name, such as a field: `map.increment(field, n)` takes 'named integer'.
    */
   readonly takes?: string;
   /** The method of the store's handle that executes it, if that has another name. */
@@ -27,7 +31,7 @@ interface Method {
   readonly operandNames?: readonly string[];
 }
 
-/** A write without operands must declare its `effect`, which determines the permission that it requires. */
+/** `effect` is the permission that a write requires. It defaults to 'write', but is mandatory without operands. */
 type Write = Method & ({ readonly takes: string } | { readonly effect: 'write' | 'delete' });
 
 interface Type {

@@ -39,6 +39,7 @@ const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionName
 
 /** Checks that each option is known and within its range, and returns `options`. Does not check combinations. */
 export function checkRanges<Type extends keyof OptionNames>(type: Type, options: Options<Type>): Options<Type> {
+  // If `type` has no entry in RANGES, it has no options, and `checkKnown` refuses every name.
   const ranges: Readonly<Record<string, Range>> = Object.hasOwn(RANGES, type) ? RANGES[type] : {};
   for (const [name, value] of Object.entries(checkKnown(options, ranges as never)))
     if (value !== undefined) checkWhole(name, value, ...(ranges[name] as Range));
@@ -69,8 +70,9 @@ export function boundsIn(options: Options<'bounded'>): Bounds | undefined {
     if (initial === undefined) return undefined;
     throw new MerganserError('BAD_ARGUMENT', 'a bounded counter needs a min or a max');
   }
-  // By default the counter starts at its minimum; without a minimum at 0, or at a negative maximum.
+  // By default the counter starts at `min`. Without `min` it starts at 0, or at `max` if `max` is negative.
   const bounds: Bounds = { min, max, initial: initial ?? min ?? Math.min(0, max as number) };
+  // A missing bound is replaced by `initial` itself, so that its comparison is always false.
   if (bounds.initial < (min ?? bounds.initial) || bounds.initial > (max ?? bounds.initial))
     throw new MerganserError('BAD_ARGUMENT', `initial must lie within the bounds ${textOfBounds(bounds)}`);
   // The counter tracks its distance to each bound (its rights, escrow.ts), so the distances must be safe integers too.

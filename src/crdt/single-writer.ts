@@ -1,13 +1,16 @@
 /**
- * Parts of sketches (sketch.ts) in which each actor writes only its own part. Merging joins each part
- * with its previous version instead of adding them up, so a frame that arrives twice is counted once. Example: the part
- * of an actor in `quantiles` is its histogram, and in `top` its list of counted elements.
+ * A building block for the *sketches* `quantiles` and `top`, which summarise many values approximately. Their state has
+ * one *part* per actor, which only that actor writes: a histogram in `quantiles`, and a list of counted elements in
+ * `top`. A query combines all parts (sketch.ts).
  *
- * Encoding of a part: the distance of its last dot below `top` (the sender's version vector), and the changes that the
- * receiver lacks.
+ * A merge joins a received part with the local version of the same part, instead of adding them up. So it is
+ * idempotent. Example: the part of `us` has counted a value 3 times, and a frame brings the count 5. The result is 5,
+ * even if the frame arrives twice.
+ *
+ * Encoding of a part: its last dot, relative to the sender's version vector (the parameter `top`), and then the changes
+ * that the receiver lacks.
  * Source: Lamport, "On interprocess communication", 1986; the per-replica entries of the G-counter (Shapiro et al.
  * 2011).
- * Cost: that of the parts.
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { readDot, writeDot } from './chain-codec.js';
@@ -15,6 +18,7 @@ import type { PartType } from './sketch.js';
 
 /** The writes of one actor up to a dot. */
 export interface ActorPart<P> {
+  /** The sequence number of the actor's last write to this part. */
   readonly dot: number;
   copy(): P;
   /**
@@ -33,11 +37,13 @@ export interface PartCodec<P> {
    * part. Errors: MALFORMED_MESSAGE.
    */
   read(r: Reader, dot: number): P;
+  /** Encodes the part for digests: equal parts must give equal bytes at all replicas. */
   canonical(part: P, w: Writer): void;
 }
 
 /**
- * Builds the `PartType` for `sketchType` from a codec. It adds the part's last dot, which decides what a peer lacks.
+ * Builds the operations with which sketch.ts copies, merges and encodes parts. A part is sent to a peer only if the
+ * peer's version vector (`since`) lacks the part's last dot.
  */
 export function singleWriter<P extends ActorPart<P>>(codec: PartCodec<P>): PartType<P> {
   return {

@@ -1,14 +1,21 @@
 /**
- * The common part of the sketches `unique`, `quantiles` and `top`. They do not record the contribution of single
- * writes, so a deletion cannot separate the writes that it has seen from concurrent ones.
+ * The code that the *sketches* share: `unique`, `quantiles` and `top`, which summarise many values approximately. A
+ * sketch does not record the contribution of single writes, so a deletion cannot separate the writes that it has seen
+ * from concurrent writes.
  *
- * A sketch therefore consists of *parts*, which a query combines. Each part belongs to the actor that began it, and
- * holds a *run* of writes. A deletion removes a part if it has seen the first write of that part. Concurrent writes to
- * the part are removed too. Each actor has a *mark*, the dot up to which its writes are deleted (deletion-marks.ts).
- * The mark lies just below the first write of the actor's part, so it also distinguishes that part from earlier ones.
+ * A sketch therefore consists of *parts*. Each part is a summary of its own, such as one table of frequent items, and a
+ * query combines all parts. A part belongs to the actor that began it. A deletion removes a whole part if it has seen
+ * the first write of that part, so concurrent writes to the part are removed too.
+ *
+ * Each actor has a *mark*, the dot (sequence number) up to which its writes are deleted (deletion-marks.ts). The mark
+ * lies just below the first write of the actor's part, so it also distinguishes that part from the actor's earlier
+ * parts.
  *
  * Example: `us` deletes a sketch with a part of `eu`, while `eu` and `ap` each add a value. The value of `eu` is lost
  * with its part. `ap` had not seen the sketch yet and has begun a new part, which stays.
+ *
+ * A state is passed as `slots` and `head`: a linked list with each actor's last dot and mark. The parts are in a
+ * `Sketch` object, which `addObject` attaches to the list and `cellObject` returns.
  *
  * Encoding: the marks, the number of parts that have changed, and for each of them its actor and its changes.
  * Source: an observed-remove set (Shapiro et al., SSS 2011) whose elements are the parts.
@@ -30,15 +37,18 @@ export interface PartType<P> {
   copy(part: P): P;
   /** Merges another version of the part, earlier or later. Retains no reference to `from`. */
   join(into: P, from: P): void;
-  /** Whether a replica that covers `since` can lack something of the part. */
+  /** Whether the part may have writes that a replica with the version vector `since` lacks. */
   hasChanged(part: P, actor: number, since: VersionVector): boolean;
-  /** Encodes everything, or at least what a replica covering `since` can lack. */
+  /**
+   * Encodes at least the changes after `since`; without `since`, the whole part.
+   * @param top the sender's version vector, relative to which dots are encoded
+   */
   write(part: P, actor: number, w: Writer, top: VersionVector, since: VersionVector | undefined): void;
   /**
    * Returns undefined for a part without content. Errors: MALFORMED_MESSAGE.
-   * @param mods for each actor, the dot of its last write to the sketch
+   * @param lastDots for each actor, the dot of its last write to the sketch
    */
-  read(r: Reader, actor: number, context: WireContext, mods: VersionVector): P | undefined;
+  read(r: Reader, actor: number, context: WireContext, lastDots: VersionVector): P | undefined;
   /** Encodes equal parts as equal bytes, regardless of their history. */
   canonical(part: P, w: Writer): void;
 }
@@ -66,19 +76,22 @@ export function ownersInOrder(slots: Slots, parts: Parts<unknown>): number[] {
 /** Adds the part of an actor that has none. Returns the new head. */
 export function addPart<P>(slots: Slots, head: number, actor: number, part: P): number {
   const state = cellObject<Sketch<P>>(slots, head);
-  state?.parts.set(actor, part);
-  return state === undefined ? addObject(slots, head, sketchOf(new Map([[actor, part]]))) : head;
+  if (state === undefined) return addObject(slots, head, sketchOf(new Map([[actor, part]])));
+  state.parts.set(actor, part);
+  return head;
 }
 
 function sketchOf<P>(parts: Map<number, P>): Sketch<P> {
   return { parts, cachedResult: undefined };
 }
 
+/** Merges a received state into the local one. Returns the new head. */
 function merge<P>(local: MergeSide, other: MergeSide, type: PartType<P>): number {
   const { slots } = local;
   const mine = cellObject<Sketch<P>>(slots, local.head);
   if (mine !== undefined) mine.cachedResult = undefined;
-  // Apply the other side's deletions to the local parts.
+  // Apply the other side's deletions. With 'whole run', a deletion also covers the actor's later writes to the same
+  // part. The callback receives each actor that loses its local part.
   let head = mergeMarks(local, other, 'whole run', (actor) => mine?.parts.delete(actor));
   for (const [actor, theirs] of partsOf<P>(other.slots, other.head)) {
     // Skip a received part if it was deleted (the mark is infinite), or if its actor has since begun a new part (the
@@ -109,15 +122,16 @@ export function writeParts<P>(
   }
 }
 
+/** Decodes the marks and the parts. Returns the head of the new state. Errors: MALFORMED_MESSAGE. */
 function read<P>(slots: Slots, r: Reader, context: WireContext, type: PartType<P>): number {
   const head = readMarks(slots, r, context);
   const parts = new Map<number, P>();
   for (let left = r.count(type.minBytes); left > 0; left--) {
     const actor = context.actor(r.uint());
     if (parts.has(actor)) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a cell');
-    const mods = new VersionVector();
-    joinDotsInto(slots, head, mods);
-    const part = type.read(r, actor, context, mods);
+    const lastDots = new VersionVector();
+    joinDotsInto(slots, head, lastDots);
+    const part = type.read(r, actor, context, lastDots);
     if (part !== undefined) parts.set(actor, part);
   }
   return parts.size === 0 ? head : addObject(slots, head, sketchOf(parts));
@@ -126,6 +140,7 @@ function read<P>(slots: Slots, r: Reader, context: WireContext, type: PartType<P
 /** Creates a data type from the functions of its parts. */
 export function sketchType<P>(tag: number, name: TypeName, type: PartType<P>): Crdt {
   return {
+    // The functions that all types with marks share, built from a deep copy and a merge.
     ...objectWithMarks<Sketch<P>>(
       ({ parts }) => sketchOf(new Map([...parts].map(([actor, part]) => [actor, type.copy(part)]))),
       (local, other) => merge(local, other, type),

@@ -1,6 +1,7 @@
 /**
- * The places of slots (slots.ts) in memory. A slot has 20 bytes: its value (a Float64), and the three Int32 *words*
- * DOT, ACTOR and NEXT. Memory is allocated in *segments*, each of which is viewed both as words and as Float64.
+ * The memory layout of slots. A slot is one actor's part of a cell's state, and the slots of a cell form a linked list
+ * (slots.ts). A slot has 20 bytes: its value (a Float64), and the three Int32 *words* DOT, ACTOR and NEXT.
+ * Memory is allocated in *segments*, each of which is viewed both as words and as Float64.
  *
  * A *home slot* lies in the record of its cell (store/cells.ts). A record has 16 words, and fills one cache line:
  *
@@ -44,11 +45,11 @@ export const RECORD_WORDS = 16;
 export const RECORDS_BITS = 14;
 const RECORDS_MASK = (1 << RECORDS_BITS) - 1;
 /**
- * Unused words before the first record. Large allocations begin 16 bytes after a page boundary; the offset aligns each
- * record with a cache line.
+ * Unused words before the first record. Large allocations begin 16 bytes after a page boundary. These 48 bytes bring
+ * the offset to 64, which aligns each record with a cache line.
  */
 export const FRONT_WORDS = 12;
-/** The word of a record with the first slot of the cell's state. */
+/** The word of a record that holds the number of the cell's first slot. */
 export const HEAD = 2;
 /** The first word of the home slot in a record. */
 export const HOME_WORD = 3;

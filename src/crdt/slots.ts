@@ -18,7 +18,12 @@
  *   BASE + actor   a second slot of the actor: the part of its sum that was reset, or a score that it has set
  *
  * Each cell has room for one slot in its own record, the *home slot*, so most writes touch a single cache line. All
- * other slots come from a pool. slot-layout.ts describes the memory of both.
+ * other slots come from a pool. The home slot of a cell has the number HOME + cell; pool slots have lower numbers.
+ * Both consist of the value, a Float64, and three 32-bit words (slot-layout.ts):
+ *
+ *   DOT     the lower 32 bits of the dot
+ *   ACTOR   the upper 16 bits of the dot, and below them the kind
+ *   NEXT    the next slot of the chain; VACANT in a home slot that is not in use
  *
  * Invariants: a chain holds one slot per actor and kind; dots fit into 48 bits; a home slot only serves its own cell.
  * Cost: 20 bytes per slot. The pool grows in segments of 1.25 MiB, so growth copies nothing after the first segment.
@@ -84,7 +89,7 @@ export const NO_BLOCK: number = 0;
 export const FIRST_BLOCK: number = TWO_32;
 
 /** Reused to encode each recent value. */
-const draft = new Writer();
+const scratchWriter = new Writer();
 /** Scratch space for `prefetchValues`. Its length limits the number of cells per call. */
 const PREFETCHED = new Float64Array(16);
 
@@ -108,8 +113,9 @@ export class Slots {
   // These flags concern all states, and are never cleared. While they are false, writes skip some work.
 
   /**
-   * Whether the slots of any counter or score were ever dropped here. From then on, each new sum gets a BASE slot of
-   * zero, which replaces the old BASE slot at replicas that still have it (counter.ts, `wasDropped`).
+   * Whether this replica has ever dropped the tombstone of a counter or score. If the key is used again, the actor's
+   * sum restarts at zero, but other replicas may still have its old BASE slot, and would subtract it from the new sum.
+   * So once this flag is set, each new sum gets a BASE slot of zero, which replaces the old one (counter.ts).
    */
   hasDroppedSums = false;
   /** Whether some value is so large that a sum over all actors could exceed the safe integers. */
@@ -121,11 +127,13 @@ export class Slots {
   readonly arena: ByteArena;
   readonly objects: ObjectPool = new ObjectPool();
   readonly pairs: PairPool = new PairPool();
+  /** A cache of the values that were written or read last, in decoded form. */
   readonly #recents = new RecentValues();
   /**
    * Whether reads put decoded values into `#recents`. Snapshots can turn it off, because they do not count that memory.
    */
   cachesReads = true;
+  /** The memory of the cells' records, which contain the home slots. */
   #records: CellRecords;
   /** The segments of the pool. */
   #values: Float64Array[] = [];
@@ -151,7 +159,7 @@ export class Slots {
   /** Adds a slot at the front of a chain, using the home slot if it is vacant. Returns the new head. */
   push(head: number, actor: number, dot: number, value: number): number {
     const isHomeVacant = this.home !== NO_SLOT && this.next(this.home) === VACANT;
-    const slot = isHomeVacant ? this.home : this.#takeSlot();
+    const slot = isHomeVacant ? this.home : this.#allocateSlot();
     this.#write(slot, actor, dot, value, head);
     return slot;
   }
@@ -162,7 +170,7 @@ export class Slots {
    */
   pushHome(head: number, actor: number, dot: number, value: number): number {
     if (head === NO_SLOT || head !== this.home) return this.push(head, actor, dot, value);
-    const moved = this.#takeSlot();
+    const moved = this.#allocateSlot();
     this.#write(moved, this.actor(head), this.dot(head), this.value(head), this.next(head));
     this.#write(head, actor, dot, value, moved);
     return head;
@@ -262,7 +270,7 @@ export class Slots {
       while (this.next(previous) !== slot) previous = this.next(previous);
       this.#setNext(previous, next);
     }
-    this.#returnSlot(slot);
+    this.#freeSlot(slot);
     return slot === head ? next : head;
   }
 
@@ -270,7 +278,7 @@ export class Slots {
   freeChain(head: number): void {
     for (let slot = head; slot !== NO_SLOT;) {
       const next = this.next(slot);
-      this.#returnSlot(slot);
+      this.#freeSlot(slot);
       slot = next;
     }
   }
@@ -309,9 +317,9 @@ export class Slots {
     const recent = this.#recents.get(value);
     if (recent === undefined) return value;
     if (recent.reference === 0) {
-      draft.restart();
-      recent.encode(draft);
-      recent.reference = this.arena.store(draft.buffer, 0, draft.length, recent.owner);
+      scratchWriter.restart();
+      recent.encode(scratchWriter);
+      recent.reference = this.arena.store(scratchWriter.buffer, 0, scratchWriter.length, recent.owner);
     }
     return recent.reference;
   }
@@ -374,7 +382,10 @@ export class Slots {
     return this.home === NO_SLOT ? NO_OWNER : this.home - HOME;
   }
 
-  /** Called by compaction: finds the cell's reference to the block at `address`, and replaces it with the new one. */
+  /**
+   * Called by compaction to move the block at `address`. Finds the cell's reference to the block, and replaces it with
+   * the result of `move`. Returns false if the cell does not refer to the block.
+   */
   readonly #relocate: Relocate = (cell, address, move) => {
     // A value on disk can name an owner that was dropped since. The head of a dropped cell is not a valid slot
     // (store/cells.ts), which is why the loop tests `>` and not `!==`.
@@ -429,7 +440,7 @@ export class Slots {
   }
 
   /** Allocates a slot from the pool. */
-  #takeSlot(): number {
+  #allocateSlot(): number {
     const free = this.#firstFree;
     if (free !== NO_SLOT) {
       this.#firstFree = this.next(free);
@@ -439,7 +450,8 @@ export class Slots {
     return this.#end++;
   }
 
-  #returnSlot(slot: number): void {
+  /** Marks a home slot as vacant, or puts a pool slot on the free list. */
+  #freeSlot(slot: number): void {
     if (slot >= HOME) {
       this.#setNext(slot, VACANT);
       return;

@@ -7,7 +7,7 @@
  *     actor     its number × FLAGS_LIMIT + flags
  *     dot       as the distance below `top`, the sender's version vector
  *     sum
- *     with HAS_BASE: the dot and the number of its BASE slot
+ *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
  *     with HAS_SCORE: the time at which the score was set
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -24,7 +24,7 @@ import type { VersionVector } from './version-vector.js';
 const HAS_BASE = 1;
 /** The BASE slot holds a score that was set, rather than a removed sum. */
 const HAS_SCORE = 2;
-/** The sum, or the number of the BASE slot, is a double instead of an integer. */
+/** The sum, or the base value, is a double instead of an integer. */
 const DOUBLE_SUM = 4;
 const DOUBLE_BASE = 8;
 /** All combinations of flags are below this value, so they can share one integer with the actor's number. */
@@ -80,6 +80,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
     const actorAndFlags = r.uint();
     const flags = actorAndFlags % FLAGS_LIMIT;
+    // Translate the sender's number for the actor into the local one, and reject an actor that appears twice.
     const actor = context.actor(Math.floor(actorAndFlags / FLAGS_LIMIT));
     checkNewInChain(slots, head, actor);
     const dot = readDot(r, actor, context);
@@ -88,9 +89,10 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
       const baseDot = readDot(r, actor, context);
       if (baseDot > dot)
         throw new MerganserError('MALFORMED_MESSAGE', 'a BASE slot is later than the last dot of its actor');
-      const number = readNumber(r, (flags & DOUBLE_BASE) !== 0);
+      const baseValue = readNumber(r, (flags & DOUBLE_BASE) !== 0);
       const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : r.uint();
-      head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(number, time));
+      // A slot holds only one number, so the base value and the time go into `pairs`, and the slot gets their index.
+      head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(baseValue, time));
     }
     head = slots.push(head, actor, dot, sum);
   }
@@ -100,7 +102,10 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
 /** In the canonical form: the actor has additions that were not removed. */
 const HAS_ADDITIONS = 1;
 
-/** Encodes only what contributes to the score, in the form that is the same on all replicas. For digests. */
+/**
+ * Encodes the state for digests, which compare replicas. Equal states must give equal bytes, so this form lists the
+ * actors by name, in order, and omits everything that does not contribute to the score.
+ */
 export function canonical(slots: Slots, head: number, w: Writer): void {
   for (const actor of actorsInOrder(slots, head)) {
     const slot = slots.find(head, actor);

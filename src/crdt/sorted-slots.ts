@@ -10,6 +10,10 @@
  *
  *   `us`   sum 0   BASE (10, a time)
  *   `eu`   sum 5   BASE (3, NO_SCORE)     the score is 10 + 5 − 3 = 12
+ *
+ * A slot is a record (actor, dot, value) in a linked list that begins at `head`; a dot is the sequence number of a
+ * write. In a BASE slot, the actor field holds `baseKindOf(actor)`, which `actorOfKind` reverses, and the value is an
+ * index into `slots.pairs`.
  */
 import { actorsInOrder } from './chain.js';
 import { LARGE_SUM } from './counter.js';

@@ -1,26 +1,33 @@
 /**
  * Sorted set: the state of one member. Its score is a number that was set plus everything that was added to it. Each
- * member is a cell of its own, so a change to a large set sends only the changed members. sorted-slots.ts explains the
- * slots, and computes the score.
+ * member is a cell of its own, so a change to a large set sends only the changed members.
  *
- * Example: `us` sets the score to 10, while `eu` adds 2. After merging, the score is 12.
+ * Setting or removing a member cancels all scores and additions that the writing replica has seen. Concurrent additions
+ * survive. If several scores are set concurrently, readers see the score with the largest (hybrid clock, actor); the
+ * others are kept until a later set or removal has seen them.
  *
- * Setting or removing a member deletes everything that the writing replica has seen: each actor's additions so far, and
- * each score that was set. Concurrent additions survive. If several scores are set concurrently, readers see the score
- * with the largest (hybrid clock, actor); the others are kept until a later set or removal has seen them.
+ * Each actor has up to two slots:
  *
- * An actor's sum restarts at zero when that actor sets or removes the member. Each sum and each score has a single
- * writer, so a merge keeps the version with the later dot. At equal dots, a removal wins.
+ *   sum slot    the sum of the actor's additions since it last set or removed the member, and its last dot
+ *   BASE slot   a dot and a pair (number, time), which is stored in `slots.pairs`. It is one of two things:
+ *                 a *score*     the actor has set the score to `number` at `time`
+ *                 a *removal*   `time` is NO_SCORE. `number` was the actor's sum at this dot, and is cancelled
  *
- * A removal records each removed sum in a second slot of the actor, the BASE slot, which is subtracted from the score.
- * A member with neither a score nor additions left is a tombstone, and may be dropped. If an actor adds to the member
- * after that, its sum restarts at zero, while another replica may still have the old BASE slot and would subtract it.
- * `add` therefore writes a BASE slot of zero just below the new dot, which replaces the old BASE slot in `mergeBase`.
+ * Example, with each write seeing the previous one:
  *
- * Not guaranteed: that a score which was set is shown, if another one was set concurrently. Scores and sums are doubles
- * within ±2^53: whole numbers add up exactly; fractions are rounded in an order that is the same on all replicas.
+ *                  slots of `eu`         slots of `us`     score
+ *   `eu` adds 3    sum 3                                   3
+ *   `us` sets 10   sum 3, removal of 3   sum 0, score 10   10 + 3 − 3 = 10
+ *   `eu` adds 2    sum 5, removal of 3   sum 0, score 10   10 + 5 − 3 = 12
  *
- * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * Each sum and each score has a single writer, so a merge keeps the version with the later dot. At equal dots, a
+ * removal wins. A member with neither a score nor additions left is a tombstone, and may be dropped.
+ *
+ * Scores and sums are doubles within ±2^53: whole numbers add up exactly; fractions are rounded in an order that is the
+ * same on all replicas.
+ *
+ * A state is a linked list in `slots`, which begins at the slot `head`. Writes take an `actor` and its new `dot`, and
+ * return the new head.
  *
  * Source: counter.ts, register.ts.
  * Cost: 20 bytes per actor that adds, 56 per actor that sets; an operation touches only the slots of its cell.
@@ -54,23 +61,29 @@ export function add(slots: Slots, head: number, actor: number, dot: number, n: n
   const slot = slots.find(head, actor);
   const sum = slot === NO_SLOT ? n : slots.value(slot) + n;
   const before = score(slots, head);
-  // Concurrent additions may have pushed the score beyond the limit. Changes towards zero are then accepted.
-  if (Math.abs(sum) > MAX_SCORE || (Math.abs(before + n) > MAX_SCORE && before * n >= 0))
+  // Concurrent additions may have pushed the score beyond the limit. Changes towards zero are then still accepted.
+  const movesAwayFromZero = before * n >= 0;
+  if (Math.abs(sum) > MAX_SCORE || (Math.abs(before + n) > MAX_SCORE && movesAwayFromZero))
     throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would take a score beyond ±2^53`);
   if (slot !== NO_SLOT) {
     slots.setValue(slot, sum);
     slots.setDot(slot, dot);
     return head;
   }
+  // `pushHome` adds a slot, and places it inside the cell's own record if there is room.
   const newHead = slots.pushHome(head, actor, dot, sum);
+  // After a dropped tombstone, the actor's sum restarts at zero. Another replica may still have the removal of the old
+  // sum, and would subtract it from the new sum. So write a removal of 0 just below the new dot, which replaces the old
+  // removal in `mergeBase`.
   return wasDropped ? setBase(slots, newHead, actor, dot - 1, 0, NO_SCORE) : newHead;
 }
 
-/** Removes the contributions of all other actors. `restartOwn` then replaces the actor's own. */
+/** Cancels the scores and sums of all other actors: each BASE slot becomes a removal of that actor's present sum. */
 function removeOthers(slots: Slots, head: number, self: number): number {
   let newHead = head;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
+    // `isActorKind` selects the sum slots.
     if (!isActorKind(actor) || actor === self) continue;
     const base = slots.find(newHead, baseKindOf(actor));
     const isRemovedAlready = base !== NO_SLOT && slots.dot(base) === slots.dot(slot) && !isScore(slots, base);
@@ -80,7 +93,7 @@ function removeOthers(slots: Slots, head: number, self: number): number {
   return newHead;
 }
 
-/** Restarts the actor's sum at its new dot, and stores `number` and `time` in its BASE slot. */
+/** Resets the actor's sum to 0 at its new dot. Its BASE slot becomes a score, or a removal if `time` is NO_SCORE. */
 function restartOwn(slots: Slots, head: number, actor: number, dot: number, number: number, time: number): number {
   const ownSlot = slots.find(head, actor);
   let newHead = head;
@@ -125,8 +138,9 @@ const mergeBase: MergeBase = (slots, head, otherSlots, otherSum, otherBase, isSu
   const localBase = slots.find(head, baseKindOf(actor));
   if (localBase !== NO_SLOT) {
     const difference = otherSlots.dot(otherBase) - slots.dot(localBase);
-    // At equal dots, the other slot wins only if it is a removal. It beats a local score, because it removed that
-    // score. It beats a local removal if it comes with the later sum, as the zero written by `add` does.
+    // At equal dots, the other slot wins only if it is a removal, and in one of two cases:
+    // - The local slot is a score, which this removal has cancelled.
+    // - The other replica has the later sum. Its removal may be the 0 that `add` writes after a dropped tombstone.
     const winsTie = !isScore(otherSlots, otherBase) && (isSumLater || isScore(slots, localBase));
     const isOtherLater = difference > 0 || (difference === 0 && winsTie);
     if (!isOtherLater) return head;
@@ -146,13 +160,16 @@ export const sorted: Crdt = {
   tag: 9,
   name: 'sorted',
   hasChildren: true,
+  // Removals are recorded explicitly, in BASE slots.
   causal: false,
   content: 'pair per BASE',
+  // A late sum can include cancelled additions, so a tombstone must stay until its removal is known to all senders.
   cumulative: true,
   score,
   isLive,
   isGhost: (slots, head) => !isLive(slots, head),
   merge,
+  // Merges with an empty state (NO_SLOT). Called when a peer sends all its cells, and this member is not among them.
   forget: (slots, head, otherContext) =>
     dropRemoved(slots, head, slots, NO_SLOT, otherContext, (pair) => slots.pairs.drop(pair)),
   write,

@@ -6,10 +6,12 @@
  * Example: a table of two items contains `a` with count 5 and `b` with count 3. When `c` is counted, it replaces `b`
  * and has count 4, with a possible error of 3.
  *
- * Each table has one writer. The replaced item is always the lowest by (count, item), and that pair, the `floor`, only
- * rises. All tracked items lie above the floor. Two versions of a table merge by taking the maximum of each count and
- * of the floors, and dropping items that are not above the floor. The result does not depend on the order of merges, so
- * it is enough to send a peer the changed items.
+ * Each table has one writer, which numbers its writes with *dots*. Items are ordered by the pair (count, item), and the
+ * lowest item is replaced. The pair of the last replaced item is the *floor*: (3, `b`) in the example. The floor only
+ * rises, and all tracked items lie above it.
+ *
+ * Two versions of a table merge by taking the maximum of each count and of the floors, and dropping items that are not
+ * above the floor. The result does not depend on the order of merges, so it is enough to send a peer the changed items.
  *
  * Source: Metwally, Agrawal, El Abbadi (ICDT 2005).
  * Cost: about 100 bytes per item; counting is a lookup and a few moves in a heap, which only the writer has.
@@ -77,6 +79,7 @@ export class Table {
       existing.count += n;
       existing.dot = dot;
       if (this.#heap !== undefined) siftDown(this.#heap, existing.heapIndex);
+      // The table is too large if an earlier call passed a higher `capacity`.
       if (this.#items.size > capacity) this.#shrinkTo(capacity);
       return;
     }
@@ -101,7 +104,7 @@ export class Table {
     this.#heap = undefined;
   }
 
-  /** Raises the floor and drops the items below it. */
+  /** Raises the floor and drops the items at or below it. */
   raiseFloor(count: number, item: string): void {
     const isHigher = count > this.floorCount || (count === this.floorCount && item > this.floorItem);
     if (!isHigher) return;
@@ -165,6 +168,7 @@ export class Table {
 
   #ensureHeap(): TrackedItem[] {
     if (this.#heap !== undefined) return this.#heap;
+    // A sorted array is a valid min-heap.
     const heap = [...this.#items.values()].sort((a, b) => compare(a.count, a.item, b));
     heap.forEach((tracked, at) => {
       tracked.heapIndex = at;

@@ -2,10 +2,16 @@
  * Byte strings that an arena (byte-arena.ts) has moved to disk, because memory is short. A reference is one negative
  * number with the position and the length. Each read of a string reads the file.
  *
- * The file consists of pages, and a page of records. A record has the *owner* (the cell whose state refers to the
- * string), the length, and the bytes. A page is written at once when it is full, and used again when all its strings
- * are released. When more than half of the file is unused, `compact` moves the strings of its emptiest page to the
- * current one.
+ * The file consists of pages of about 2 MiB, and a page of records: [owner | length | bytes]. The *owner* is the cell
+ * whose state refers to the string. A page goes through these states:
+ *
+ *   current     in memory; new records are appended to it (`#current`)
+ *   unwritten   full, but still in memory, because writing it has failed (`#unwritten`)
+ *   on disk     written as a whole. Releasing a string only lowers the page's `liveBytes`
+ *   free        all its strings are released, so it can become the current page again (`#freePages`)
+ *
+ * When the pages are less than half full on average, `compact` moves the strings of the emptiest page to the current
+ * one.
  *
  * Invariant: the strings of a page are in memory until the page is on disk.
  * Cost: 8 bytes per string on disk, none in memory; one page in memory.
@@ -25,6 +31,8 @@ export interface SpillFile {
 const PAGE_BYTES = (2 << 20) + 1024;
 /** The owner and the length, with four bytes each. */
 const HEADER_BYTES = 8;
+const OWNER_OFFSET = 0;
+const LENGTH_OFFSET = 4;
 /** Shorter strings stay in memory, because moving them would free very little. */
 const MIN_BYTES = 64;
 /** Records begin at multiples of this many bytes, so that 32 bits can refer to 32 GiB. */
@@ -41,8 +49,8 @@ interface Page {
   readonly number: number;
   /** The content until it is on disk. */
   memory: Uint8Array | undefined;
-  /** Length of all records, in bytes. */
-  usedBytes: number;
+  /** Length of all records, including released ones. The next record begins here. */
+  filledBytes: number;
   /** Length of the records whose strings are in use, in bytes. */
   liveBytes: number;
   /** Whether `compact` found strings in use that it cannot move: they have no owner, or cannot be read. */
@@ -97,12 +105,12 @@ export class SpilledBytes {
     const size = recordSize(bytes.length);
     const page = this.#pageFor(size);
     const memory = page.memory as Uint8Array;
-    const at = page.usedBytes;
+    const at = page.filledBytes;
     const header = new DataView(memory.buffer, memory.byteOffset + at, HEADER_BYTES);
-    header.setUint32(0, owner);
-    header.setUint32(4, bytes.length);
+    header.setUint32(OWNER_OFFSET, owner);
+    header.setUint32(LENGTH_OFFSET, bytes.length);
     memory.set(bytes, at + HEADER_BYTES);
-    page.usedBytes += size;
+    page.filledBytes += size;
     page.liveBytes += size;
     this.#liveBytes += size;
     return referenceTo(page.number * PAGE_BYTES + at, bytes.length);
@@ -115,7 +123,7 @@ export class SpilledBytes {
 
   /** The cell to whose state the string belongs. Errors: DISK_FAILED. */
   owner(reference: number): number {
-    return headerIn(this.#readFile(positionOf(reference), HEADER_BYTES)).getUint32(0);
+    return headerIn(this.#readFile(positionOf(reference), HEADER_BYTES)).getUint32(OWNER_OFFSET);
   }
 
   /** Marks a string as no longer used. Releasing the last string of a page frees the page. */
@@ -131,7 +139,7 @@ export class SpilledBytes {
 
   /** Retries the failed page writes. Returns whether more strings can be added. */
   retryWrites(): boolean {
-    this.#unwritten = this.#unwritten.filter((page) => !this.#write(page));
+    this.#unwritten = this.#unwritten.filter((page) => !this.#flush(page));
     return this.#canGrow;
   }
 
@@ -161,9 +169,9 @@ export class SpilledBytes {
       if (!(error instanceof MerganserError)) throw error;
       // The page cannot be read, so skip the rest of it. Compaction runs before each write to the store, so rethrowing
       // would make unrelated writes fail. This way, only reads of this page's strings fail.
-      this.#cursor = page.usedBytes;
+      this.#cursor = page.filledBytes;
     }
-    if (this.#cursor < page.usedBytes && page.liveBytes > 0) return;
+    if (this.#cursor < page.filledBytes && page.liveBytes > 0) return;
     this.#compactingPage = undefined;
     if (page.liveBytes === 0) this.#freePage(page);
     else page.isImmovable = true;
@@ -171,12 +179,13 @@ export class SpilledBytes {
 
   /** Errors: DISK_FAILED. */
   #moveNextRecords(page: Page, relocate: Relocate): void {
-    for (let left = RECORDS_PER_CALL; left > 0 && this.#cursor < page.usedBytes && page.liveBytes > 0; left--) {
+    for (let left = RECORDS_PER_CALL; left > 0 && this.#cursor < page.filledBytes && page.liveBytes > 0; left--) {
       const position = page.number * PAGE_BYTES + this.#cursor;
       const header = headerIn(this.#readFile(position, HEADER_BYTES));
-      const length = header.getUint32(4);
+      const length = header.getUint32(LENGTH_OFFSET);
       const reference = referenceTo(position, length);
-      if (relocate(header.getUint32(0), reference, this.#copyToCurrentPage)) this.release(reference);
+      const hasMoved = relocate(header.getUint32(OWNER_OFFSET), reference, this.#copyToCurrentPage);
+      if (hasMoved) this.release(reference);
       this.#cursor += recordSize(length);
     }
   }
@@ -198,12 +207,12 @@ export class SpilledBytes {
   /** Returns a page with room for `size` bytes. If the current page is too full, flushes it and starts another. */
   #pageFor(size: number): Page {
     const current = this.#current;
-    if (current !== undefined && current.usedBytes + size <= PAGE_BYTES) return current;
-    if (current !== undefined && !this.#write(current)) this.#unwritten.push(current);
+    if (current !== undefined && current.filledBytes + size <= PAGE_BYTES) return current;
+    if (current !== undefined && !this.#flush(current)) this.#unwritten.push(current);
     const page = this.#freePages.pop() ?? {
       number: this.#pages.length,
       memory: undefined,
-      usedBytes: 0,
+      filledBytes: 0,
       liveBytes: 0,
       isImmovable: false,
     };
@@ -214,9 +223,9 @@ export class SpilledBytes {
   }
 
   /** Writes a page to the file and releases its buffer. Returns false if the write failed. */
-  #write(page: Page): boolean {
+  #flush(page: Page): boolean {
     if (page.memory === undefined) return true;
-    if (!this.#file.write(page.memory.subarray(0, page.usedBytes), page.number * PAGE_BYTES)) return false;
+    if (!this.#file.write(page.memory.subarray(0, page.filledBytes), page.number * PAGE_BYTES)) return false;
     this.#spareBuffer = page.memory;
     page.memory = undefined;
     return true;
@@ -224,7 +233,7 @@ export class SpilledBytes {
 
   /** Makes a page without strings in use available for new ones. */
   #freePage(page: Page): void {
-    page.usedBytes = 0;
+    page.filledBytes = 0;
     if (page === this.#current) return;
     page.memory = undefined;
     this.#unwritten = this.#unwritten.filter((other) => other !== page);
@@ -238,7 +247,8 @@ export class SpilledBytes {
     let emptiest: Page | undefined;
     for (const page of this.#pages) {
       if (page === this.#current || page.isImmovable || page.liveBytes === 0) continue;
-      if (page.liveBytes < (emptiest?.liveBytes ?? page.usedBytes)) emptiest = page;
+      // The first candidate must have some released bytes. Each later candidate must be emptier than the best so far.
+      if (page.liveBytes < (emptiest?.liveBytes ?? page.filledBytes)) emptiest = page;
     }
     return emptiest;
   }

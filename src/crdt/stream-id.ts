@@ -8,6 +8,9 @@
  *
  * A new identifier is larger than every identifier that the node has seen in the stream. A pseudo-random *mark* is
  * added to its second number, so that two regions almost never choose the same identifier.
+ *
+ * Example: the last identifier is 1000-5, and the mark is 70. At the time 1001, the new identifier is 1001-70. If the
+ * clock shows 1000 or less, it is 1000-76 (5 + 70 + 1).
  */
 
 /** 2^64 − 1, the largest number. */
@@ -32,13 +35,16 @@ export function isNumber(text: string): boolean {
 }
 
 export function sortKeyOf(id: string): string {
-  const end = id.indexOf('-');
-  return `${letterFor(end)}${id.slice(0, end)}${letterFor(id.length - end - 1)}${id.slice(end + 1)}`;
+  const dash = id.indexOf('-');
+  const ms = id.slice(0, dash);
+  const number = id.slice(dash + 1);
+  return `${letterFor(dash)}${ms}${letterFor(number.length)}${number}`;
 }
 
 export function idOfSortKey(key: string): string {
-  const end = key.charCodeAt(0) - LETTER_BASE + 1;
-  return `${key.slice(1, end)}-${key.slice(end + 1)}`;
+  const msDigits = key.charCodeAt(0) - LETTER_BASE;
+  const secondLetterAt = 1 + msDigits;
+  return `${key.slice(1, secondLetterAt)}-${key.slice(secondLetterAt + 1)}`;
 }
 
 function letterFor(digits: number): string {

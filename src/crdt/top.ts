@@ -3,6 +3,10 @@
  * its own (space-saving.ts, single-writer.ts). An item was counted at most `count` times and at least `count − error`
  * times. An item is always included if its count in some region exceeds (total count there) ÷ (items tracked there).
  *
+ * A table tracks a fixed number of items. A new item replaces the item with the lowest count, and inherits that count
+ * as its `error`. The last replaced item and its count are the table's *floor*. Example: a full table has `a` 5 and `b`
+ * 3. Counting `c` replaces `b`: `c` has count 4 and error 3, and the floor is (3, `b`).
+ *
  * The number of tracked items is a setting of each writer and not part of the replicated state. The sketch can only be
  * deleted as a whole (sketch.ts).
  * Not guaranteed: removing single items and counting down.
@@ -26,6 +30,8 @@ import type { VersionVector } from './version-vector.js';
 
 export { clear } from './deletion-marks.js';
 
+/** Identifies this data type in cells and messages. */
+const TAG = 15;
 /** An encoded item has at least its length, its count and its error. */
 const MIN_ITEM_BYTES = 3;
 /** `canonicalInSteps` yields each time it has encoded this many bytes of items, as measured by `itemBytes`. */
@@ -39,7 +45,7 @@ function writeTable(table: Table, w: Writer, since: number): void {
   for (const tracked of changed) writeItem(tracked, w);
 }
 
-/** Encodes the total of a table and its floor: the last item that was replaced to make room, with its count. */
+/** Encodes the total of all counts in a table, and its floor. */
 function writeHeader(table: Table, w: Writer): void {
   w.uint(table.total);
   w.uint(table.floorCount);
@@ -65,6 +71,7 @@ function readTable(r: Reader, dot: number): Table {
     const item = r.string(MAX_ELEMENT_BYTES);
     const count = r.uint();
     const error = r.uint();
+    // `heapIndex` is a placeholder: only the writer of a table keeps its items in a heap.
     table.mergeItem({ item, count, error, dot, heapIndex: 0 });
     // The table has fewer than `i` items if an item is repeated, or is not above the floor.
     if (count > table.total || error >= count || table.size !== i) {
@@ -74,9 +81,9 @@ function readTable(r: Reader, dot: number): Table {
   return table;
 }
 
-/** The sketch consists of one *part* per actor. Here, a part is the actor's table. */
-const partType = singleWriter<Table>({
-  // Actor, dot, total, count and item of the floor, and the number of items.
+/** Tells sketch.ts how to encode and merge the data of one actor, which it calls a *part*. Here, a part is a table. */
+const tableType = singleWriter<Table>({
+  // At least one byte each: actor, dot, total, the floor's count, the floor's item, and the number of items.
   minBytes: 6,
   write: writeTable,
   read: readTable,
@@ -96,6 +103,7 @@ function byName(a: Estimate, b: Estimate): number {
  */
 function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
   let bytes = 0;
+  // `table.bytes` includes TRACKED_BYTES per item. Replace that overhead with the requested one.
   for (const table of partsOf<Table>(slots, head).values())
     bytes += table.bytes + table.size * (overhead - TRACKED_BYTES);
   return bytes;
@@ -122,50 +130,50 @@ function copyTables(slots: Slots, head: number, since?: VersionVector): TableCop
 }
 
 /**
- * Splits the changes after `since` into pieces of about `partBytes`, so that a large state can be encoded over several
+ * Splits the changes after `since` into pieces of about `pieceBytes`, so that a large state can be encoded over several
  * steps. Writes may happen between the pieces. Returns undefined if the state fits into one piece.
  */
 function divide(
   slots: Slots,
   head: number,
   since: VersionVector | undefined,
-  partBytes: number,
+  pieceBytes: number,
 ): StateParts | undefined {
-  if (bytesOf(slots, head, MIN_ITEM_BYTES) <= partBytes) return undefined;
+  if (bytesOf(slots, head, MIN_ITEM_BYTES) <= pieceBytes) return undefined;
   const tables = copyTables(slots, head, since);
   // An actor's mark is the dot up to which its writes are deleted, so it changes when the actor's table is deleted.
-  const marks = new Map(tables.map(({ actor }) => [actor, markOf(slots, head, actor)]));
-  const pieces = piecesOf(tables, partBytes);
+  const marksAtCopy = new Map(tables.map(({ actor }) => [actor, markOf(slots, head, actor)]));
+  const pieces = piecesOf(tables, pieceBytes);
   return {
     writeNext(presentHead, w, vv) {
       const { done, value: piece } = pieces.next();
       // Leave out tables that were deleted since the copy. The receiver would merge their items into the actor's new
       // table.
-      const remaining = [...piece].filter(([actor]) => markOf(slots, presentHead, actor) === marks.get(actor));
+      const remaining = [...piece].filter(([actor]) => markOf(slots, presentHead, actor) === marksAtCopy.get(actor));
       writeMarks(slots, presentHead, w, vv);
-      writeParts(new Map(remaining), partType, w, vv, undefined);
+      writeParts(new Map(remaining), tableType, w, vv, undefined);
       return done !== true;
     },
   };
 }
 
 /** Splits the tables into pieces. The last piece is returned rather than yielded, so that it arrives with `done`. */
-function* piecesOf(tables: readonly TableCopy[], partBytes: number): Generator<Parts<Table>, Parts<Table>> {
-  let part = new Map<number, Table>();
+function* piecesOf(tables: readonly TableCopy[], pieceBytes: number): Generator<Parts<Table>, Parts<Table>> {
+  let piece = new Map<number, Table>();
   let bytes = 0;
   for (const { actor, header, items } of tables) {
-    part.set(actor, header.copy());
+    piece.set(actor, header.copy());
     for (const tracked of items) {
-      if (bytes >= partBytes) {
-        yield part;
-        part = new Map([[actor, header.copy()]]);
+      if (bytes >= pieceBytes) {
+        yield piece;
+        piece = new Map([[actor, header.copy()]]);
         bytes = 0;
       }
-      (part.get(actor) as Table).mergeItem(tracked);
+      (piece.get(actor) as Table).mergeItem(tracked);
       bytes += itemBytes(tracked.item);
     }
   }
-  return part;
+  return piece;
 }
 
 /** Encodes a large state for digests, over several steps. Returns undefined if one step is enough. */
@@ -241,8 +249,9 @@ export function total(slots: Slots, head: number): number {
 }
 
 export const top: Crdt = {
-  ...sketchType(15, 'top', partType),
+  ...sketchType(TAG, 'top', tableType),
   divide,
   canonicalInSteps,
+  // The version of a key is computed from the dot of each actor's last write.
   version: { canonical: writeLastWrites },
 };

@@ -4,16 +4,17 @@
  * its highest rank. An *entry* packs a register's index and a rank into one number. Adding an element that raises no
  * register is not a write.
  *
- * Recent register changes are kept with their dots, so that a peer receives only those it lacks. Changes that have left
- * this list, or arrived as part of a whole state, are covered by a version vector, the `floor`; a peer that does not
- * cover the floor receives the whole state.
+ * Replication sends deltas where it can. The list `recent` has the latest register changes with their dots (sequence
+ * numbers). The version vector `floor` covers all other changes: those evicted from the list, and those that arrived
+ * without dots. A peer that has everything up to the floor is sent only the listed changes that it lacks. Any other
+ * peer is sent all registers.
  *
  * Example: a peer has everything up to the 90th write of `us`. The changes of the writes 95 and 98 are still in the
  * list, and the floor is at 80. The peer receives these two changes instead of the registers.
  *
- * The sketch can only be deleted as a whole (sketch.ts). It consists of *parts*, each with a full set of registers.
- * Usually all actors share one part. There are several only if actors created the sketch concurrently; later writes
- * then go to `firstPart`.
+ * The value of a key, the *sketch*, can only be deleted as a whole. It consists of *parts*, each with a full set of
+ * registers. Usually all actors share one part. There are several only if actors created the sketch concurrently; later
+ * writes then go to `firstPart`.
  * Not guaranteed: membership tests and removal of single elements.
  * Cost: for each part, the registers and up to 512 recent changes of 24 bytes. The first count after a change combines
  * all parts.
@@ -54,15 +55,21 @@ const MIN_CHANGE_BYTES = 3;
 /** Size of the dense encoding: four registers in three bytes. */
 const DENSE_BYTES = (REGISTERS * 3) / 4;
 
-/** Forms of the encoding: recent changes only, or all registers. */
+/**
+ * The first byte of an encoded part, its *form*:
+ *
+ *   RECENT   a count, then the entry, actor and dot of each change
+ *   SPARSE   a count, then the entries of all non-zero registers, each as the difference from the previous entry
+ *   DENSE    the ranks of all registers, 6 bits each
+ */
 const RECENT = 0;
 const SPARSE = 1;
 const DENSE = 2;
 
 /** Raises a register to the rank in `entry`, and appends the change to `recent`. Ignores a rank that is not higher. */
-function raiseRegister(state: UniquePart, entry: number, actor: number, dot: number): void {
-  if (!state.registers.raise(entry)) return;
-  const { recent, floor } = state;
+function raiseRegister(part: UniquePart, entry: number, actor: number, dot: number): void {
+  if (!part.registers.raise(entry)) return;
+  const { recent, floor } = part;
   if (recent.length === MAX_RECENT_CHANGES * STRIDE) {
     // The list is full: its older half is dropped, and the floor is raised to cover it.
     const oldest = recent.splice(0, (MAX_RECENT_CHANGES / 2) * STRIDE);
@@ -75,8 +82,12 @@ function emptyPart(): UniquePart {
   return { registers: new Registers(), recent: [], floor: new VersionVector() };
 }
 
+/**
+ * The callbacks with which sketch.ts copies, merges and encodes a part. `since` is the version vector that the receiver
+ * already has, if known. `top` is the sender's version vector, relative to which dots are encoded.
+ */
 const partType: PartType<UniquePart> = {
-  // Actor, form and count.
+  // An encoded part has at least one byte each for its creator, its form and a count.
   minBytes: 3,
   copy: ({ registers, recent, floor }) => ({
     registers: registers.copy(),
@@ -89,23 +100,26 @@ const partType: PartType<UniquePart> = {
     }
     // Merge the changes that are not in `recent`. Their exact dots are unknown, so if they raise a register, take over
     // the floor that covers them. An empty floor means that there are no such changes.
-    if (floor.dots.length > 0 && into.registers.join(registers)) into.floor.join(floor);
+    if (floor.dots.length === 0) return;
+    const hasRaised = into.registers.join(registers);
+    if (hasRaised) into.floor.join(floor);
   },
   hasChanged: ({ recent, floor }, _actor, since) => !since.covers(floor) || countNew(recent, since) > 0,
-  write(state, _actor, w, top, since) {
-    if (since === undefined || !since.covers(state.floor)) writeWhole(state.registers, w);
-    else writeRecent(state.recent, w, top, since);
+  write(part, _actor, w, top, since) {
+    if (since === undefined || !since.covers(part.floor)) writeWhole(part.registers, w);
+    else writeRecent(part.recent, w, top, since);
   },
-  read(r, _actor, context, mods) {
+  read(r, _actor, context, lastDots) {
     const form = r.byte();
-    // Whole registers arrive without dots, so their floor is `mods`: each actor's last write to the sketch.
-    const state = form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: mods };
-    return state.registers.used === 0 ? undefined : state;
+    // Whole registers arrive without dots, so their floor is `lastDots`: each actor's last write to the sketch.
+    const part =
+      form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: lastDots };
+    return part.registers.used === 0 ? undefined : part;
   },
   canonical: ({ registers }, w) => writeWhole(registers, w),
 };
 
-/** Whether the change at a position has a dot that `since` does not cover. */
+/** Whether the change at `recent[i]` has a dot that `since` does not cover. */
 function isNew(recent: readonly number[], i: number, since: VersionVector): boolean {
   return (recent[i + DOT] as number) > since.get(recent[i + ACTOR] as number);
 }
@@ -129,16 +143,16 @@ function writeRecent(recent: readonly number[], w: Writer, top: VersionVector, s
 }
 
 function readRecent(r: Reader, context: WireContext): UniquePart {
-  const state = emptyPart();
+  const part = emptyPart();
   const count = r.count(MIN_CHANGE_BYTES);
   if (count > MAX_RECENT_CHANGES)
     throw new MerganserError('MALFORMED_MESSAGE', `${count} changed registers are over the limit`);
   for (let left = count; left > 0; left--) {
     const entry = checkEntry(r.uint());
     const actor = context.actor(r.uint());
-    raiseRegister(state, entry, actor, readDot(r, actor, context));
+    raiseRegister(part, entry, actor, readDot(r, actor, context));
   }
-  return state;
+  return part;
 }
 
 /** Chooses the sparse or the dense encoding by the number of registers in use. */
@@ -176,14 +190,15 @@ function readWhole(form: number, r: Reader): Registers {
 }
 
 function readSparse(registers: Registers, r: Reader): void {
-  const count = r.count(1);
+  const count = r.count(/* minimum bytes per entry */ 1);
   if (count > MAX_SPARSE)
     throw new MerganserError('MALFORMED_MESSAGE', `${count} registers in the sparse form are over the limit`);
   let previous = 0;
-  for (let left = count; left > 0; left--) {
+  for (let entriesRead = 1; entriesRead <= count; entriesRead++) {
     const entry = checkEntry(previous + r.uint());
+    const hasRaised = registers.raise(entry);
     // Each entry must add a new register.
-    if (!registers.raise(entry) || registers.used !== count - left + 1) {
+    if (!hasRaised || registers.used !== entriesRead) {
       throw new MerganserError('MALFORMED_MESSAGE', 'registers are out of order');
     }
     previous = entry;
@@ -223,6 +238,8 @@ export function wouldRaiseRegister(slots: Slots, head: number, element: string):
 function prepareWrite(slots: Slots, head: number, actor: number, dot: number): number {
   const sketch = cellObject<Sketch<UniquePart>>(slots, head);
   if (sketch !== undefined) sketch.cachedResult = undefined;
+  // A deletion removes a whole part if it has seen the part's creation, which `recordWrite` records. For an addition
+  // to an existing part, `recordChange` merely notes the dot for replication.
   if (sketch !== undefined && sketch.parts.size > 0) return recordChange(slots, head, actor, dot);
   return addPart(slots, recordWrite(slots, head, actor, dot), actor, emptyPart());
 }
@@ -273,8 +290,8 @@ export function addRegisters(slots: Slots, head: number, actor: number, dot: num
   const registers = decodeRegisters(bytes);
   if (registers.used === 0) return recordChange(slots, head, actor, dot);
   const newHead = prepareWrite(slots, head, actor, dot);
-  const state = firstPart(slots, newHead);
-  registers.forEach((entry) => raiseRegister(state, entry, actor, dot));
+  const part = firstPart(slots, newHead);
+  registers.forEach((entry) => raiseRegister(part, entry, actor, dot));
   return newHead;
 }
 
@@ -303,4 +320,4 @@ export function count(slots: Slots, head: number): number {
   return sketch === undefined ? 0 : (sketch.cachedResult ??= jointRegisters(sketch.parts).estimate());
 }
 
-export const unique: Crdt = sketchType(13, 'unique', partType);
+export const unique: Crdt = sketchType(/* tag */ 13, 'unique', partType);

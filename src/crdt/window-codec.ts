@@ -1,8 +1,15 @@
 /**
- * Encodes the state of a windowed counter (window-state.ts) for messages and digests. In a message:
+ * Encodes the state of a windowed counter (window-state.ts) for messages and digests.
+ *
+ * The state has one *contribution* per actor: the actor's sum for each time bucket, and its *drop records*, which are
+ * range tombstones. The record { below: 11:00, dot: 8 } removes the actor's sums before 11:00 that have a dot up to 8.
+ * In memory, the state is a chain of slots that begins at `head`: one slot per actor with its last dot, and the
+ * attached `WindowState` (`cellObject`).
+ *
+ * The format in a message:
  *
  *   mods      the last dot of each actor (cell-object.ts)
- *   count     of the actors, with a flag for whether the state is whole; and for each of them:
+ *   count     of the actors, with a flag that is set if no sums are left out (`isWhole`); then for each actor:
  *     actor
  *     keep    how long buckets are kept
  *     drops   a count, and for each drop record its dot and `below`, the time before which it removes buckets
@@ -76,6 +83,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     }
     for (let sumsLeft = r.count(MIN_SUM_BYTES); sumsLeft > 0; sumsLeft--) {
       const start = r.int();
+      // A clear drops the buckets below ALL_TIMES, so a later bucket could never be removed.
       if (start >= ALL_TIMES) throw malformed('the start of a bucket is out of range');
       mergeSum(contribution, start, { dot: readDot(r, actor, context), n: r.int() });
     }
@@ -88,11 +96,11 @@ function malformed(message: string): MerganserError {
 }
 
 /**
- * Encodes the state for digests, in an order that is the same on all replicas. It leaves out the drop records, because a
+ * Encodes the state for digests, in an order that is the same on all replicas. It omits the drop records, because a
  * replica that has dropped the tombstone of the window lacks them.
  */
 export function canonical(slots: Slots, head: number, w: Writer): void {
-  for (const [actor, { keep, sums }] of withSums(slots, head)) {
+  for (const [actor, { keep, sums }] of sortedContributions(slots, head)) {
     writeActor(slots, actor, w);
     w.uint(keep);
     w.uint(sums.size);
@@ -105,11 +113,12 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
 }
 
 /**
- * A cheaper `canonical`, from which the version of the key is computed. It omits the sums, and still changes with every
- * write: an addition raises the dot of its actor, and a removal lowers the number of sums.
+ * A cheaper `canonical`, from which the version of the key is computed. In place of the sums, it encodes their number
+ * and the start of the `oldest` bucket. The result still changes with every write: an addition raises the dot of its
+ * actor, and a removal lowers the number of sums.
  */
 export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
-  for (const [actor, { sums, oldest }] of withSums(slots, head)) {
+  for (const [actor, { sums, oldest }] of sortedContributions(slots, head)) {
     writeActor(slots, actor, w);
     w.uint(slots.dot(slots.find(head, actor)));
     w.uint(sums.size);
@@ -118,7 +127,7 @@ export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
 }
 
 /** The contributions that have sums, sorted by the names of their actors. */
-function withSums(slots: Slots, head: number): [actor: number, Contribution][] {
+function sortedContributions(slots: Slots, head: number): [actor: number, Contribution][] {
   return [...(cellObject<WindowState>(slots, head)?.contributions ?? [])]
     .filter(([, { sums }]) => sums.size > 0)
     .sort(([a], [b]) => slots.actors.compare(a, b));

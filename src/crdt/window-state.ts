@@ -1,14 +1,15 @@
 /**
- * The state of a windowed counter (window.ts): for each actor, its sum per time bucket and the records of dropped
- * buckets. A bucket is identified by its start time. Only the actor writes its sums, so the later dot has the newer
- * sum.
+ * The state of a windowed counter (window.ts). For each actor (writer), it has one sum per time bucket, and *drop
+ * records*: range tombstones for the buckets that have expired or were cleared. A bucket is identified by its start
+ * time. A *dot* is the sequence number of an actor's write. Only the actor itself changes its sums, so a merge keeps
+ * the sum with the higher dot.
  *
  * Example: `us` has added 4 to the bucket of 10:00 with its dot 3, and 2 to that of 11:00 with its dot 8. The record
- * { below: 11:00, dot: 8 } drops the first sum, also if an old state brings it again. If `us` adds to 10:00 with its
+ * { below: 11:00, dot: 8 } drops the first sum, even if a stale replica resends it. If `us` adds to 10:00 with its
  * dot 9, that sum stays.
  */
 
-/** The `below` of a clear, which drops the buckets of all times. */
+/** Clearing a window writes a drop record with this `below`, which covers all buckets. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
 
 /** The `keep` of an actor that has declared no retention time. If no actor declares one, DEFAULT_KEEP_MS applies. */
@@ -44,7 +45,10 @@ export interface Contribution {
 export interface WindowState {
   /** By actor. */
   readonly contributions: Map<number, Contribution>;
-  /** Set in a received state that has all sums of its sender, and not only the changed ones. */
+  /**
+   * Set in a received state that has all sums of its sender, and not only the changed ones. Only then can the merge
+   * conclude from a missing sum that the sender has removed it.
+   */
   readonly isWhole?: boolean;
 }
 
@@ -61,7 +65,7 @@ function isDroppedBy({ below, dot: lastDot }: Drop, start: number, dot: number):
   return start < below && dot <= lastDot;
 }
 
-/** Adds a record to a contribution, and deletes the sums that it drops. */
+/** Adds a drop record unless an existing one covers it. Deletes the sums and the older records that it covers. */
 export function applyDrop(contribution: Contribution, drop: Drop): void {
   const covers = (a: Drop, b: Drop): boolean => b.below <= a.below && b.dot <= a.dot;
   if (contribution.drops.some((other) => covers(other, drop))) return;

@@ -2,23 +2,25 @@
  * Windowed counter: a sum per time bucket, such as calls per minute or revenue per day. A bucket is identified by its
  * start in milliseconds. A query sums the buckets that start in its range and reads nothing else.
  *
- * The state has a contribution per actor: the sums of its additions. Each sum has the dot that last changed it, so the
- * later dot has the newer sum.
+ * The state has a *contribution* per actor: the sum of that actor's additions in each bucket. Each sum carries the dot
+ * that last changed it, and a merge keeps the sum with the later dot.
  *
  * Old buckets are dropped by an observed removal, like a clear: a *drop record* (below, dot) drops the sums of buckets
  * that start before `below` and were last changed at `dot` or earlier. An addition that the dropping replica had not
  * seen has a later dot and counts. Therefore no clock, however wrong, can make a window refuse later additions.
  *
  * An addition that creates a bucket also drops expired buckets (`expiryLimits`). The retention time is called `keep`.
- * Two clock readings must agree that a bucket has expired, so that one wrong reading cannot drop data early. The first
- * reading is the current time. The second is the start of a newer bucket, which shows its writer's clock at that write.
- * Example: `keep` is one hour, and `us` adds at 13:01.
+ * The current time alone must not decide, because one wrong reading of the clock would drop data early. So age is
+ * measured from a *witness*: a newer bucket, whose start shows that a writer's clock had reached that time before.
  *
- *   - Its own buckets from before 11:00 are dropped. First reading: at 13:01 they are older than twice `keep`. Second
- *     reading: `us` has also written a bucket of 12:00, when they were older than `keep`.
- *   - The buckets of other actors from before 11:00 are dropped if those actors have a bucket of 13:00. By both
- *     readings, 13:01 and 13:00, the old buckets are older than `keep` plus a grace for time zones (WINDOW_GRACE_MS,
- *     but at most `keep`).
+ *   buckets of         witness                                     dropped if they start before
+ *   the adding actor   its newest bucket at least `keep` old       witness − keep
+ *   all other actors   the newest bucket of any of these actors    min(now, witness) − keep − grace
+ *
+ * The grace allows for time zones: about two hours (WINDOW_GRACE_MS), but at most `keep`.
+ *
+ * Example: `keep` is one hour, and `us` adds at 13:01. If `us` has a bucket of 12:00, it drops its own buckets from
+ * before 11:00. If `eu` has a bucket of 13:00, `us` also drops the buckets of `eu` from before 11:00.
  *
  * A clock that stays wrong for longer than `keep` affects only the additions of its own node. If actors declare
  * different values of `keep`, the smallest one counts, as long as its actor has sums.
@@ -27,6 +29,7 @@
  * vectors then replace the records: if a replica has seen the dot of a sum but lacks the sum, the sum was removed.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * The slots hold only each actor's last dot (`recordDot`), and a reference to the `WindowState` (`cellObject`).
  *
  * Source: single-writer sums under the later dot, with observed removals (Shapiro et al., SSS 2011) that are bounded in
  * time.
@@ -78,20 +81,19 @@ export function expiryLimits(slots: Slots, head: number, actor: number, start: n
   const keep = keepIn(state) ?? DEFAULT_KEEP_MS;
   const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
-  // The first reading is `now`. If no bucket has expired by it, the second reading is not needed.
-  const limitFor = (writer: number): number => (writer === actor ? now - 2 * keep : now - keep - grace);
-  const hasOldBucket = [...contributions].some(([writer, { oldest }]) => oldest < limitFor(writer));
+  // No witness can yield a higher limit than this. If no bucket is that old, skip the search for the witnesses.
+  const highestLimit = (writer: number): number => (writer === actor ? now - 2 * keep : now - keep - grace);
+  const hasOldBucket = [...contributions].some(([writer, { oldest }]) => oldest < highestLimit(writer));
   if (!hasOldBucket) return NO_EXPIRY;
-  // The second reading. For own buckets it is the newest own bucket that is older than `keep`. For the buckets of other
-  // actors it is the newest bucket of any of them.
-  let newestExpired = Number.NEGATIVE_INFINITY;
-  let newestOfOthers = Number.NEGATIVE_INFINITY;
+  // Find the two witnesses (see the table in the header).
+  let ownWitness = Number.NEGATIVE_INFINITY;
+  let othersWitness = Number.NEGATIVE_INFINITY;
   for (const [writer, { sums }] of contributions)
     for (const bucket of sums.keys()) {
-      if (writer !== actor) newestOfOthers = Math.max(newestOfOthers, bucket);
-      else if (bucket <= now - keep) newestExpired = Math.max(newestExpired, bucket);
+      if (writer !== actor) othersWitness = Math.max(othersWitness, bucket);
+      else if (bucket <= now - keep) ownWitness = Math.max(ownWitness, bucket);
     }
-  return { own: newestExpired - keep, others: Math.min(Math.floor(now), newestOfOthers) - keep - grace };
+  return { own: ownWitness - keep, others: Math.min(Math.floor(now), othersWitness) - keep - grace };
 }
 
 /** For each actor, drops the buckets that this replica has seen and that start before `belowOf(actor)`. */
@@ -162,7 +164,7 @@ export function buckets(slots: Slots, head: number, from: number, to: number): M
 /** Like `buckets`, but yields to other work between steps. The result may include additions made in between. */
 export function* bucketsInSteps(slots: Slots, head: number, from: number, to: number): Steps<Map<number, number>> {
   const sumsByStart = new Map<number, number>();
-  // The exact sums of the buckets that have left the safe integers.
+  // Keep exact totals for the buckets beyond the safe integers, because another actor's sum may bring them back.
   let large: Map<number, ExactSum> | undefined;
   let visited = 0;
   for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? []) {
@@ -179,6 +181,7 @@ export function* bucketsInSteps(slots: Slots, head: number, from: number, to: nu
   return sumsByStart;
 }
 
+/** Merges a received state into the local one, and returns the new head. A context is a replica's version vector. */
 function merge(
   slots: Slots,
   head: number,
@@ -189,6 +192,7 @@ function merge(
 ): number {
   const theirs = cellObject<WindowState>(otherSlots, otherHead);
   if (theirs === undefined) return mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  // A missing sum proves a removal only if the sender has sent its whole state, and not just the changed sums.
   if (theirs.isWhole === true) deleteRemoved(slots, head, otherContext, theirs);
   const mine = cellObject<WindowState>(slots, head) ?? { contributions: new Map() };
   for (const [actor, { keep, drops, sums }] of theirs.contributions) {
@@ -234,8 +238,10 @@ export const window: Crdt = {
   tag: 6,
   name: 'window',
   isLive,
+  // A ghost is a tombstone.
   hasGhosts: true,
   isGhost: (slots, head) => !isLive(slots, head),
+  // Called when a peer has sent all of its cells, and this window was not among them.
   forget(slots, head, otherContext) {
     deleteRemoved(slots, head, otherContext);
     return head;
