@@ -75,7 +75,9 @@ export class Access {
   readonly guard: WriteGuard;
   /** The background tasks of bounded counters. */
   readonly rights: Rights;
+  /** Sets many fields of a map at once. */
   readonly registerFields: RegisterFields;
+  /** The fast path of `registerFields`, for small values in fields that only this node has written. */
   readonly plainFields: PlainFields;
   /**
    * Removes the remains of an expired key, before a key with its name is created. engine.ts sets it to
@@ -131,8 +133,10 @@ export class Access {
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
     this.#checkType(tag);
+    // `mutate` will add the default expiry after the write. Check now that the store has room for that cell too.
     if (this.defaultExpiry !== undefined) checkCapacity(cells, CELLS_PER_EXPIRING_KEY);
-    if (cell !== NO_CELL || cells.rival !== NO_CELL) return this.#examinedWritableCell(tag, key, length, NO_PARENT);
+    const isNameInUse = cell !== NO_CELL || cells.rival !== NO_CELL;
+    if (isNameInUse) return this.#writableCellOfSharedName(tag, key, length, NO_PARENT);
     return this.replica.findOrCreate(tag, length, NO_PARENT);
   }
 
@@ -145,7 +149,7 @@ export class Access {
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
     if (cell === NO_CELL && cells.rival === NO_CELL) return NO_CELL;
-    const named = this.#examineForType(tag, key, length, NO_PARENT);
+    const named = this.#cellsWithCheckedType(tag, key, length, NO_PARENT);
     const examined = cellOfType(this.replica, named, tag);
     return hasExpired(this.replica, named, examined) && !this.showsExpired ? NO_CELL : examined;
   }
@@ -181,13 +185,15 @@ export class Access {
   /** The cell that stores the expiry of a valid key (crdt/expiry.ts), or NO_CELL. */
   expiryCell(key: string): number {
     const { cells } = this.replica;
-    return this.#upToDate(cells.findKey(expiry.tag, key));
+    return this.#mergePending(cells.findKey(expiry.tag, key));
   }
 
   /** The cell with the expiry of a key for a write, which is created if necessary. */
   writableExpiryCell(key: string): number {
     this.guard.checkWritable();
-    return this.#upToDate(this.replica.findOrCreate(expiry.tag, this.replica.cells.encode(key, NO_PARENT), NO_PARENT));
+    return this.#mergePending(
+      this.replica.findOrCreate(expiry.tag, this.replica.cells.encode(key, NO_PARENT), NO_PARENT),
+    );
   }
 
   /** The type of a key; undefined if the key does not exist. */
@@ -201,14 +207,14 @@ export class Access {
 
   /** The cell of an element, or NO_CELL. Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
   elementCell(tag: number, parent: number, element: string): number {
-    return this.#upToDate(this.replica.cells.find(tag, this.#encodeElement(parent, element), parent));
+    return this.#mergePending(this.replica.cells.find(tag, this.#encodeElement(parent, element), parent));
   }
 
   /** The cell of an element for a write, which is created if necessary. */
   writableElementCell(tag: number, parent: number, element: string): number {
     this.guard.checkWritable();
     this.guard.checkMemory();
-    return this.#upToDate(this.replica.findOrCreate(tag, this.#encodeElement(parent, element), parent));
+    return this.#mergePending(this.replica.findOrCreate(tag, this.#encodeElement(parent, element), parent));
   }
 
   /**
@@ -221,8 +227,9 @@ export class Access {
     this.guard.checkMemory();
     const length = this.#encodeElement(parent, name);
     const cell = cells.find(tag, length, parent);
-    if (cell !== NO_CELL && !cells.hasFlag(cell, CONTESTED)) return this.#upToDate(cell);
-    if (cell !== NO_CELL || cells.rival !== NO_CELL) return this.#examinedWritableCell(tag, name, length, parent);
+    if (cell !== NO_CELL && !cells.hasFlag(cell, CONTESTED)) return this.#mergePending(cell);
+    const isNameInUse = cell !== NO_CELL || cells.rival !== NO_CELL;
+    if (isNameInUse) return this.#writableCellOfSharedName(tag, name, length, parent);
     return this.replica.findOrCreate(tag, length, parent);
   }
 
@@ -239,6 +246,7 @@ export class Access {
     const mayBeFast = typeof key === 'string' && overlay === undefined;
     if (mayBeFast && this.incrementFast(cells.find(COUNTER, cells.encode(key, NO_PARENT), NO_PARENT), n)) return;
     checkCount(n);
+    // `checkMemory` refuses writes while memory is full, so first try an increment that needs no memory.
     if (this.guard.mayLackMemory && this.incrementInPlace(this.readableCell(COUNTER, key), n)) return;
     this.guard.checkMemory();
     this.incrementCell(this.writableCell(COUNTER, key), n);
@@ -256,7 +264,7 @@ export class Access {
   /**
    * The fast path of an increment, which touches only the cell's record. Returns false without changing anything if the
    * cell needs any of the checks in `mutate`.
-   * @param obstacles cell flags that rule out the fast path: NEEDS_CHECK, or only CONTESTED if the expiry was just checked
+   * @param obstacles flags that rule out the fast path: NEEDS_CHECK, or only CONTESTED if the expiry was just checked
    */
   incrementFast(cell: number, n: number, obstacles: number = NEEDS_CHECK): boolean {
     const { guard } = this;
@@ -268,6 +276,7 @@ export class Access {
     if (guard.isActive && !guard.saveForSnapshots(cell)) return false;
     const { dots } = vv;
     const dot = (dots[self] as number) + 1;
+    // This succeeds only for a live counter that has this node's slot in its record, and a sum within LARGE_SUM.
     if (!cells.incrementInRecord(cell, self, dot, n, counters.LARGE_SUM, obstacles)) return false;
     dots[self] = dot;
     changes.touch(cell);
@@ -281,6 +290,8 @@ export class Access {
     const { replica } = this;
     const { cells, self, slots } = replica;
     const isFirst = !cells.hasFlag(cell, LIVE) || slots.find(cells.head(cell), self) === NO_SLOT;
+    // `hasDroppedSums`: this replica may have dropped a tombstone of the counter. A new sum must then override the old
+    // reset that other replicas may still have, or they would subtract the reset amount from the new sum.
     this.mutate(cell, (head, dot) => counters.increment(slots, head, self, dot, n, slots.hasDroppedSums));
     if (isFirst) this.onFirstIncrement(cell);
   }
@@ -371,9 +382,9 @@ export class Access {
 
   // Names with several cells.
 
-  /** Like `writableCell` and `writableFieldCell`, for a name that may have several cells, or belong to an expired key. */
-  #examinedWritableCell(tag: number, name: string, length: number, parent: number): number {
-    const named = this.#examineForType(tag, name, length, parent);
+  /** The slow path of `writableCell` and `writableFieldCell`: the name may have several cells, or may have expired. */
+  #writableCellOfSharedName(tag: number, name: string, length: number, parent: number): number {
+    const named = this.#cellsWithCheckedType(tag, name, length, parent);
     const cell = cellOfType(this.replica, named, tag);
     if (hasExpired(this.replica, named, cell)) this.removeExpired(name);
     if (cell !== NO_CELL) return cell;
@@ -383,7 +394,7 @@ export class Access {
   }
 
   /** All cells with the encoded name. Errors: TYPE_CONFLICT if readers see another type than `tag`. */
-  #examineForType(tag: number, name: string, length: number, parent: number): NamedCells {
+  #cellsWithCheckedType(tag: number, name: string, length: number, parent: number): NamedCells {
     const named = examineName(this.replica, length, parent);
     const [shown] = named.live;
     const shownTag = shown === undefined ? tag : this.replica.cells.tag(shown);
@@ -392,8 +403,8 @@ export class Access {
     throw new MerganserError('TYPE_CONFLICT', `${describeValue(name)} is a ${types}`);
   }
 
-  /** Merges the frames that wait for the cell, because the caller may read its state. Returns the cell. */
-  #upToDate(cell: number): number {
+  /** Merges the pending changes of a large frame into the cell, so that its state can be read. Returns the cell. */
+  #mergePending(cell: number): number {
     if (this.replica.overlay !== undefined) this.replica.overlay.resolve(cell);
     return cell;
   }
@@ -440,7 +451,7 @@ export function checkCount(n: number): number {
   return checkSafeInteger('n', n);
 }
 
-/** The types of the keys with reserved names. */
+/** The types of the *reserved* keys, which hold Merganser's own data and are hidden from applications. */
 const RESERVED_TYPES: readonly number[] = [register.tag, presence.tag, map.tag, log.tag];
 
 /** Validates a key that has no usable cell. Only RESERVED_TYPES may have reserved names. Errors: BAD_KEY. */

@@ -1,10 +1,10 @@
 /**
- * Reads and changes texts and numbers by the bytes of their keys, without creating strings or handles. Redis clients
- * send and receive bytes, so most of their commands need neither.
+ * A fast path for Redis commands, which reads and changes texts and numbers by the raw bytes of their keys. The general
+ * path decodes the key into a string, and creates a *handle*: an object with the methods of the key's type.
  *
- * Each method serves the usual case: a single type uses the name, and the value is short. In every other case it
- * changes nothing and returns undefined (`setText`: false); the caller then uses a handle. The methods also decline if
- * the node has caches (caches.ts), and while a large frame is being merged.
+ * Each method serves only the usual case. Otherwise it changes nothing and returns undefined (`setText`: false), and
+ * the caller falls back to a handle. Typical reasons are a long value, an expired key, or a *contested* name, under
+ * which regions have created keys of several types. `#isFastPathOpen` has the conditions that all methods share.
  *
  * The key is the part of `bytes` from `start` to `end`. It must be valid UTF-8, and not reserved.
  */
@@ -41,11 +41,13 @@ export class ByteKeys {
     const { cells, sessionSums, slots } = access.replica;
     if (!this.#isFastPathOpen(start, end)) return undefined;
     access.guard.checkReadable();
-    const register = cells.find(REGISTER, cells.encodePart(bytes, start, end, NO_PARENT), NO_PARENT);
+    // A lookup takes two calls: `encodePart` puts the name into a scratch buffer, and `find` searches for that name.
+    const nameLength = cells.encodePart(bytes, start, end, NO_PARENT);
+    const register = cells.find(REGISTER, nameLength, NO_PARENT);
     // If there is no register, `find` has set `rival` to the key of another type with this name, or to NO_CELL.
     const cell = register === NO_CELL ? cells.rival : register;
     if (cell === NO_CELL) return false;
-    // `isUsable` is false if the key has expired, or if several types share its name.
+    // `isUsable` is false if the key has expired or is contested. LIVE means that readers see a value in the cell.
     if (!access.isUsable(cell) || !cells.hasFlag(cell, LIVE)) return undefined;
     const tag = cells.tag(cell);
     if (tag === REGISTER) return registers.readPrimitive(slots, cells.head(cell), into) ? true : undefined;
@@ -74,19 +76,23 @@ export class ByteKeys {
     const access = this.#access;
     const { guard, replica } = access;
     const { cells, self, slots } = replica;
+    // If a default TTL is configured, the key may need an expiry, which this path cannot write.
     if (!this.#isFastPathOpen(start, end) || access.defaultExpiry !== undefined) return false;
     if (textEnd - textStart > MAX_TEXT_BYTES || !isUtf8(bytes, textStart, textEnd)) return false;
     guard.checkWritable();
     guard.checkMemory();
-    const length = cells.encodePart(bytes, start, end, NO_PARENT);
-    const found = cells.find(REGISTER, length, NO_PARENT);
+    const nameLength = cells.encodePart(bytes, start, end, NO_PARENT);
+    const found = cells.find(REGISTER, nameLength, NO_PARENT);
+    // Decline if a key of another type has this name, or if the register has expired or is contested.
     const needsHandle = found === NO_CELL ? cells.rival !== NO_CELL : !access.isUsable(found);
     if (needsHandle) return false;
-    const cell = found === NO_CELL ? replica.findOrCreate(REGISTER, length, NO_PARENT) : found;
+    const cell = found === NO_CELL ? replica.findOrCreate(REGISTER, nameLength, NO_PARENT) : found;
     this.#encodeText(followsWrite ? replica.clock.nextAtOnce() : replica.clock.next(), bytes, textStart, textEnd);
     const { buffer, length: writeEnd } = this.#write;
-    if (cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, NEEDS_CHECK)) {
-      // The register stays live and has no expiry, so skip `mutate`, which would also update the indexes.
+    // NEEDS_CHECK is set if the key has an expiry or is contested.
+    const isPlainOverwrite = cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, NEEDS_CHECK);
+    if (isPlainOverwrite) {
+      // No index changes, so skip `mutate`, the general write path. `compact` reclaims the memory of old values.
       slots.compact();
       overwriteLiveRegister(replica, guard, cell, buffer, 0, writeEnd);
     } else access.mutate(cell, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, 0, writeEnd));
@@ -118,11 +124,17 @@ export class ByteKeys {
     const cell = cells.find(COUNTER, cells.encodePart(bytes, start, end, NO_PARENT), NO_PARENT);
     if (cell === NO_CELL || !access.isUsable(cell)) return undefined;
     const sum = counters.value(slots, cells.head(cell)) + n;
-    // The last argument lists the flags that rule out the fast path. It omits EXPIRES, which `isUsable` has checked.
-    return Number.isSafeInteger(sum) && access.incrementFast(cell, n, CONTESTED) ? sum : undefined;
+    if (!Number.isSafeInteger(sum)) return undefined;
+    // By default, `incrementFast` also declines a key with an expiry. Allow it, because `isUsable` found it unexpired.
+    const declinedFlags = CONTESTED;
+    const wasIncremented = access.incrementFast(cell, n, declinedFlags);
+    return wasIncremented ? sum : undefined;
   }
 
-  /** Whether no large frame is being merged (`overlay`), the node has no caches, and the key is not too long. */
+  /**
+   * False if cells may be out of date because a large frame of a peer is still being merged (`overlay`), if some keys
+   * are configured as evictable cache entries (`caches`), or if the key is too long.
+   */
   #isFastPathOpen(start: number, end: number): boolean {
     const { caches, overlay } = this.#access.replica;
     return overlay === undefined && caches === undefined && end - start <= MAX_KEY_BYTES;

@@ -13,7 +13,7 @@
  * Only registers are evicted. Keys of other types, and keys with watchers, stay.
  *
  * Invariant: a replica shows either no value of a cached key, or a value that no visible write has replaced.
- * Cost: as eviction-order.ts.
+ * Cost: about 9 bytes per cell for the eviction order (S3-FIFO, eviction-order.ts).
  */
 import { MerganserError } from '../base/error.js';
 import { hasDotsBeyond } from '../crdt/chain.js';
@@ -35,11 +35,13 @@ interface ReplicaParts {
   readonly overlay: Overlay | undefined;
   readonly vv: VersionVector;
   readonly cluster: ClusterView;
+  /** The data type of a cell. Its member `cache` is defined only if values of the type can be evicted. */
   type(cell: number): Crdt;
+  /** Updates the replica's indexes after the state of a cell has changed. */
   reindex(cell: number): void;
 }
 
-/** Seed of the hash that recognises names of evicted keys. */
+/** Seed for hashing key names. The eviction order uses the hash to recognise a key that returns after its eviction. */
 const SEED = 0x65766963;
 /** Number of cells that `bytes` examines. */
 const SAMPLE_CELLS = 1000;
@@ -54,6 +56,10 @@ export class Caches {
   misses = 0;
   readonly #replica: ReplicaParts;
   readonly #prefixes: readonly string[];
+  /**
+   * Chooses the next key to evict (`take`). If that key cannot be evicted now, `keep` puts it into a retry queue.
+   * `hasOnlyKept` is true when all remaining keys are in the retry queue.
+   */
   readonly #order: EvictionOrder;
   /**
    * Covers the writes that all connected members have; refreshed by each `evict`. A value beyond this vector is evicted
@@ -61,10 +67,10 @@ export class Caches {
    */
   #acknowledged = new VersionVector();
   /**
-   * Consecutive failed evictions during which every cached value had already failed before (`hasOnlyKept`). Once this
-   * count reaches `size`, each value has been retried, and `evict` reports that nothing can be evicted.
+   * The number of consecutive failed evictions while all keys were in the retry queue. Once it reaches `size`, every
+   * key has been retried, and `evict` reports that nothing can be evicted.
    */
-  #failures = 0;
+  #failedRetries = 0;
 
   constructor(replica: ReplicaParts, prefixes: readonly string[]) {
     this.#replica = replica;
@@ -88,6 +94,7 @@ export class Caches {
     const { cells, slots } = this.#replica;
     let [entries, bytes] = [0, 0];
     for (let i = 0; i < SAMPLE_CELLS; i++) {
+      // Sample evenly over all cell numbers, which begin at 1.
       const cell = 1 + Math.floor((i * (cells.end - 1)) / SAMPLE_CELLS);
       if (!this.#order.has(cell)) continue;
       entries++;
@@ -134,18 +141,20 @@ export class Caches {
       if (cell === NO_CELL) return false;
       // Values that cannot be evicted count as well, so that the loop ends.
       remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
-      const isReleased = this.#release(cell);
-      if (isReleased) this.evicted++;
-      // Put the key back for a later retry. Check first, because `#release` may have merged a frame that deleted the
+      const isEvicted = this.#tryEvict(cell);
+      if (isEvicted) this.evicted++;
+      // Put the key back for a later retry. Check first, because `#tryEvict` may have merged a frame that deleted the
       // key, or that deleted and recreated it, which has queued it again.
       else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
-      this.#failures = !isReleased && this.#order.hasOnlyKept ? this.#failures + 1 : 0;
+      const isFailedRetry = !isEvicted && this.#order.hasOnlyKept;
+      this.#failedRetries = isFailedRetry ? this.#failedRetries + 1 : 0;
     }
-    return this.#failures === 0 || this.#failures < this.size;
+    const haveAllFailed = this.#failedRetries > 0 && this.#failedRetries >= this.size;
+    return !haveAllFailed;
   }
 
   /** Evicts the value of one key. Returns false if that is impossible. */
-  #release(cell: number): boolean {
+  #tryEvict(cell: number): boolean {
     const { beforeImages, cells, overlay, slots } = this.#replica;
     // Bring the cell up to date, if a large frame has changes for it that are not merged yet.
     overlay?.resolve(cell);

@@ -1,6 +1,7 @@
 /**
- * The path of a cell identifies it in every replica, whereas its number is local. A path consists of the type and name
- * of the cell, and the types and names of the containers around it.
+ * A *cell* is a key, or one of its elements or fields. The path of a cell identifies it in every replica, whereas its
+ * number is local. A path consists of the type and name of the cell, and the types and names of the containers around
+ * it.
  *
  * Example: the field `tags` of the map `user` is a set with the element `red`. The path of the element is (set, `red`)
  * in (set, `tags`) in (map, `user`).
@@ -50,7 +51,9 @@ export function cellAt(replica: Replica, { tag, parent, key }: CellPath): number
   const { cells } = replica;
   const parentCell = parent === undefined ? NO_CELL : cellAt(replica, parent);
   if (parent !== undefined && parentCell === NO_CELL) return NO_CELL;
-  return cells.find(tag, cells.encodeBytes(key, parentCell), parentCell);
+  // `encodeBytes` puts the name into a shared buffer, from which `find` reads it.
+  const length = cells.encodeBytes(key, parentCell);
+  return cells.find(tag, length, parentCell);
 }
 
 /**

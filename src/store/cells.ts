@@ -9,13 +9,16 @@
  *   2        HEAD: the first slot of the state, which is a chain of slots (crdt/slots.ts)
  *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
  *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
- *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. A key over 32 bytes
+ *   8 to 15  KEY, padded with zeros, so that names of equal length compare word by word. A name over 32 bytes
  *            keeps 28 bytes here, then the address of the rest, the *tail*, in a separate arena (crdt/byte-arena.ts)
  *
- * KEY holds the *encoded name* of any cell, not only of a user's key. For a child cell, such as a set element, it
- * starts with the number of the parent cell. Example: the set `tags` is cell 7. The cell of its element `red` has the
- * encoded name (7, `red`). One hash index (indexes/key-index.ts) finds all cells, except the children in
- * such a directory. Both hash only the name, so a lookup also encounters cells of other types under the same name.
+ * KEY holds the *encoded name* of the cell, in UTF-8. For a child cell, such as a set element, it starts with the
+ * number of the parent cell. Example: the set `tags` is cell 7, so its element `red` has the encoded name (7, `red`).
+ * Despite their names, `keyLength`, `keyWord` and `keyBytes` read this field of any cell, children included.
+ *
+ * A child whose number closely follows its parent's number is *adjacent*, and is found through the parent's directory.
+ * All other cells are found through one hash index (indexes/key-index.ts). The hash covers the name but not the type,
+ * so a look-up also encounters cells of other types under the same name.
  *
  * Records lie in arrays of equal size, the *segments*. The record of a cell begins at the word `recordAt(cell)` of the
  * segment `cell >>> RECORDS_BITS`.
@@ -102,9 +105,10 @@ export const NEEDS_CHECK: number = CONTESTED | EXPIRES;
 export const META = 0;
 const FEED_ENTRY = 1;
 const KEY = 8;
-/** INLINE is the number of KEY words in a record. For a longer name, the last one (TAIL) holds the tail's address. */
-const INLINE = RECORD_WORDS - KEY;
-const TAIL = KEY + INLINE - 1;
+/** The number of KEY words in a record. A word has 4 bytes. */
+const INLINE_WORDS = RECORD_WORDS - KEY;
+/** A longer name keeps only INLINE_WORDS - 1 words in the record. The last word then holds the address of its tail. */
+const TAIL = KEY + INLINE_WORDS - 1;
 /**
  * Scratch arrays for `Cells.name`, one for each length of a short name. Building a string from an array of character
  * codes is more than twice as fast as the UTF-8 decoder.
@@ -132,8 +136,8 @@ export class Cells {
    */
   rival: number = NO_CELL;
   /** The encoded name, which `find`, `create` and `cellsNamed` refer to. */
-  readonly #name = new NameBuffer();
-  /** The cell records, which also provide the home slots. */
+  readonly #nameBuffer = new NameBuffer();
+  /** The cell records. They are public because crdt/slots.ts reads and writes the home slots in them. */
   readonly records: CellRecords = { words: [], values: [] };
   /** The segments of the records, as Int32 words, and the same memory as Float64 values. */
   #segments = this.records.words;
@@ -142,20 +146,25 @@ export class Cells {
   #capacity = 0;
   /** The first cell number that was never used. */
   #end = 1;
+  /** The free list: numbers of dropped cells, which `#allocate` reuses. */
   readonly #free = new FreeCells(this.records, () => this.#newMemory(SEGMENT_CELLS));
   /** Number of children that are in the directory of their parent, and not in the hash index. */
   #adjacentCount = 0;
   /** Number of cells that can still be created. */
   room: number;
-  readonly #memory: RecordMemory;
+  readonly #bufferClass: RecordMemory;
+  /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
-  /** Callback for the compaction of `#tails`: moves the tail of a cell, and stores the new address in its record. */
+  /**
+   * Callback for the compaction of `#tails`: moves the tail of a cell, and stores the new address in its record. `move`
+   * returns the new reference, and `| 0` extracts its address.
+   */
   readonly #relocateTail: Relocate = (cell, address, move) => {
     this.#set(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
     return true;
   };
   readonly #index = new KeyIndex({
-    prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
+    prefetch: (cells, from, to) => this.#prefetchListed(cells, from, to),
     hashOf: (cell) => this.hashOf(cell),
   });
   /**
@@ -166,7 +175,7 @@ export class Cells {
 
   /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
-    this.#memory = memory;
+    this.#bufferClass = memory;
     this.room = maxCells;
     this.#addSegment(FIRST_CELLS);
     assert(new Uint8Array(Int32Array.of(1).buffer)[0] === 1, 'keys are kept in little-endian words');
@@ -178,22 +187,22 @@ export class Cells {
    * length exceeds every limit.
    */
   encode(name: string, parent: number): number {
-    return this.#name.encode(name, parent);
+    return this.#nameBuffer.encode(name, parent);
   }
 
   /** Encodes a name that is already UTF-8 for a look-up. Returns its length. */
   encodeBytes(bytes: Uint8Array, parent: number): number {
-    return this.#name.encodeBytes(bytes, parent);
+    return this.#nameBuffer.encodeBytes(bytes, parent);
   }
 
   /** Encodes a name that is part of a message, from `start` to `end`, for a look-up. Returns its length. */
   encodePart(message: Uint8Array, start: number, end: number, parent: number): number {
-    return this.#name.encodePart(message, start, end, parent);
+    return this.#nameBuffer.encodePart(message, start, end, parent);
   }
 
-  /** Like `encode` for the name of a field, and faster. The name must be valid. */
+  /** Like `encode`, but faster, because a `ChildName` already holds its UTF-8 words. The name must be valid. */
   encodeChild(name: ChildName, parent: number): number {
-    return this.#name.encodeWords(name.words, name.length, parent);
+    return this.#nameBuffer.encodeWords(name.words, name.length, parent);
   }
 
   /**
@@ -206,7 +215,7 @@ export class Cells {
 
   /** Whether the encoded name is reserved for Merganser itself: it begins with the character 0. */
   get isReserved(): boolean {
-    return this.#name.bytes[0] === 0;
+    return this.#nameBuffer.bytes[0] === 0;
   }
 
   /** The cell of the encoded name with this type, or NO_CELL. Sets `rival`. */
@@ -214,22 +223,22 @@ export class Cells {
     this.rival = NO_CELL;
     // `nameBitsOf` is inlined by hand, because a call here slows down every counter increment.
     if (parent === NO_PARENT) return this.#findIndexed(tag, length << LENGTH_SHIFT);
-    return this.#findBelow(tag, nameBitsOf(length, parent), parent);
+    return this.#findInParent(tag, nameBitsOf(length, parent), parent);
   }
 
   /**
    * `find` for a child: searches the directory in the parent's record, and then the hash index.
    * @param nameBits the result of `nameBitsOf`
    */
-  #findBelow(tag: number, nameBits: number, parent: number): number {
+  #findInParent(tag: number, nameBits: number, parent: number): number {
     const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
-    // `left` is a bit set of the remaining candidates: bit n means that the cell `parent + n` may have the name.
+    // `candidates` is a bit set: bit n means that the cell `parent + n` may have the name.
     for (
-      let left = adjacentWithHash(segment, recordAt(parent), this.#name.hash);
-      left !== 0;
-      left = withoutLowestBit(left)
+      let candidates = adjacentWithHash(segment, recordAt(parent), this.#nameBuffer.hash);
+      candidates !== 0;
+      candidates = withoutLowestBit(candidates)
     ) {
-      const cell = parent + lowestBit(left);
+      const cell = parent + lowestBit(candidates);
       const tagOfName = cell < this.#end ? this.#tagIfNamed(cell, nameBits) : NO_TAG;
       if (tagOfName === tag) return cell;
       if (tagOfName !== NO_TAG) this.rival = cell;
@@ -239,7 +248,7 @@ export class Cells {
 
   /** `find` in the hash index. */
   #findIndexed(tag: number, nameBits: number): number {
-    const hash = this.#name.hash;
+    const hash = this.#nameBuffer.hash;
     const entries = this.#index.table(hash);
     const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
@@ -287,7 +296,7 @@ export class Cells {
    */
   findChild(guess: number, tag: number, name: ChildName, parent: number): number {
     const { length, words } = name;
-    if (guess > 0 && guess < this.#end && length <= INLINE * 4) {
+    if (guess > 0 && guess < this.#end && length <= INLINE_WORDS * 4) {
       const segment = this.#segments[guess >>> RECORDS_BITS] as Int32Array;
       const base = recordAt(guess);
       // XOR gives 0 for equal words, so `differences` stays 0 only if META, the parent and the name all match.
@@ -308,7 +317,7 @@ export class Cells {
    *   the processor waits for memory only once
    */
   findSole(tag: number, length: number, following: number): number {
-    const hash = this.#name.hash;
+    const hash = this.#nameBuffer.hash;
     const entries = this.#index.table(hash);
     const fingerprint = KeyIndex.fingerprint(hash);
     const nameBits = nameBitsOf(length, NO_PARENT);
@@ -320,7 +329,7 @@ export class Cells {
       if (entry === FREE_ENTRY) return sole;
       if (!KeyIndex.matches(entry, fingerprint)) continue;
       const cell = KeyIndex.cellOf(entry);
-      this.#prefetchRecords(cell, 1 + following);
+      this.#prefetchConsecutive(cell, 1 + following);
       const tagOfName = this.#tagIfNamed(cell, nameBits);
       if (tagOfName === tag) sole = cell;
       else if (tagOfName !== NO_TAG) {
@@ -331,7 +340,7 @@ export class Cells {
   }
 
   /** Prefetches `count` records, starting with the cell `first`. Stops at the end of the segment. */
-  #prefetchRecords(first: number, count: number): void {
+  #prefetchConsecutive(first: number, count: number): void {
     const segment = this.#segments[first >>> RECORDS_BITS] as Int32Array;
     const end = Math.min(recordAt(first) + count * RECORD_WORDS, segment.length);
     let sum = 0;
@@ -341,15 +350,19 @@ export class Cells {
 
   /** All cells with the encoded name, of any type. */
   cellsNamed(length: number, parent: number): number[] {
-    const hash = this.#name.hash;
+    const hash = this.#nameBuffer.hash;
     const entries = this.#index.table(hash);
     const nameBits = nameBitsOf(length, parent);
     const cells: number[] = [];
     if (parent !== NO_PARENT) {
       const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
-      // As in `#findBelow`, bit n of `left` stands for the candidate `parent + n` in the parent's directory.
-      for (let left = adjacentWithHash(segment, recordAt(parent), hash); left !== 0; left = withoutLowestBit(left)) {
-        const cell = parent + lowestBit(left);
+      // As in `#findInParent`, bit n of `candidates` stands for the cell `parent + n`.
+      for (
+        let candidates = adjacentWithHash(segment, recordAt(parent), hash);
+        candidates !== 0;
+        candidates = withoutLowestBit(candidates)
+      ) {
+        const cell = parent + lowestBit(candidates);
         if (cell < this.#end && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
       }
       if (!mayHaveIndexedChildren(segment, recordAt(parent))) return cells;
@@ -375,20 +388,21 @@ export class Cells {
     segment[base + META] = nameBitsOf(length, parent) | (tag << TAG_SHIFT) | flags;
     segment[base + FEED_ENTRY] = 0;
     segment[base + HEAD] = NO_SLOT;
+    // Mark the home slot as unused, and empty the directory of children, which shares its words.
     segment[base + HOME_WORD + NEXT] = VACANT;
     clearAdjacent(segment, base);
-    const size = wordsOf(length);
-    const inline = inlineWords(size);
-    for (let i = 0; i < inline; i++) segment[base + KEY + i] = this.#name.words[i] as number;
-    if (inline < size) segment[base + TAIL] = this.#storeTail(cell, length);
-    if (parent === NO_PARENT) this.#index.insert(this.#name.hash, cell);
-    else this.#listChild(cell, parent);
+    const wordCount = wordsOf(length);
+    const inline = inlineWords(wordCount);
+    for (let i = 0; i < inline; i++) segment[base + KEY + i] = this.#nameBuffer.words[i] as number;
+    if (inline < wordCount) segment[base + TAIL] = this.#storeTail(cell, length);
+    if (parent === NO_PARENT) this.#index.insert(this.#nameBuffer.hash, cell);
+    else this.#indexChild(cell, parent);
     return cell;
   }
 
   /** Stores the tail of the encoded name, and returns its address. */
   #storeTail(cell: number, length: number): number {
-    const reference = this.#tails.storeWords(this.#name.words, INLINE - 1, tailBytes(length), cell);
+    const reference = this.#tails.storeWords(this.#nameBuffer.words, INLINE_WORDS - 1, tailBytes(length), cell);
     assert(reference > 0, 'the tails of all names take at most 16 GiB');
     // The address is the low 32 bits of the reference.
     return reference | 0;
@@ -404,16 +418,16 @@ export class Cells {
    * Makes a new child findable: in the parent's directory if its number closely follows the parent's, otherwise in the
    * hash index. The name buffer must still hold the child's name.
    */
-  #listChild(cell: number, parent: number): void {
+  #indexChild(cell: number, parent: number): void {
     const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(parent);
     assert(segment[base + HOME_WORD + NEXT] === VACANT, 'a cell with children has no state');
     if (isAdjacent(parent, cell)) {
-      addAdjacent(segment, base, cell - parent, this.#name.hash);
+      addAdjacent(segment, base, cell - parent, this.#nameBuffer.hash);
       this.#adjacentCount++;
     } else {
       noteIndexedChild(segment, base);
-      this.#index.insert(this.#name.hash, cell);
+      this.#index.insert(this.#nameBuffer.hash, cell);
     }
   }
 
@@ -442,7 +456,7 @@ export class Cells {
       removeAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), cell - parent);
       this.#adjacentCount--;
     } else this.#index.remove(this.hashOf(cell), cell);
-    if (this.keyLength(cell) > INLINE * 4) this.#releaseTail(cell);
+    if (this.keyLength(cell) > INLINE_WORDS * 4) this.#releaseTail(cell);
     this.#set(cell, META, 0);
     this.#free.add(cell);
   }
@@ -459,6 +473,7 @@ export class Cells {
     const words = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
     if (((words[base + META] as number) & (LIVE | obstacles)) !== LIVE) return false;
+    // `HOME + cell` is the number of the home slot. The low 16 bits of its ACTOR word are the actor.
     if (words[base + HEAD] !== HOME + cell) return false;
     if (((words[base + HOME_WORD + ACTOR] as number) & 0xffff) !== actor) return false;
     const values = this.#values[cell >>> RECORDS_BITS] as Float64Array;
@@ -540,15 +555,16 @@ export class Cells {
 
   /** Word `i` of the encoded name, little-endian. Word 0 of a child is the number of its parent. */
   keyWord(cell: number, i: number): number {
-    if (i < INLINE - 1 || this.keyLength(cell) <= INLINE * 4) return this.#get(cell, KEY + i);
+    if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.#get(cell, KEY + i);
     const tail = this.#get(cell, TAIL);
-    return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE - 1)] as number;
+    return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE_WORDS - 1)] as number;
   }
 
   /** Whether the name of a key begins with these bytes. */
   keyStartsWith(key: number, prefix: Uint8Array): boolean {
     const { length } = prefix;
     if (length > this.keyLength(key)) return false;
+    // Load a word at every fourth byte, and shift its bytes out one by one.
     for (let i = 0, word = 0; i < length; i++, word >>>= 8) {
       if ((i & 3) === 0) word = this.keyWord(key, i >>> 2);
       if ((word & 0xff) !== prefix[i]) return false;
@@ -562,10 +578,10 @@ export class Cells {
     const length = this.keyLength(cell) - skip;
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const start = (recordAt(cell) + KEY) * 4 + skip;
-    if (length + skip <= INLINE * 4) return new Uint8Array(segment.buffer, start, length);
+    if (length + skip <= INLINE_WORDS * 4) return new Uint8Array(segment.buffer, start, length);
     // Joins the part in the record and the tail.
     const bytes = new Uint8Array(length);
-    const inlineBytes = (INLINE - 1) * 4 - skip;
+    const inlineBytes = (INLINE_WORDS - 1) * 4 - skip;
     bytes.set(new Uint8Array(segment.buffer, start, inlineBytes));
     bytes.set(this.#tails.view(referenceTo(this.#get(cell, TAIL), length - inlineBytes)), inlineBytes);
     return bytes;
@@ -574,9 +590,10 @@ export class Cells {
   /** Writes the same as `w.bytes(keyBytes(cell))`, without creating an array for short names. */
   writeName(cell: number, w: Writer): void {
     const length = this.keyLength(cell);
-    if (length > INLINE * 4) return w.bytes(this.keyBytes(cell));
+    if (length > INLINE_WORDS * 4) return w.bytes(this.keyBytes(cell));
     const skip = this.isChild(cell) ? PARENT_BYTES : 0;
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
+    // The byte offset of the name in the segment.
     const first = (recordAt(cell) + KEY) * 4 + skip;
     const at = w.extend(1 + length - skip);
     const { buffer } = w;
@@ -651,26 +668,28 @@ export class Cells {
     const base = recordAt(cell);
     const meta = segment[base + META] as number;
     if (((meta ^ nameBits) & NAME_BITS) !== 0) return NO_TAG;
-    const words = this.#name.words;
-    const size = wordsOf(nameBits >>> LENGTH_SHIFT);
-    const inline = inlineWords(size);
+    const words = this.#nameBuffer.words;
+    const wordCount = wordsOf(nameBits >>> LENGTH_SHIFT);
+    const inline = inlineWords(wordCount);
     for (let i = 0; i < inline; i++) if (segment[base + KEY + i] !== words[i]) return NO_TAG;
-    if (inline < size && !this.#hasEncodedTail(segment[base + TAIL] as number, size)) return NO_TAG;
+    if (inline < wordCount && !this.#hasEncodedTail(segment[base + TAIL] as number, wordCount)) return NO_TAG;
     return (meta >>> TAG_SHIFT) & 0xff;
   }
 
   /**
-   * Whether the tail stored at `address` equals the tail of the encoded name. @param size of the whole name, in words
+   * Whether the tail stored at `address` equals the tail of the encoded name.
+   * @param wordCount the length of the whole name
    */
-  #hasEncodedTail(address: number, size: number): boolean {
+  #hasEncodedTail(address: number, wordCount: number): boolean {
     const stored = this.#tails.segmentOf(address).words;
-    const { words } = this.#name;
-    for (let i = INLINE - 1, at = firstWordOf(address); i < size; i++, at++) if (stored[at] !== words[i]) return false;
+    const { words } = this.#nameBuffer;
+    for (let i = INLINE_WORDS - 1, at = firstWordOf(address); i < wordCount; i++, at++)
+      if (stored[at] !== words[i]) return false;
     return true;
   }
 
-  /** Loads the records of these cells into the processor's cache. */
-  #prefetchKeys(cells: Int32Array, from: number, to: number): void {
+  /** Prefetches the records of `cells[from]` to `cells[to - 1]`, for the hash index. */
+  #prefetchListed(cells: Int32Array, from: number, to: number): void {
     let sum = 0;
     for (let i = from; i < to; i++) {
       const cell = cells[i] as number;
@@ -687,7 +706,7 @@ export class Cells {
   /** The hash of a key's name, as `hashOf` returns it for the key's cells. */
   hashOfKey(key: string): number {
     this.encode(key, NO_PARENT);
-    return this.#name.hash;
+    return this.#nameBuffer.hash;
   }
 
   /** Recomputes the hash of a cell's name from its record. It equals the hash that `encode` computes for that name. */
@@ -695,11 +714,11 @@ export class Cells {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
     const length = (segment[base + META] as number) >>> LENGTH_SHIFT;
-    const size = wordsOf(length);
-    const inline = inlineWords(size);
+    const wordCount = wordsOf(length);
+    const inline = inlineWords(wordCount);
     let hash = beginHash(length, this.parent(cell));
     for (let i = 0; i < inline; i++) hash = hashWord(hash, segment[base + KEY + i] as number);
-    for (let i = inline; i < size; i++) hash = hashWord(hash, this.keyWord(cell, i));
+    for (let i = inline; i < wordCount; i++) hash = hashWord(hash, this.keyWord(cell, i));
     return finishHash(hash);
   }
 
@@ -730,7 +749,8 @@ export class Cells {
    * creating cells. But V8 does not count shared memory, so the owner must report `recordBytes` to the memory limit.
    */
   #newMemory(cells: number): ArrayBufferLike {
-    return new this.#memory((FRONT_WORDS + cells * RECORD_WORDS) * 4);
+    // FRONT_WORDS of padding align the records with cache lines.
+    return new this.#bufferClass((FRONT_WORDS + cells * RECORD_WORDS) * 4);
   }
 
   #addSegment(cells: number): void {
@@ -756,14 +776,14 @@ function nameBitsOf(length: number, parent: number): number {
   return (length << LENGTH_SHIFT) | (parent === NO_PARENT ? 0 : CHILD);
 }
 
-/** Number of words that a key of this many bytes takes. */
+/** Number of words that a name of this many bytes takes. */
 function wordsOf(length: number): number {
   return (length + 3) >>> 2;
 }
 
 /** Bytes of the tail of a name with this length, padded to whole words. */
 function tailBytes(length: number): number {
-  return (wordsOf(length) - (INLINE - 1)) * 4;
+  return (wordsOf(length) - (INLINE_WORDS - 1)) * 4;
 }
 
 /** The index of a tail's first word in its segment of the arena. */
@@ -771,7 +791,7 @@ function firstWordOf(address: number): number {
   return (address & OFFSET_MASK) + HEADER_WORDS;
 }
 
-/** How many of a key's words are in the record; the others are its tail. */
-function inlineWords(size: number): number {
-  return size > INLINE ? INLINE - 1 : size;
+/** How many of a name's words are in the record; the others are its tail. */
+function inlineWords(wordCount: number): number {
+  return wordCount > INLINE_WORDS ? INLINE_WORDS - 1 : wordCount;
 }

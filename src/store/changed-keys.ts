@@ -18,13 +18,16 @@ export class ChangedKeys {
   constructor(replica: Replica, isWanted: (key: string) => boolean) {
     this.#replica = replica;
     this.#isWanted = isWanted;
+    // `seal` returns the present end of the feed, so only later changes are reported.
     this.#changes = new ChangesReader(replica.changes, replica.changes.seal());
     replica.onDrop.add(this.#noteDropped);
   }
 
-  /** Returns the wanted keys that have changed since the last call. First waits until large frames are merged. */
+  /** Returns the wanted keys that have changed since the last call. */
   *take(): Steps<ReadonlySet<string>> {
+    // An `overlay` holds received writes that are not merged yet. Pause until they are.
     while (this.#replica.overlay !== undefined) yield LATER;
+    // Fix the number of cells in advance, so that the loop ends even if writes continue during its pauses.
     for (let left = this.#changes.left; left > 0; left--) {
       const cell = this.#changes.next();
       if (cell === undefined) break;
@@ -45,6 +48,7 @@ export class ChangedKeys {
     for (const cell of cells) this.#note(cell);
   };
 
+  /** Collects the key that a cell belongs to. The cell may be the key itself, or a field or element of it. */
   #note(cell: number): void {
     const { cells } = this.#replica;
     // The reader works on a copy of a part of the feed, so it can return a cell that was dropped since.

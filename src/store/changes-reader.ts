@@ -1,10 +1,12 @@
 /**
- * Reads the changes feed (changes.ts) cell by cell, so that a reader can pause after any of them.
+ * Reads the changes feed (changes.ts) cell by cell, so that a reader can pause after any of them. The feed lists each
+ * cell once, in the order of the last change. It consists of *segments*, arrays of cell numbers, and a *position* is
+ * the sequence number of a segment.
  *
  * Example: the cells 5, 3 and 8 have changed. `next` returns 5 and 3, and the reader pauses. Then 5 changes again, and
  * `next` returns 8, 5 and undefined.
  *
- * A cell may be returned although it has been released in the meantime.
+ * The reader copies one segment at a time, so it can return a cell that has been released since the copy was made.
  * Cost: 4 bytes per cell of the segment that is being read.
  */
 import type { Changes } from './changes.js';

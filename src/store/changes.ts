@@ -41,7 +41,7 @@ const FEW_ENTRIES = 128;
 interface Segment {
   /** Increases from segment to segment. */
   position: number;
-  /** Index in `#table`; part of the entry numbers of its cells. Unlike a position, it is reused after a merge. */
+  /** Index in `#segmentByIndex`, and part of each entry number. Unlike a position, it is reused after a merge. */
   readonly index: number;
   /** Cell numbers; 0 for an entry whose cell has moved. */
   entries: Int32Array;
@@ -60,14 +60,17 @@ export interface FeedEntries {
 export class Changes {
   #feedEntries: FeedEntries;
   /** The segments by `index`. Index 0 is unused, so that no entry has the number 0. */
-  #table: (Segment | undefined)[] = [undefined];
-  /** Indexes of `#table` that merges have freed. */
+  #segmentByIndex: (Segment | undefined)[] = [undefined];
+  /** Indexes of `#segmentByIndex` that merges have freed. */
   #freeIndexes: number[] = [];
   /** Oldest first; the last one is open. */
   #segments: Segment[] = [];
   #open: Segment;
   #lastPosition = 0;
-  /** Wakes the driver (node/driver.ts). Called when the open segment receives its first entry, and by `requestStep`. */
+  /**
+   * Wakes the driver (node/driver.ts), the loop that sends changes to peers and to the disk. Called when the open
+   * segment receives its first entry, and by `requestStep`.
+   */
   onFirstChange: (() => void) | undefined;
 
   /**
@@ -80,7 +83,7 @@ export class Changes {
 
   constructor(feedEntries: FeedEntries) {
     this.#feedEntries = feedEntries;
-    this.#open = this.#openSegment();
+    this.#open = this.#appendSegment();
   }
 
   /** Requests another step of the driver, for background work that is not a change. */
@@ -91,10 +94,10 @@ export class Changes {
   /** Records a change of the cell: moves it to the end, unless it is already in the open segment. */
   touch(cell: number): void {
     const entry = this.#feedEntries.feedEntry(cell);
-    if (entry >>> OFFSET_BITS !== this.#open.index) this.#move(cell, entry);
+    if (entry >>> OFFSET_BITS !== this.#open.index) this.#moveToEnd(cell, entry);
   }
 
-  #move(cell: number, entry: number): void {
+  #moveToEnd(cell: number, entry: number): void {
     if (entry !== 0) this.#clearEntry(entry);
     if (this.#open.used === this.#open.entries.length) this.#makeRoom();
     const open = this.#open;
@@ -123,12 +126,13 @@ export class Changes {
 
   /** Closes the open segment. Later changes come after the returned position. */
   seal(): number {
+    // An empty segment stays open. Return the position before it, so that the reader will scan its future entries.
     if (this.#open.used === 0) return this.#open.position - 1;
     const { position } = this.#open;
     // Compact while this segment still counts as open, so that it is not merged with older ones. Otherwise a reader
     // that is up to date would scan the older changes again.
     this.#compact();
-    this.#open = this.#openSegment();
+    this.#open = this.#appendSegment();
     return position;
   }
 
@@ -173,7 +177,7 @@ export class Changes {
 
   /** The position up to which a reader must scan to visit the cell; 0 if the cell is not in the feed. */
   positionOf(cell: number): number {
-    return this.#table[this.#feedEntries.feedEntry(cell) >>> OFFSET_BITS]?.position ?? 0;
+    return this.#segmentByIndex[this.#feedEntries.feedEntry(cell) >>> OFFSET_BITS]?.position ?? 0;
   }
 
   /** Number of segments; logarithmic in the number of cells. */
@@ -195,15 +199,15 @@ export class Changes {
   }
 
   #clearEntry(entry: number): void {
-    const segment = this.#table[entry >>> OFFSET_BITS];
+    const segment = this.#segmentByIndex[entry >>> OFFSET_BITS];
     assert(segment !== undefined, 'an entry belongs to a segment');
     segment.live--;
     segment.entries[entry & (SEGMENT_ENTRIES - 1)] = 0;
   }
 
   /** Opens a new segment at the end. */
-  #openSegment(): Segment {
-    const index = this.#freeIndexes.pop() ?? this.#table.push(undefined) - 1;
+  #appendSegment(): Segment {
+    const index = this.#freeIndexes.pop() ?? this.#segmentByIndex.push(undefined) - 1;
     assert(index < SEGMENT_ENTRIES, 'segments merge before their numbers run out');
     const segment: Segment = {
       position: ++this.#lastPosition,
@@ -212,16 +216,17 @@ export class Changes {
       used: 0,
       live: 0,
     };
-    this.#table[index] = segment;
+    this.#segmentByIndex[index] = segment;
     this.#segments.push(segment);
     return segment;
   }
 
+  /** Merges the newest sealed segments while they have similar sizes, and then at most one sparse pair of old ones. */
   #compact(): void {
     // Merge the `count` segments before the last one, which is open.
     for (let count = this.#countToMerge(); count > 1; count = this.#countToMerge())
       this.#merge(this.#segments.length - 1 - count, count);
-    this.#compactOld();
+    this.#mergeSparsePair();
   }
 
   /**
@@ -247,14 +252,14 @@ export class Changes {
   }
 
   /** Merges one pair of neighbouring old segments in which at least half of the entries have become empty. */
-  #compactOld(): void {
+  #mergeSparsePair(): void {
     // Skip the open segment and the newest sealed one.
     for (let i = this.#segments.length - 3; i > 0; i--) {
       const newer = this.#segments[i] as Segment;
       const older = this.#segments[i - 1] as Segment;
       const live = older.live + newer.live;
-      if (live * 2 > older.used + newer.used || live > SEGMENT_ENTRIES) continue;
-      return this.#merge(i - 1, 2);
+      const isSparse = live * 2 <= older.used + newer.used;
+      if (isSparse && live <= SEGMENT_ENTRIES) return this.#merge(i - 1, /* count */ 2);
     }
   }
 
@@ -267,7 +272,7 @@ export class Changes {
     let used = 0;
     for (const segment of older) {
       used = collectCells(segment, entries, used);
-      this.#table[segment.index] = undefined;
+      this.#segmentByIndex[segment.index] = undefined;
       this.#freeIndexes.push(segment.index);
     }
     collectCells(newest, entries, used);

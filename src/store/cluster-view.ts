@@ -1,11 +1,16 @@
 /**
  * The store's view of the other nodes. Its background work depends on them: bounded counters (escrow/rights.ts), and
  * the removal of ended presences and expired keys. sync/replication/cluster-view.ts implements the interface.
+ *
+ *   incarnation   one run of a node, from its start to its end
+ *   actor         the identity under which a node numbers its writes; a restarted node may continue its previous actor
+ *   rights        a node's quota of a bounded counter, which it can spend without coordination
+ *   temporary     a node with a generated name, which never returns after it has stopped; other nodes are *permanent*
  */
 import type { Actor } from '../base/actor.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 
-/** A time up to which this replica has received all writes of the other members, measured in two ways. */
+/** A watermark: this replica has received all writes that the other members made up to this time. */
 export interface Horizon {
   /** By the clocks of the members, in milliseconds since 1970. */
   readonly wall: number;
@@ -24,7 +29,7 @@ export interface ClusterView {
    * those nodes had at that moment have arrived here.
    */
   isKnownToAll(dot: number): boolean;
-  /** The part of this replica's version vector that all connected members have acknowledged, except late joiners. */
+  /** The part of `vv` that all connected members have acknowledged. Ignores joining members that lag behind. */
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */
   isLinkedToAll(): boolean;
@@ -33,10 +38,10 @@ export interface ClusterView {
   /** The other members that have not finished joining. */
   joining(): readonly string[];
   /**
-   * The actors that may inherit this node's rights (its quotas of bounded counters) when it leaves. They belong to the
-   * members that are most likely to stay. A member that has never written is left out.
-   * @param only with `lasting`, a permanent node also leaves out temporary members that have ended or can end at any
-   *   time
+   * The actors to which this node may give its rights when it leaves. Prefers the members that are most likely to stay.
+   * A member that has never written is left out, because its actor is not known yet.
+   * @param only `lasting` excludes members that could vanish with the rights, such as a temporary member that is down.
+   *   It has no effect if this node is temporary itself
    */
   receiversOfRights(only?: 'lasting'): readonly number[];
   /** Whether another member may be about to leave, and this node could receive its rights. */
@@ -66,7 +71,7 @@ export interface ClusterView {
   /**
    * Whether the clock of at least one other node roughly agrees with `wall`.
    * @param wall milliseconds since 1970
-   * @param since reports of other nodes before this time are ignored; in milliseconds of a monotonic clock
+   * @param since heartbeats from before this time are ignored; in milliseconds of a monotonic clock
    */
   confirmsTime(wall: number, since?: number): boolean;
   /**
@@ -75,18 +80,18 @@ export interface ClusterView {
    */
   horizon(members: 'all' | 'linked'): Horizon | undefined;
   /**
-   * Whether this node knows all nodes that have ever written: an operator has declared the cluster new, or this node
-   * has met one that knows them.
+   * Whether this node's member table names every node that has ever written. That is certain once an operator has
+   * declared the cluster new, or once this node has met a member for which it is certain.
    */
   knowsAllNodes(): boolean;
   /**
-   * Whether this replica has all writes of this node's earlier incarnations, and no other replica can have or receive
-   * more. If that is unknown, asks the other nodes.
+   * Returns whether all surviving writes from before this node's restart have arrived here, so that no more can turn
+   * up. If that is not certain yet, it may also call `requestFinality`, so that a retry can return true.
    */
   confirmEarlierWrites(): boolean;
-  /** Whether an incarnation has ended and no other replica has writes of it that this one lacks. */
+  /** Whether an incarnation has ended, and this replica has all of its writes that exist anywhere. */
   isFinal(node: string, incarnation: number): boolean;
-  /** Asks the other nodes which writes they have, so that a later call of `isFinal` can return true. */
+  /** Requests the version vectors of all members, so that a later call of `isFinal` can return true. */
   requestFinality(): void;
 }
 

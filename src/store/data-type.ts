@@ -10,10 +10,11 @@ import type { Access } from './access.js';
 import type { KeyFormat } from './export/key-format.js';
 
 /**
- * A data type of the store. The methods of `Handle` are its operations; each validates its arguments before it changes
- * anything.
+ * A data type of the store. A *handle* is the object through which users work with one key, such as the result of
+ * `store.counter('calls')`. Each of its methods validates its arguments before it changes anything.
  */
 export interface DataType<Handle = unknown, Options extends object = object> {
+  /** How the state of a key is merged and encoded. */
   readonly crdt: Crdt;
   /**
    * Creates a `Share`: the part of a key that belongs to one client session. Only types such as gauges and presences
@@ -22,7 +23,9 @@ export interface DataType<Handle = unknown, Options extends object = object> {
    */
   share?(this: void, handle: Handle): Share;
   /**
-   * Creates the handle of a key that has been validated. Performs no lookup. Errors: BAD_ARGUMENT (invalid options).
+   * Creates a handle, without looking the key up. The caller has validated `key`. Errors: BAD_ARGUMENT (invalid
+   * options).
+   * @param access the handle's interface for reading and writing the store
    */
   open(access: Access, key: string, options: Options): Handle;
   /** Deletes the key. Concurrent writes that this replica has not seen yet survive. */
@@ -48,7 +51,7 @@ export interface Share {
 
 const BY_NAME = new Map<string, DataType>();
 
-/** Registers a type. Its tag and its name must not be in use. */
+/** Registers a type. Its name and its tag (the byte that identifies it in messages) must not be in use. */
 export function addDataType(type: DataType): void {
   addType(type.crdt);
   BY_NAME.set(type.crdt.name, type);

@@ -1,7 +1,7 @@
 /**
  * Digests of a replica as of a version vector, the *cut*, while writes continue. Two replicas compare theirs to find
- * differences (sync/scrub). `DigestWalk` computes the digest of each bucket of cells, and `CellList` lists the cells of
- * buckets that differ.
+ * differences (sync/scrub). `DigestWalk` computes the digest of each bucket of cells (keys and their elements), and
+ * `CellList` lists the cells of buckets that differ.
  *
  * A cell without changes after the cut still has the state of the cut. A cell with newer changes excludes its whole
  * bucket from the comparison. A seeded hash of the name selects the bucket, so with each new seed, a busy cell shares
@@ -23,8 +23,8 @@ import { hashBytes } from './indexes/key-index.js';
 import type { Replica } from './replica.js';
 
 /**
- * Whether the cell was changed after `cut`. Returns false for a cell with dots beyond the replica's own version vector:
- * no write can produce such dots, so the cell is damaged and must stay in the comparison.
+ * Whether the cell was changed after `cut`. Returns false for a cell with dots (write numbers) beyond the replica's own
+ * version vector: no write can produce such dots, so the cell is damaged and must stay in the comparison.
  */
 export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut: VersionVector): boolean {
   const head = cells.head(cell);
@@ -33,18 +33,19 @@ export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut
 
 /**
  * Visits all cells in *slices*: each call of `step` runs one slice, and writes continue between the calls. A slice can
- * end in the middle of a cell with an expensive digest, such as a large Yjs doc.
+ * end in the middle of a cell with an expensive digest, such as a large Yjs doc. Such a *long digest* is a generator,
+ * and one slice resumes long digests at most STEPS_PER_SLICE times.
  */
 abstract class CellWalk {
   /** Set by `step` once all cells were visited. */
   done = false;
   protected readonly replica: Replica;
   /** The next cell to visit. */
-  #next = 1;
+  #nextCell = 1;
   /** The current slice stops before this cell. Each `step` raises the limit. */
-  #end = 1;
+  #sliceEnd = 1;
   /** The digest in progress for the last visited cell, and the callback for its result. Set by `withDigest`. */
-  #unfinished: { readonly steps: Steps<Digest>; readonly use: (digest: Digest) => void } | undefined;
+  #longDigest: { readonly steps: Steps<Digest>; readonly use: (digest: Digest) => void } | undefined;
 
   constructor(replica: Replica) {
     this.replica = replica;
@@ -54,37 +55,38 @@ abstract class CellWalk {
 
   /** Whether the last slice ended early. The next one should follow soon, so that long digests cause no timeout. */
   get isInterrupted(): boolean {
-    return this.#unfinished !== undefined || this.#next < this.#end;
+    return this.#longDigest !== undefined || this.#nextCell < this.#sliceEnd;
   }
 
   /** Runs one slice: visits the cells left over from an interrupted slice, and up to `count` more. */
   step(count: number): void {
     const { cells } = this.replica;
-    this.#end = Math.min(cells.end, this.#end + count);
-    for (let stepsLeft = STEPS_PER_SLICE; this.#unfinished !== undefined || this.#next < this.#end;) {
-      if (this.#unfinished === undefined) {
-        const cell = this.#next++;
+    this.#sliceEnd = Math.min(cells.end, this.#sliceEnd + count);
+    for (let digestStepsLeft = STEPS_PER_SLICE; this.#longDigest !== undefined || this.#nextCell < this.#sliceEnd;) {
+      if (this.#longDigest === undefined) {
+        const cell = this.#nextCell++;
         if (cells.exists(cell)) this.visit(cell);
       }
       // If `visit` has begun a long digest, run its first step in this slice. That step captures the cell's state,
       // which may change before the next slice.
-      const unfinished = this.#unfinished;
-      if (unfinished === undefined) continue;
-      const step = unfinished.steps.next();
-      if (step.done === true) {
-        this.#unfinished = undefined;
-        unfinished.use(step.value);
+      const longDigest = this.#longDigest;
+      if (longDigest === undefined) continue;
+      const result = longDigest.steps.next();
+      if (result.done === true) {
+        this.#longDigest = undefined;
+        longDigest.use(result.value);
       }
-      if (--stepsLeft === 0) break;
+      digestStepsLeft--;
+      if (digestStepsLeft === 0) break;
     }
-    this.done = this.#next >= cells.end && this.#unfinished === undefined;
+    this.done = this.#nextCell >= cells.end && this.#longDigest === undefined;
   }
 
   /** Passes the present digest of the visited cell to `use`, before the next cell is visited. */
   protected withDigest(cell: number, use: (digest: Digest) => void): void {
     const steps = cellDigestInSteps(this.replica, cell);
     if (steps === undefined) use(cellDigest(this.replica, cell));
-    else this.#unfinished = { steps, use };
+    else this.#longDigest = { steps, use };
   }
 }
 
@@ -112,13 +114,13 @@ export class DigestWalk extends CellWalk {
   bucketOf(cell: number): number {
     const w = new Writer();
     writePathOf(this.replica, cell, w);
-    return this.#bucket(w.finish());
+    return this.#hashToBucket(w.finish());
   }
 
   bucketOfPath(path: CellPath): number {
     const w = new Writer();
     writePath(path, w);
-    return this.#bucket(w.finish());
+    return this.#hashToBucket(w.finish());
   }
 
   isExcluded(bucket: number): boolean {
@@ -142,16 +144,18 @@ export class DigestWalk extends CellWalk {
   /** The fraction of the buckets that are excluded, from 0 to 1. */
   get excludedShare(): number {
     let count = 0;
+    // Count the set bits: `bits &= bits - 1` clears the lowest one.
     for (const byte of this.excluded) for (let bits = byte; bits !== 0; bits &= bits - 1) count++;
     return count / (8 * this.excluded.length);
   }
 
-  #bucket(name: Uint8Array): number {
+  #hashToBucket(name: Uint8Array): number {
     return hashBytes(name, 0, name.length, this.#seed) >>> (32 - this.bits);
   }
 
   protected visit(cell: number): void {
     if (hasNewerChanges(this.replica, cell, this.cut)) return this.exclude(cell);
+    // Skip a cell without a state of its own, such as the key of a set.
     if (this.replica.cells.head(cell) === NO_SLOT) return;
     const bucket = this.bucketOf(cell);
     this.withDigest(cell, ({ high, low }) => {

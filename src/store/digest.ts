@@ -5,7 +5,10 @@
  *
  * No digest is stored per cell, because a stored digest could not reveal that the memory has changed since.
  *
- * Cost: about 1 µs per cell. digest-walk.ts and exact-digest.ts read the state in slices.
+ * *Canonical* bytes are an encoding that is the same on all replicas; each data type provides it as `canonical`. The
+ * *path* of a cell is its type and name, together with those of its parents.
+ *
+ * Cost: about 1 µs per cell.
  */
 import { Writer } from '../base/bytes.js';
 import type { Steps } from '../base/steps.js';
@@ -41,12 +44,14 @@ const pathAndState = new Writer();
  */
 export function cellDigest(replica: Replica, cell: number): Digest {
   const type = replica.type(cell);
+  // A type with evictable values has a second canonical encoding, `cache`, which omits them.
   return digestOf(replica, cell, type.cache ?? type);
 }
 
-/** Digest of one cell's name and state as readers see it here, including a cached value. Used by key-version.ts. */
+/** Like `cellDigest`, but includes cached values. key-version.ts derives the version (ETag) of a key from it. */
 export function shownDigest(replica: Replica, cell: number): MeasuredDigest {
   const type = replica.type(cell);
+  // Some types have a cheaper encoding for this purpose, `version`, which only identifies the writes in the state.
   return digestOf(replica, cell, type.version ?? type);
 }
 
@@ -57,7 +62,7 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   if (state.length === 0) return { high: 0, low: 0, bytes: 0 };
   pathAndState.restart();
   writePathOf(replica, cell, pathAndState);
-  return hashWithState(pathAndState, state, SEEDS);
+  return finishDigest(pathAndState, state, SEEDS);
 }
 
 /** How many steps of `cellDigestInSteps` a caller runs before it pauses. They take a few milliseconds together. */
@@ -71,26 +76,31 @@ export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest>
   const { canonicalInSteps } = replica.type(cell);
   const head = replica.cells.head(cell);
   if (canonicalInSteps === undefined || head === NO_SLOT) return undefined;
-  const ownState = new Writer();
-  const steps = canonicalInSteps(replica.slots, head, ownState);
-  if (steps === undefined) return undefined;
-  return (function* digestInSteps(): Steps<Digest> {
-    const path = new Writer();
-    writePathOf(replica, cell, path);
-    let seeds = SEEDS;
-    for (const step of steps) {
-      seeds = hashBlocks(ownState, seeds);
-      yield step;
-    }
-    return ownState.length === 0 ? { high: 0, low: 0 } : hashWithState(path, ownState, seeds);
-  })();
+  // The shared writers cannot be used here, because other digests overwrite them during the pauses.
+  const encoded = new Writer();
+  const encoding = canonicalInSteps(replica.slots, head, encoded);
+  return encoding === undefined ? undefined : hashWhileEncoding(replica, cell, encoding, encoded);
+}
+
+/** Runs `encoding`, which appends the cell's state to `encoded`, and hashes the complete blocks after each step. */
+function* hashWhileEncoding(replica: Replica, cell: number, encoding: Steps<void>, encoded: Writer): Steps<Digest> {
+  const path = new Writer();
+  writePathOf(replica, cell, path);
+  let seeds = SEEDS;
+  for (const step of encoding) {
+    seeds = consumeBlocks(encoded, seeds);
+    yield step;
+  }
+  return encoded.length === 0 ? { high: 0, low: 0 } : finishDigest(path, encoded, seeds);
 }
 
 /**
- * Hashes the leading blocks of an encoded state and removes them, so that a long state need not be in memory at once.
- * The last block stays in `encoded`. Each block's hash seeds the next, so the result is the seeds for the rest.
+ * Hashes and removes all blocks of `encoded` except the last, so that a long state need not be in memory at once. The
+ * hash of each block is the seed for the next. Returns the seeds for the bytes that remain.
+ *
+ * Example: of 70 KiB, two blocks of 32 KiB are hashed, and 6 KiB remain.
  */
-function hashBlocks(encoded: Writer, seeds: Digest): Digest {
+function consumeBlocks(encoded: Writer, seeds: Digest): Digest {
   const { buffer, length } = encoded;
   if (length <= BLOCK_BYTES) return seeds;
   let { high, low } = seeds;
@@ -99,24 +109,22 @@ function hashBlocks(encoded: Writer, seeds: Digest): Digest {
     high = hashBytes(buffer, at, BLOCK_BYTES, high);
     low = hashBytes(buffer, at, BLOCK_BYTES, low);
   }
+  // Move the remaining bytes to the front: empty the writer, and append them again.
   encoded.restart();
   encoded.rest(buffer.subarray(at, length));
   return { high, low };
 }
 
-/** Hashes the path of a cell and its encoded state. Changes both writers. */
-function hashWithState(path: Writer, encoded: Writer, seeds: Digest): MeasuredDigest {
+/** Consumes the leading blocks of `encoded`, appends the last block to `path`, and hashes the two together. */
+function finishDigest(path: Writer, encoded: Writer, seeds: Digest): MeasuredDigest {
   const bytes = encoded.length;
-  const { high, low } = hashBlocks(encoded, seeds);
+  const { high, low } = consumeBlocks(encoded, seeds);
   path.bytes(encoded.buffer.subarray(0, encoded.length));
   const { buffer, length } = path;
   return { high: hashBytes(buffer, 0, length, high), low: hashBytes(buffer, 0, length, low), bytes };
 }
 
-/**
- * Digest of the whole replica, 16 hexadecimal digits. Cost: reads everything in one step; exact-digest.ts works in
- * slices.
- */
+/** Digest of the whole replica, as 16 hex digits. It blocks until all cells are read; exact-digest.ts can pause. */
 export function digest(replica: Replica): string {
   replica.finishMerging();
   let high = 0;

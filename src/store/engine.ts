@@ -2,8 +2,16 @@
  * The store with the methods that only replication and the node need: the replica, reserved keys, refusal of writes,
  * background work and statistics. Applications receive `publicStore`, which lacks these methods.
  *
+ * The class is a facade. Most methods delegate to one of these:
+ *
+ *   `replica`          the data. A *cell* holds a key or one of its elements, and is identified by a number
+ *   `#access`          finds and changes cells; its `guard` runs transactions, and refuses writes
+ *   `catalogOf(…)`     the collections of documents, with their indexes
+ *   its `homes`        decides which node may hand out a document for `Collection.take`, so it is taken only once
+ *
  * A method that returns `Steps` is a generator for long work (base/steps.ts). Its caller can serve others at each
- * `yield`. `yield LATER` waits for other work, here until no large frame is partly merged (`replica.overlay`).
+ * `yield`, and `yield LATER` means "poll me again". Several methods poll while `replica.overlay` is set: a *large
+ * frame* (a big batch of changes from a peer) is then only partly merged, so a scan would miss keys.
  */
 import { checkString, checkWhole } from '../base/argument.js';
 import { checkCollectionName } from '../base/collection-name.js';
@@ -75,16 +83,18 @@ export class Engine extends Store {
   readonly publicStore: Store;
   /** The Yjs documents that SDK clients edit. */
   readonly docCopies: DocCopies;
-  /** The rights of bounded counters. The node divides them when it starts, and passes them on when it stops. */
+  /** This node's quotas for changing bounded counters. It divides them at its start, and passes them on at its stop. */
   readonly rights: Rights;
   /** Fast paths for Redis commands, which pass keys as bytes. */
   readonly byteKeys: ByteKeys;
   /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
-  readonly #presences: PresenceCleanup;
-  readonly #scales: ScaleCleanup;
-  readonly #expiry: ExpiryCleanup;
+  /** Removes the presence members of ended nodes. */
+  readonly #presenceCleanup: PresenceCleanup;
+  /** Removes the stored scale (number of decimal places) of each deleted counter. */
+  readonly #scaleCleanup: ScaleCleanup;
+  readonly #expiryCleanup: ExpiryCleanup;
   readonly #deletions = new PausedDeletions();
 
   constructor(options: ReplicaOptions) {
@@ -98,11 +108,12 @@ export class Engine extends Store {
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
-    this.#presences = new PresenceCleanup(this.replica, access);
-    this.#scales = new ScaleCleanup(access);
-    access.onFirstIncrement = (cell) => this.#scales.renew(cell);
-    this.#expiry = new ExpiryCleanup(access);
-    access.removeExpired = (key) => this.#expiry.removeNow(key);
+    this.#presenceCleanup = new PresenceCleanup(this.replica, access);
+    this.#scaleCleanup = new ScaleCleanup(access);
+    // Rewrite the scale when this node begins to use a counter, because another node may be removing the scale.
+    access.onFirstIncrement = (cell) => this.#scaleCleanup.renew(cell);
+    this.#expiryCleanup = new ExpiryCleanup(access);
+    access.removeExpired = (key) => this.#expiryCleanup.removeNow(key);
     // Creates the catalog of collections now, because other regions may declare collections that are not used here yet.
     catalogOf(access);
   }
@@ -151,7 +162,7 @@ export class Engine extends Store {
    */
   *indexReservedNames(): Steps<void> {
     // Request an empty page, only for its side effect of updating the index.
-    do yield* this.reservedNamesInSteps('', '', 0);
+    do yield* this.reservedNamesInSteps('', '', /* limit */ 0);
     while (this.replica.overlay !== undefined);
   }
 
@@ -216,7 +227,7 @@ export class Engine extends Store {
 
   /** Accepts writes again if the fence is temporary. */
   removeTemporaryFence(): void {
-    this.#access.guard.setFence(undefined, false);
+    this.#access.guard.setFence(undefined, /* isPermanent */ false);
   }
 
   /** Whether writes are refused. */
@@ -239,6 +250,8 @@ export class Engine extends Store {
     this.#access.guard.admitWrites = admit;
   }
 
+  // Transactions and collections.
+
   /** Number of cells that the open transaction has changed. */
   get uncommittedChanges(): number {
     return this.#access.guard.uncommittedChanges;
@@ -257,7 +270,8 @@ export class Engine extends Store {
     restorePolicy(this.#access, checkCollectionName(name), checkPolicy(policy));
   }
 
-  // Exactly-once increments. A client session keeps its running sum in an *entry* of its own beside the counter.
+  // Exactly-once increments. A client session keeps its running sum in an *entry* of its own beside the counter. The
+  // entry also has the number of the session's last write, so a write that is retried at another node counts once.
 
   /**
    * Adds to a counter on behalf of a client session with `exactlyOnce` (handles/session-sums.ts). Errors: those of
@@ -277,11 +291,11 @@ export class Engine extends Store {
   stateSum(counter: Counter, session: string, write: number, sum: number, isReset = false): void {
     const sums = new SessionSums(this.#access, counter.key);
     if (sums.includes(session, write)) return;
-    const state = (): void => sums.setReportedSum(session, write, checkCount(sum), isReset);
-    if (!isReset) return this.#changeSums(counter, session, state);
+    const writeEntry = (): void => sums.setReportedSum(session, write, checkCount(sum), isReset);
+    if (!isReset) return this.#changeSums(counter, session, writeEntry);
     // Write only the entry. The session's deletion may still be in flight to this node, and a write to the counter
     // itself would survive it.
-    this.#access.guard.atomically(state);
+    this.#access.guard.atomically(writeEntry);
     // The earlier increments of the session no longer count, so the watchers at this node must read the value again.
     const { cells, changes } = this.replica;
     const cell = cells.findKey(counterType.tag, counter.key);
@@ -319,22 +333,22 @@ export class Engine extends Store {
       while (this.replica.overlay !== undefined) yield LATER;
       // The cell may have been dropped during a `yield`.
       if (!sessionSums.has(sumsCell)) continue;
-      if (!this.#takeOverSum(counterOfSums(cells.name(sumsCell)), session)) isComplete = false;
+      if (!this.#moveSumIntoCounter(counterOfSums(cells.name(sumsCell)), session)) isComplete = false;
     }
     return isComplete;
   }
 
   /** `takeOverSums` for one counter. Returns false if the counter was skipped because it has expired. */
-  #takeOverSum(key: string, session: string): boolean {
+  #moveSumIntoCounter(key: string, session: string): boolean {
     const access = this.#access;
     const sums = new SessionSums(access, key);
-    const rest = sums.contribution(session);
-    if (rest === undefined) return true;
-    if (rest !== 0 && isPastExpiry(access, key)) return false;
+    const contribution = sums.contribution(session);
+    if (contribution === undefined) return true;
+    if (contribution !== 0 && isPastExpiry(access, key)) return false;
     try {
       access.guard.atomically(() => {
         sums.removeEntry(session);
-        if (rest !== 0) access.incrementCell(this.replica.cells.findKey(counterType.tag, key), rest);
+        if (contribution !== 0) access.incrementCell(this.replica.cells.findKey(counterType.tag, key), contribution);
       });
     } catch (error) {
       // A sum that does not fit stays in its entry, where it counts until the counter is reset.
@@ -352,9 +366,12 @@ export class Engine extends Store {
     new SessionSums(this.#access, counterOfSums(RESERVED + name)).removeEndedEntries(isEnded);
   }
 
-  // Work in steps.
+  // Large keys: size checks, and listing, importing, deleting and moving in steps.
 
-  /** Errors: VALUE_TOO_LARGE if this write of a document is too long for one step; those of `Collection.get`. */
+  /**
+   * Throws VALUE_TOO_LARGE if a write would replace more fields and elements of a document than fit into one step.
+   * Looking the document up can also throw, as in `Collection.get`.
+   */
   checkDocumentWrite(key: string, fields: object, method: 'set' | 'update'): void {
     checkWriteSize(this.#access, catalogOf(this.#access).documents.find(key), fields, method === 'update');
   }
@@ -364,7 +381,7 @@ export class Engine extends Store {
     return isLargerThan(this.#access, key, bytes);
   }
 
-  /** Whether a key is a register that was written as part of a cache. This node need not have that cache. */
+  /** Whether a key is a register that its writer marked as evictable. This node's `cachePrefixes` need not match it. */
   isCached(key: string): boolean {
     if (this.type(key) !== 'register') return false;
     const { cells, slots } = this.replica;
@@ -397,9 +414,12 @@ export class Engine extends Store {
   /**
    * Deletes a key in steps. Elements that are added during the deletion may survive it. If any do, an expiry that was
    * set during the deletion survives too.
-   * @param move given if the key was copied to a new name (moved-key.ts). Writes made since the copy must not be lost,
-   *   so they are applied to the copy. Where that is impossible, the element stays under the old name, and the key
-   *   keeps its expiry. A key without elements then stays as a whole
+   *
+   * A *move*, such as RENAME, copies a key from a snapshot, and then deletes the source with this method. Writes to the
+   * source since the snapshot must not be lost, so they are applied to the copy. If that is impossible:
+   *
+   * - a container (such as a set or map) keeps the affected elements and its expiry under the old name;
+   * - any other key is not deleted at all.
    */
   *deleteInSteps(key: string, move?: Move): Steps<void> {
     const access = this.#access;
@@ -418,14 +438,13 @@ export class Engine extends Store {
 
   *#deleteContainer(key: string, handle: ContainerHandle, move: Move | undefined): Steps<void> {
     const access = this.#access;
-    const version = expiryVersion(access, key);
+    const versionBefore = expiryVersion(access, key);
     // In a move, keep an element if it has changed since the copy and `updateCopy` cannot apply that change to the
     // copy.
-    yield* handle.clearExceptInSteps(
-      move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move)),
-    );
+    const mustKeep = move && ((cell: number) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move));
+    yield* handle.clearExceptInSteps(mustKeep);
     // The expiry stays only if elements have survived, and either this is a move or the expiry was set meanwhile.
-    const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
+    const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== versionBefore;
     if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
   }
 
@@ -456,22 +475,19 @@ export class Engine extends Store {
     return handle instanceof ContainerHandle ? handle.size() : 0;
   }
 
-  /**
-   * Merges the registers of another cardinality estimate into a key of the type `unique`, for the Redis command
-   * PFMERGE.
-   */
+  /** Merges the registers of a HyperLogLog into a key of the type `unique`, for the Redis command PFMERGE. */
   addEstimate(key: string, registers: Uint8Array): void {
     addEstimate(this.#access, key, registers);
   }
 
-  // Expiry and caches.
+  // Expiry and caches. An expired key is first hidden, and removed later. Unless `mayHideKeys`, no key is hidden.
 
   /**
    * Returns steps that remove an expired key; undefined if no expired key has this name. The removal wins even if
    * another region has extended the expiry, so call this only if the key is certain to be replaced or deleted next.
    */
   removeExpiredInSteps(key: string): Steps<void> | undefined {
-    return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInSteps(key) : undefined;
+    return this.replica.expiryIndex.mayHideKeys ? this.#expiryCleanup.removeInSteps(key) : undefined;
   }
 
   /**
@@ -480,7 +496,7 @@ export class Engine extends Store {
    * rolled back.
    */
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined {
-    return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInStepsIfLarge(keys) : undefined;
+    return this.replica.expiryIndex.mayHideKeys ? this.#expiryCleanup.removeInStepsIfLarge(keys) : undefined;
   }
 
   /**
@@ -493,18 +509,18 @@ export class Engine extends Store {
     if (time !== undefined) checkMemoryForExpiry(this.#access, key, tag);
     return this.#access.guard.atomically(() => {
       const result = write();
-      const expire = (): void => (time === undefined ? undefined : expireIfLive(this.#access, key, tag, time));
-      if (isSteps(result)) return this.#expiringSteps(result as Steps<void>, expire);
-      expire();
+      const setExpiry = (): void => (time === undefined ? undefined : expireIfLive(this.#access, key, tag, time));
+      if (isSteps(result)) return this.#expiringSteps(result as Steps<void>, setExpiry);
+      setExpiry();
       return undefined;
     });
   }
 
   /**
-   * Calls `expire` after the last step, and also after the first one that writes. Otherwise a write that is given up in
+   * Calls `setExpiry` after the last step, and after the first step that writes. Otherwise a write that is abandoned in
    * between would leave a key that never expires.
    */
-  *#expiringSteps(steps: Steps<void>, expire: () => void): Steps<void> {
+  *#expiringSteps(steps: Steps<void>, setExpiry: () => void): Steps<void> {
     let hasWritten = false;
     // A step has written if it has raised this node's dot. Other clients write during a `yield`, so `before` is read
     // again after each one.
@@ -512,12 +528,12 @@ export class Engine extends Store {
     for (const step of steps) {
       if (!hasWritten && this.dot !== before) {
         hasWritten = true;
-        expire();
+        setExpiry();
       }
       yield step;
       before = this.dot;
     }
-    expire();
+    setExpiry();
   }
 
   /** Calls `expire`, `expireAt` or `persist`, depending on the options, and passes on their errors. */
@@ -589,8 +605,8 @@ export class Engine extends Store {
 
   readonly #backgroundTasks: readonly ((now: number) => void)[] = [
     (now) => this.rights.run(now),
-    (now) => this.#presences.run(now),
-    () => this.#scales.run(),
+    (now) => this.#presenceCleanup.run(now),
+    () => this.#scaleCleanup.run(),
     (now) => this.removeExpiredKeys(now),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),
@@ -598,12 +614,12 @@ export class Engine extends Store {
 
   /** Removes a portion of the expired keys. @param now as for `runBackgroundWork` */
   removeExpiredKeys(now: number): void {
-    this.#expiry.removeDueKeys(now);
+    this.#expiryCleanup.removeDueKeys(now);
   }
 
   /** Whether the last `removeExpiredKeys` has left expired keys that another call can probably remove now. */
   get hasExpiryBacklog(): boolean {
-    return this.#expiry.hasBacklog;
+    return this.#expiryCleanup.hasBacklog;
   }
 
   /**
@@ -646,6 +662,7 @@ export class Engine extends Store {
   /** Gives up all documents that this node has requested for `take`, and then refuses every write for good. */
   fenceForExit(error: MerganserError): void {
     this.returnRequestedDocuments();
+    // `resign` covers the documents that are still in flight to this node, which could not return them after the fence.
     if (!this.isFenced) catalogOf(this.#access).homes.resign();
     this.fence(error);
   }
@@ -697,7 +714,7 @@ export class Engine extends Store {
     return problems;
   }
 
-  /** 16 hexadecimal digits; equal wherever the version vectors are equal. */
+  /** A hash of all data, as 16 hexadecimal digits. Replicas with equal version vectors have equal digests. */
   digest(): string {
     return digest(this.replica);
   }
@@ -712,7 +729,7 @@ export class Engine extends Store {
     return this.replica.cells.reusableBytes + this.replica.slots.arena.freeBytes;
   }
 
-  /** The part of `bytes` that is neither reusable nor taken by ghosts, which are dropped soon. */
+  /** The part of `bytes` that is neither reusable nor taken by ghosts (tombstones), which are dropped soon. */
   get usedBytes(): number {
     return this.bytes - this.reusableBytes - this.replica.ghosts.count * CELL_BYTES;
   }

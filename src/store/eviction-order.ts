@@ -6,8 +6,9 @@
  * Example: a report reads a million keys once each. They pass through the short queue and leave. The keys of active
  * users are in the long queue, and stay.
  *
- * Entries that cannot be evicted now wait in a third queue, so that they do not count towards the shares of the other
- * two. They are tried again from time to time, and whenever no other entry is left.
+ * If the caller cannot evict the entry that `take` returns, it hands the entry back with `keep`. These *kept* entries
+ * wait in a third queue, so that they do not distort the size ratio of the other two. `take` retries them from time to
+ * time, and whenever no other entry is left.
  *
  * Entries are cell numbers. A use of an entry only raises its counter; `take` moves entries between the queues.
  * Source: Yang et al., "FIFO queues are all you need for cache eviction" (SOSP 2023).
@@ -17,7 +18,7 @@ import { NO_CELL } from './cells.js';
 
 const SEGMENT_BITS = 14;
 const SEGMENT_CELLS = 1 << SEGMENT_BITS;
-const MASK = SEGMENT_CELLS - 1;
+const OFFSET_MASK = SEGMENT_CELLS - 1;
 /**
  * The state of a cell is one byte: NOT_QUEUED, or the flag of its queue (SHORT, LONG or KEPT) plus its use count. USES
  * is both the mask of the count and its maximum.
@@ -36,7 +37,7 @@ const MAX_SHORT_SHARE = 0.5;
 /** Bounds the work of `take`: after examining this many entries, it returns the next one even if it was used. */
 const MAX_EXAMINED = 256;
 /** Initial size of the table that remembers evicted entries. */
-const FIRST_DEPARTED = 1 << 10;
+const INITIAL_DEPARTED_SIZE = 1 << 10;
 
 /** A doubly linked list of entries, oldest first. `first` and `last` are NO_CELL if the list is empty. */
 interface Queue {
@@ -67,11 +68,12 @@ export class EvictionOrder {
    * The ghost queue of S3-FIFO: the name hashes of entries that were evicted from the short queue, indexed by their
    * lowest bits. A collision replaces the older hash.
    */
-  #departed = new Uint32Array(FIRST_DEPARTED);
+  #departed = new Uint32Array(INITIAL_DEPARTED_SIZE);
 
   /**
    * @param hashOf a hash of the entry's name, so that it is recognised when it returns under another number
-   * @param shouldStay whether a new entry should stay a little longer if possible
+   * @param shouldStay whether to delay the eviction of an entry from the short queue. caches.ts uses this for values
+   * that other nodes have not acknowledged yet
    */
   constructor(hashOf: (entry: number) => number, shouldStay: (entry: number) => boolean = () => false) {
     this.#hashOf = hashOf;
@@ -106,20 +108,20 @@ export class EvictionOrder {
   }
 
   has(cell: number): boolean {
-    return (this.#segments[cell >>> SEGMENT_BITS]?.states[cell & MASK] ?? NOT_QUEUED) !== NOT_QUEUED;
+    return (this.#segments[cell >>> SEGMENT_BITS]?.states[cell & OFFSET_MASK] ?? NOT_QUEUED) !== NOT_QUEUED;
   }
 
   /** Notes a use of an entry. Does nothing for other cells. */
   noteUse(entry: number): void {
     const states = this.#segments[entry >>> SEGMENT_BITS]?.states;
     if (states === undefined) return;
-    const state = states[entry & MASK] as number;
-    if (state !== NOT_QUEUED && (state & USES) < USES) states[entry & MASK] = state + 1;
+    const state = states[entry & OFFSET_MASK] as number;
+    if (state !== NOT_QUEUED && (state & USES) < USES) states[entry & OFFSET_MASK] = state + 1;
   }
 
   /** Removes an entry that no longer exists. Does nothing for other cells. */
   remove(entry: number): void {
-    const state = this.#segments[entry >>> SEGMENT_BITS]?.states[entry & MASK] ?? NOT_QUEUED;
+    const state = this.#segments[entry >>> SEGMENT_BITS]?.states[entry & OFFSET_MASK] ?? NOT_QUEUED;
     if ((state & SHORT) !== 0) this.#unlink(this.#short, entry);
     else if ((state & LONG) !== 0) this.#unlink(this.#long, entry);
     else if ((state & KEPT) !== 0) this.#unlink(this.#kept, entry);
@@ -128,7 +130,7 @@ export class EvictionOrder {
   /** Removes and returns the entry that is least likely to be used again; NO_CELL if there is none. */
   take(): number {
     for (let examined = 0; this.size > 0; examined++) {
-      const queue = this.#nextQueue();
+      const queue = this.#pickQueue();
       const isShort = queue === this.#short;
       const entry = queue.first;
       const uses = this.#unlink(queue, entry) & USES;
@@ -147,8 +149,8 @@ export class EvictionOrder {
     this.#append(this.#kept, entry);
   }
 
-  /** The queue from which the next entry must come. */
-  #nextQueue(): Queue {
+  /** Picks the queue from which `take` examines the next entry, and counts this pick in `#sinceKept`. */
+  #pickQueue(): Queue {
     if (this.#kept.size > 0) {
       this.#sinceKept++;
       if (this.hasOnlyKept || this.#sinceKept >= KEPT_INTERVAL) {
@@ -172,11 +174,11 @@ export class EvictionOrder {
 
   #append(queue: Queue, entry: number, uses = 0): void {
     const segment = this.#segmentOf(entry);
-    segment.states[entry & MASK] = queue.flag + uses;
-    segment.previous[entry & MASK] = queue.last;
-    segment.next[entry & MASK] = NO_CELL;
+    segment.states[entry & OFFSET_MASK] = queue.flag + uses;
+    segment.previous[entry & OFFSET_MASK] = queue.last;
+    segment.next[entry & OFFSET_MASK] = NO_CELL;
     if (queue.last === NO_CELL) queue.first = entry;
-    else this.#segmentOf(queue.last).next[queue.last & MASK] = entry;
+    else this.#segmentOf(queue.last).next[queue.last & OFFSET_MASK] = entry;
     queue.last = entry;
     queue.size++;
   }
@@ -184,15 +186,15 @@ export class EvictionOrder {
   /** Removes an entry from its queue. Returns the state that the entry had. */
   #unlink(queue: Queue, entry: number): number {
     const segment = this.#segmentOf(entry);
-    const previous = segment.previous[entry & MASK] as number;
-    const next = segment.next[entry & MASK] as number;
+    const previous = segment.previous[entry & OFFSET_MASK] as number;
+    const next = segment.next[entry & OFFSET_MASK] as number;
     if (previous === NO_CELL) queue.first = next;
-    else this.#segmentOf(previous).next[previous & MASK] = next;
+    else this.#segmentOf(previous).next[previous & OFFSET_MASK] = next;
     if (next === NO_CELL) queue.last = previous;
-    else this.#segmentOf(next).previous[next & MASK] = previous;
+    else this.#segmentOf(next).previous[next & OFFSET_MASK] = previous;
     queue.size--;
-    const state = segment.states[entry & MASK] as number;
-    segment.states[entry & MASK] = NOT_QUEUED;
+    const state = segment.states[entry & OFFSET_MASK] as number;
+    segment.states[entry & OFFSET_MASK] = NOT_QUEUED;
     return state;
   }
 

@@ -3,8 +3,9 @@
  * called segments. A segment in which all cells were dropped is released, so that other data can use its memory after a
  * large deletion.
  *
- * The list is doubly linked through the free records themselves. The word HEAD holds the next cell, negated so that it
- * cannot be mistaken for a slot number. The word PREVIOUS holds the previous cell.
+ * A record is RECORD_WORDS 32-bit words, and begins at `recordAt(cell)` in its segment. The list is doubly linked
+ * through two words of the free records. PREVIOUS holds the previous cell. HEAD holds the next cell, negated, because
+ * in a used record this word is the number of the cell's first slot, and the two must not be confused.
  *
  * Callers still read the records of dropped cells, for example to ask whether a cell exists. All released segments
  * therefore share one segment of zeros, in which every record looks free.
@@ -18,15 +19,17 @@ const SEGMENT_CELLS = 1 << RECORDS_BITS;
 /** The end of the list. No cell has this number. */
 const NONE = 0;
 /**
- * The back link reuses the last word of the name, which a free record does not need. Stale in the list's first cell.
+ * The offset of the back link: the last word of the cell's name, which a free record does not need. The back link of
+ * the list's first cell is stale, and is never read.
  */
 const PREVIOUS = RECORD_WORDS - 1;
 
 interface ReleasedSegment {
   readonly index: number;
   /**
-   * The segment's memory, which `#restore` reuses unless it was garbage-collected. Shared memory triggers no collection
-   * in V8, so a store that grows and shrinks would pile up garbage if each restore allocated new memory.
+   * The segment's memory, which `#restore` reuses unless it was garbage-collected. Allocating a SharedArrayBuffer
+   * triggers no collection in V8, so a store that grows and shrinks would pile up garbage if each restore allocated new
+   * memory.
    */
   readonly memory: WeakRef<ArrayBufferLike>;
 }
@@ -38,7 +41,7 @@ export class FreeCells {
   readonly #newSegment: () => ArrayBufferLike;
   #first = NONE;
   /** Number of listed cells in each segment. */
-  readonly #counts: number[] = [];
+  readonly #freeBySegment: number[] = [];
   readonly #released: ReleasedSegment[] = [];
   /** The all-zero memory that stands in for every released segment. */
   #zeros: ArrayBufferLike | undefined;
@@ -58,9 +61,9 @@ export class FreeCells {
   add(cell: number): void {
     this.#prepend(cell);
     const index = cell >>> RECORDS_BITS;
-    while (this.#counts.length <= index) this.#counts.push(0);
-    const count = (this.#counts[index] as number) + 1;
-    this.#counts[index] = count;
+    while (this.#freeBySegment.length <= index) this.#freeBySegment.push(0);
+    const count = (this.#freeBySegment[index] as number) + 1;
+    this.#freeBySegment[index] = count;
     // Release an entirely free segment only if another segment's worth of free cells remains. Otherwise the next few
     // new cells would restore it at once.
     if (count === SEGMENT_CELLS && this.count >= 2 * SEGMENT_CELLS) this.#release(index);
@@ -75,7 +78,7 @@ export class FreeCells {
     const cell = this.#first;
     this.#first = this.#next(cell);
     this.count--;
-    (this.#counts[cell >>> RECORDS_BITS] as number)--;
+    (this.#freeBySegment[cell >>> RECORDS_BITS] as number)--;
     return cell;
   }
 
@@ -93,7 +96,7 @@ export class FreeCells {
       else this.#link(this.#wordsOf(cell)[recordAt(cell) + PREVIOUS] as number, this.#next(cell));
     }
     this.count -= SEGMENT_CELLS;
-    this.#counts[index] = 0;
+    this.#freeBySegment[index] = 0;
     this.#released.push({ index, memory: new WeakRef(this.#wordsOf(first).buffer) });
     this.#setMemory(index, (this.#zeros ??= this.#newSegment()));
   }
@@ -103,9 +106,10 @@ export class FreeCells {
     this.#setMemory(index, memory.deref() ?? this.#newSegment());
     const first = index * SEGMENT_CELLS;
     for (let cell = first + SEGMENT_CELLS - 1; cell >= first; cell--) this.#prepend(cell);
-    this.#counts[index] = SEGMENT_CELLS;
+    this.#freeBySegment[index] = SEGMENT_CELLS;
   }
 
+  /** Points both views of a segment, as integers and as floats, at `memory`. */
   #setMemory(index: number, memory: ArrayBufferLike): void {
     this.#records.words[index] = new Int32Array(memory);
     this.#records.values[index] = new Float64Array(memory);

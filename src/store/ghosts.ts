@@ -29,16 +29,25 @@ interface ReplicaParts {
   readonly cells: Cells;
   readonly slots: Slots;
   readonly ghostFloor: VersionVector;
+  /** The feed of changed cells, from which frames are sent. */
   readonly changes: Changes;
+  /** The children of each set, map or other container. */
   readonly containers: Containers;
+  /** The sorted indexes of users' keys and of reserved keys. */
   readonly keyOrder: KeyOrder;
   readonly reservedKeyOrder: KeyOrder;
+  /** The earlier states of cells that open snapshots still read. */
   readonly beforeImages: BeforeImages;
+  /** Callbacks for dropped cells. They run after the states are freed, while the names still exist. */
   readonly onDrop: ReadonlySet<(dropped: ReadonlySet<number>) => void>;
+  /** Large frames whose cells are still being merged. `resolve` merges one cell now. */
   readonly overlay: { resolve(cell: number): void } | undefined;
   type(cell: number): Crdt;
+  /** Updates everything that is derived from the cell's state, which includes queueing it if it is a ghost. */
   reindex(cell: number): void;
+  /** Whether an unfinished frame for a peer contains the cell. */
   isInTransfer(cell: number): boolean;
+  /** One callback per running backup: whether that backup still needs the cell. */
   readonly backups: ReadonlySet<(cell: number) => boolean>;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
   readonly merger: { isArriving(cell: number): boolean };
@@ -73,8 +82,8 @@ export class Ghosts {
   }
 
   /**
-   * Drops each ghost if `seen`, the dots that all members have acknowledged, covers its removals. Returns the number of
-   * dropped ghosts.
+   * Drops the ghosts whose removals `seen` covers, and returns their number. `seen` is the version vector that all
+   * members have acknowledged.
    *
    * The ghost of a *sum* (a counter or score: `Crdt.cumulative`) must be covered by `stable` instead. A removal is
    * stable once all members have it, and all writes concurrent with it have arrived here. Example: `us` has added 5,
@@ -166,8 +175,8 @@ export class Ghosts {
     const parent = cells.parent(child);
     const wasLastChild = containers.remove(parent, child);
     if (!wasLastChild || !this.#isUnwatchedGhost(parent)) return;
-    const isListed = cells.hasFlag(parent, GHOST);
-    if (isListed) return;
+    const isQueued = cells.hasFlag(parent, GHOST);
+    if (isQueued) return;
     // A referenced container cannot be dropped yet, so let `reindex` queue it for a later `collect`.
     if (this.#isReferenced(parent)) this.#replica.reindex(parent);
     else dropped.add(parent);

@@ -1,6 +1,8 @@
 /**
  * The base class of the store and its snapshots, with one method per data type. Each method returns a *handle*: an
  * object with the operations of that type on one key. Importing this file also registers the built-in types (TYPES).
+ *
+ * A type without options still has the parameter `options`, so that `refuseOptions` can throw instead of ignoring them.
  */
 import { checkBoolean, checkSafeInteger, checkKeyOptions } from '../base/argument.js';
 import { NO_OPTIONS, type NoOptions, refuseOptions } from '../base/known-options.js';
@@ -201,7 +203,11 @@ export class HandleSource {
   }
 }
 
-/** The built-in types: for each its CRDT, how `Store.delete` removes a key, and how keys are exported and imported. */
+/**
+ * The built-in types: for each its CRDT, how `Store.delete` removes a key, and how keys are exported and imported.
+ * `wholeValue(read, write)` is the format for a single value. Without `write`, the type can be exported but not
+ * imported.
+ */
 const TYPES: { readonly [Name in BuiltIn]: Omit<Required<DataType<Handles[Name]>>, 'open' | 'share'> } = {
   counter: { crdt: counter, remove: (handle) => handle.reset(), format: formats.counterFormat },
   gauge: {
@@ -247,6 +253,7 @@ const TYPES: { readonly [Name in BuiltIn]: Omit<Required<DataType<Handles[Name]>
 
 // An internal type, without a handle: it contains the expiry of a key.
 addType(expiry);
+// Register the types, so that `dataTypeOf` finds them by name.
 for (const name of TYPE_NAMES)
   addDataType({
     ...(TYPES[name] as DataType),

@@ -1,10 +1,10 @@
 /**
- * Versions of keys, for conditional writes. A version is a digest of the key's state, including the dots of its writes,
- * so it changes with every visible change and is equal at all nodes that show the same writes. It does not depend on
- * the node or the connection that read it.
+ * Versions of keys, for conditional writes (optimistic locking). A version is a digest of the key's state, including
+ * the IDs (*dots*) of its writes. So it changes with every visible change, and is equal at all nodes that show the same
+ * writes.
  *
- * Example: a client reads a key with its version. Before the client writes, another one changes the key. The key has
- * another version now, so a write on the condition of the earlier version is refused.
+ * Example: client A reads a key with its version, and then client B changes the key. A write of A on the condition of
+ * the old version is now refused.
  *
  * Nothing is stored per key. Cost: about 4 µs per element of the key and 6 ms per megabyte, so both are limited.
  */
@@ -62,20 +62,24 @@ export class VersionReader {
     const replica = this.#replica;
     const { cells, containers } = replica;
     const sum: Digest = { high: 0, low: 0 };
-    const add = (cell: number): void => {
+    const addWithElements = (cell: number): void => {
+      // Hash the name and state of this one cell, as readers see it.
       const { high, low, bytes } = shownDigest(replica, cell);
       sum.high ^= high;
       sum.low ^= low;
       this.#bytesLeft -= bytes;
+      // Charge for all live elements before hashing them, so that a huge key fails early.
       this.#elementsLeft -= containers.live(cell);
       if (this.#elementsLeft < 0 || this.#bytesLeft < 0) throw this.#tooLarge(key);
-      for (const element of containers.candidates(cell)) if (cells.hasFlag(element, LIVE)) add(element);
+      // `candidates` lists the cells of the elements, and can include tombstones.
+      for (const element of containers.candidates(cell)) if (cells.hasFlag(element, LIVE)) addWithElements(element);
     };
+    // A key has one top-level cell per type: regions may have created different types, and the expiry is a cell too.
     for (const cell of cells.cellsOfKey(key)) {
-      // Merge pending changes of large frames into the key and its elements.
+      // Large batches of replicated changes are merged lazily. Finish that merge for this cell and its elements.
       replica.resolveTree(cell);
       const hasExpired = cells.hasFlag(cell, EXPIRES) && replica.expiryIndex.expireIfDue(cell);
-      if (!hasExpired && cells.tag(cell) !== expiry.tag) add(cell);
+      if (!hasExpired && cells.tag(cell) !== expiry.tag) addWithElements(cell);
     }
     return sum.high === 0 && sum.low === 0 ? MISSING : hex(sum.high) + hex(sum.low);
   }

@@ -8,6 +8,9 @@
  * The changes feed (changes.ts) reports only the first change of each cell after a call of `seal`. So this class seals
  * the feed whenever it must learn of the next change, for example when a watch begins.
  *
+ * A *large frame* is a batch of a peer's changes that counts as applied at once, but is merged lazily, cell by cell.
+ * The feed reports its cells only when they are merged.
+ *
  * Cost: nothing without watches; otherwise the hash of a key's name for each cell that the feed reports.
  */
 import type { Access } from './access.js';
@@ -96,10 +99,11 @@ export class KeyWatches {
     replica.onKeyCreated = isWatching ? this.#noteCreation : undefined;
   }
 
-  readonly #noteChange = (cell: number): void => this.#note(this.#access.replica.keyCellOf(cell), 'change');
-  readonly #noteCreation = (cell: number): void => this.#note(cell, 'creation');
+  readonly #noteChange = (cell: number): void => this.#markWatchers(this.#access.replica.keyCellOf(cell), 'change');
+  readonly #noteCreation = (cell: number): void => this.#markWatchers(cell, 'creation');
 
-  #note(keyCell: number, event: 'change' | 'creation'): void {
+  /** Marks the watchers of a key as changed. @param keyCell the top-level cell of the key */
+  #markWatchers(keyCell: number, event: 'change' | 'creation'): void {
     const { cells, changes, beforeImages } = this.#access.replica;
     const watchers = this.#watchers.get(cells.hashOf(keyCell) & SMALL_INTEGER_MASK);
     if (watchers === undefined) return;
@@ -115,12 +119,14 @@ export class KeyWatches {
     }
   }
 
+  /** Sets `isWritten`, and arranges for a rollback of the current transaction to reset it. */
   #markWritten(watcher: Watcher): void {
     const { guard, replica } = this.#access;
     watcher.isWritten = true;
     if (!guard.isInTransaction) return;
     replica.onRollback.push(() => {
       watcher.isWritten = false;
+      // The feed has already reported this cell. Seal it, so that the next write is reported too.
       replica.changes.seal();
     });
   }

@@ -1,14 +1,21 @@
 /**
- * Completes the move (rename) of a key. The *source* was copied to the *target* in steps, while clients kept writing to
- * both. Simply deleting the source would lose its *later writes*, which the copy lacks. Keeping each changed cell would
- * leave its copied value under both names. So the functions here apply the later writes to the target.
+ * Completes the move (rename) of a key from a *source* to a *target*. A move takes many steps, during which clients can
+ * write to both keys:
+ *
+ *   1. A snapshot is taken (`Move.copied`). Writes to the source after this moment are its *later writes*.
+ *   2. The source is copied from the snapshot to the target, until the copy is complete (`Move.written`).
+ *   3. The source is deleted. That would lose the later writes, so the deletion first applies them to the target: with
+ *      `updateCopy` for each changed field or member, or with `addToCopy` for a log or window. A change that cannot be
+ *      applied stays in the source.
  *
  * Example: the field `calls` is 100 when it is copied. Writers then add 1 under the old name, and 5 under the new one.
  * The target must get 106, and the source must lose the field.
  *
- * Invariant: a client's write to the target is never overwritten. The change of the source is either added to it, or
- * stays in the source. There is one exception, which `updateCopy` cannot tell from the copy itself: a write that
- * arrives before the copy is complete, and leaves a field or member with exactly its copied value.
+ * The writes here use `withReplicationMemoryLimit`: like replicated writes, they are still accepted when memory is too
+ * short for new writes of clients.
+ *
+ * Invariant: a client's write to the target is never overwritten. The one exception is a write during phase 2 that
+ * leaves a field or member with exactly its copied value, because `updateCopy` cannot tell it from the copy.
  */
 import { MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import { finish, ITEMS_PER_STEP, listAll, type Steps } from '../base/steps.js';
@@ -62,26 +69,30 @@ export function updateCopy(access: Access, cell: number, move: Move): boolean {
   const { cells, slots } = access.replica;
   const { from, to, snapshot } = move;
   const keyCell = cells.parent(cell);
-  if (cells.isChild(keyCell) || !cells.hasFlag(cell, LIVE)) return false;
+  // The element of a set inside a map has a field as its parent, not the key.
+  const isNested = cells.isChild(keyCell);
+  if (isNested || !cells.hasFlag(cell, LIVE)) return false;
   const type = access.replica.type(keyCell).name;
   const hasOneType = [snapshot.typeOf(from), access.typeOf(from), access.typeOf(to)].every((each) => each === type);
   if (!hasOneType || (type !== 'map' && type !== 'sorted')) return false;
   const name = cells.name(cell);
   const open = (where: Access, key: string): Element => elementOf(where, type, key, name, cells.tag(cell));
-  const [copied, source, target] = [open(snapshot, from), open(access, from), open(access, to)];
-  if (copied.cell === NO_CELL || source.cell !== cell) return false;
+  // Three versions of the element: as it was copied, as the source has it now, and as the target has it now.
+  const [original, source, target] = [open(snapshot, from), open(access, from), open(access, to)];
+  // Give up if the element was created after the snapshot, or if a field of another type hides `cell`.
+  if (original.cell === NO_CELL || source.cell !== cell) return false;
   const isTargetUnchanged =
     target.cell !== NO_CELL &&
     !hasDotsBeyond(slots, cells.head(target.cell), move.written) &&
-    sameValue(toStorable(target.value), toStorable(copied.value));
+    sameValue(toStorable(target.value), toStorable(original.value));
   if (isTargetUnchanged) {
     access.guard.withReplicationMemoryLimit(() => target.assign(source.value));
     return true;
   }
   // Both sides have changed. They can be combined only if the source was merely incremented: add its increase.
   const areNumbers = source.isNumber && (target.isNumber || target.value === undefined);
-  if (!areNumbers || wasReplaced(access, cell, snapshot, copied.cell)) return false;
-  access.guard.withReplicationMemoryLimit(() => target.increment(difference(source.value, copied.value)));
+  if (!areNumbers || wasReplaced(access, cell, snapshot, original.cell)) return false;
+  access.guard.withReplicationMemoryLimit(() => target.increment(difference(source.value, original.value)));
   return true;
 }
 
@@ -99,6 +110,7 @@ interface Element {
 /** Wraps a field or member in the common interface. @param tag the expected type of the element's cell */
 function elementOf(access: Access, type: TypeName, key: string, name: string, tag: number): Element {
   const parent = access.readableCell(dataTypeOf(type).crdt.tag, key);
+  // Regions can create a field with different types concurrently. Readers see the first of these cells.
   const [shown = NO_CELL] = access.liveFields(parent, name);
   const cell = shown !== NO_CELL && access.replica.cells.tag(shown) === tag ? shown : NO_CELL;
   if (type === 'sorted') {
@@ -119,14 +131,19 @@ function elementOf(access: Access, type: TypeName, key: string, name: string, ta
 }
 
 /** Whether a write has set or reset a field or member since the snapshot, and so removed its copied value. */
-function wasReplaced({ replica: now }: Access, cell: number, { replica: before }: Access, copiedCell: number): boolean {
+function wasReplaced(
+  { replica: now }: Access,
+  cell: number,
+  { replica: before }: Access,
+  originalCell: number,
+): boolean {
   const differs = (read: (slots: Slots, head: number) => number | undefined): boolean =>
-    read(now.slots, now.cells.head(cell)) !== read(before.slots, before.cells.head(copiedCell));
+    read(now.slots, now.cells.head(cell)) !== read(before.slots, before.cells.head(originalCell));
   // Setting a register gives it a new timestamp; incrementing it does not.
   if (now.type(cell).name === 'register') return differs((slots, head) => headerOf(slots, shownSlot(slots, head)).time);
   // In a counter or score, each actor can have a second slot, BASE, with the dot up to which its sum was reset. So the
   // value was replaced if that dot has changed for any actor, or if the actor's own slot is gone.
-  return actorsInOrder(before.slots, before.cells.head(copiedCell)).some((actor) =>
+  return actorsInOrder(before.slots, before.cells.head(originalCell)).some((actor) =>
     differs((slots, head) => {
       if (slots.find(head, actor) === NO_SLOT) return undefined;
       const base = slots.find(head, baseKindOf(actor));
@@ -164,9 +181,9 @@ export function* addToCopy(access: Access, move: Move): Steps<boolean> {
   const isAdded = yield* ADDITIONS[type]?.(access, move) ?? [];
   if (!isAdded) return false;
   // Transfer the expiry only if it has changed at the source, and not at the target.
-  const [copiedTime, time] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
-  if (time !== copiedTime && expiryTime(access, type, to) === copiedTime)
-    setExpiry(access, to, dataTypeOf(type).crdt.tag, time);
+  const [originalExpiry, sourceExpiry] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
+  if (sourceExpiry !== originalExpiry && expiryTime(access, type, to) === originalExpiry)
+    setExpiry(access, to, dataTypeOf(type).crdt.tag, sourceExpiry);
   return true;
 }
 
@@ -177,14 +194,17 @@ export function* addToCopy(access: Access, move: Move): Steps<boolean> {
 function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boolean> {
   const [source, target] = [new Log(access, from, {}), new Log(access, to, {})];
   const areLogs = (): boolean => access.typeOf(from) === 'log' && access.typeOf(to) === 'log';
+  // A log cursor encodes the writes that a reader has seen. This one selects the entries that the snapshot lacks.
   let cursor = writeCursor({ covered: copied, foreign: [] }, from, access.replica.actors);
   for (let previousCount = Number.POSITIVE_INFINITY; areLogs();) {
-    const page = finish(source.sinceInSteps(cursor, Infinity));
+    const maxBytes = Infinity;
+    const page = finish(source.sinceInSteps(cursor, maxBytes));
     const entries = listAll(page.entries);
     // The last round runs without a pause, so that no new entry can arrive. A round is the last if it is short, or if
     // the rounds have stopped shrinking because clients append too fast.
     const isLast = entries.length <= MAX_TRANSACTION_WRITES || entries.length >= previousCount;
     for (const [i, { at, value }] of entries.entries()) {
+      // The value is converted as in an export followed by an import. The entry keeps its time, `at`.
       access.guard.withReplicationMemoryLimit(() => target.append(fromJson(toLazyJson(value)), { at }));
       if (isLast || i % ITEMS_PER_STEP !== 0) continue;
       yield;
@@ -198,14 +218,16 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
 
 /** Adds to each time bucket of the target window the amount by which the source's bucket has changed since the copy. */
 function* addLaterSums(access: Access, { from, to, snapshot }: Move): Steps<boolean> {
-  const copied = yield* bucketsOf(snapshot, from);
+  const originalSums = yield* bucketsOf(snapshot, from);
   if (access.typeOf(from) !== 'window' || access.typeOf(to) !== 'window') return false;
-  const value: [start: number, n: number][] = [];
+  const increases: [start: number, n: number][] = [];
+  // `finish` runs the steps without a pause, so the source cannot change again before it is deleted.
   for (const [start, n] of finish(bucketsOf(access, from)))
-    if (n !== copied.get(start)) value.push([start, n - (copied.get(start) ?? 0)]);
+    if (n !== originalSums.get(start)) increases.push([start, n - (originalSums.get(start) ?? 0)]);
+  // Reuse the import code for windows, which adds each amount to the bucket with that start time.
   const target = dataTypeOf('window').open(access, to, {}) as Window;
   access.guard.withReplicationMemoryLimit(() =>
-    windowFormat.write?.(target, { key: to, type: 'window', value }, access),
+    windowFormat.write?.(target, { key: to, type: 'window', value: increases }, access),
   );
   return true;
 }

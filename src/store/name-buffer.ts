@@ -1,6 +1,7 @@
 /**
  * The encoded name of a cell that is about to be looked up or created, and its hash. One buffer serves all look-ups, so
- * none of them allocates memory.
+ * none of them allocates memory. Each `encode…` method overwrites the buffer and `hash`, and returns the length that
+ * the caller passes to `Cells.find` or `Cells.create`.
  *
  * The name of a child cell, such as a set element, follows the number of its parent cell. Example: the element `ab` of
  * the set in cell 7 is encoded in two words: 07 00 00 00, 61 62 00 00. Its length is 6 bytes.
@@ -39,12 +40,12 @@ export class NameBuffer {
     if (characterCount > MAX_ELEMENT_BYTES) return NO_NAME;
     const words = this.words;
     let length = characterCount;
-    let to = 0;
+    let wordIndex = 0;
     let hash = 0;
     if (parent === 0) hash = beginHash(length, 0);
     else {
       length += PARENT_BYTES;
-      words[to++] = parent;
+      words[wordIndex++] = parent;
       hash = hashWord(beginHash(length, parent), parent);
     }
     // The loops assume ASCII, and pack four characters into each word. `bits` is the OR of all characters, and shows
@@ -58,7 +59,7 @@ export class NameBuffer {
       const d = charCodeAt.call(name, i + 3);
       bits |= a | b | c | d;
       const word = a | (b << 8) | (c << 16) | (d << 24);
-      words[to++] = word;
+      words[wordIndex++] = word;
       hash = hashWord(hash, word);
     }
     if (i < characterCount) {
@@ -68,7 +69,7 @@ export class NameBuffer {
         bits |= code;
         word |= code << shift;
       }
-      words[to] = word;
+      words[wordIndex] = word;
       hash = hashWord(hash, word);
     }
     // Not ASCII: the name must be encoded as UTF-8.
@@ -77,7 +78,10 @@ export class NameBuffer {
     return length;
   }
 
-  /** Encodes the name of a child that is already packed into words (child-name.ts). Returns `length`. */
+  /**
+   * Encodes the name of a child that is already packed into words. Returns `length`.
+   * @param length the length in bytes, including PARENT_BYTES
+   */
   encodeWords(nameWords: readonly number[], length: number, parent: number): number {
     const words = this.words;
     words[0] = parent;
@@ -102,14 +106,14 @@ export class NameBuffer {
     const length = end - start + (parent === 0 ? 0 : PARENT_BYTES);
     assert(length <= this.bytes.length, 'a key is checked before it is looked up');
     let hash = beginHash(length, parent);
-    let to = 0;
+    let wordIndex = 0;
     if (parent !== 0) {
-      words[to++] = parent;
+      words[wordIndex++] = parent;
       hash = hashWord(hash, parent);
     }
     for (let i = start; i < end; i += 4) {
       const word = wordAt(message, i, end);
-      words[to++] = word;
+      words[wordIndex++] = word;
       hash = hashWord(hash, word);
     }
     this.hash = finishHash(hash);

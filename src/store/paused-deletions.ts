@@ -12,6 +12,7 @@ import type { Steps } from '../base/steps.js';
 
 interface Deletion {
   readonly key: string;
+  /** The generator that deletes the key. Each call of `next` removes a batch of its elements. */
   readonly steps: Steps<void>;
   /** The number of callers that are driving `steps`. If all of them abandon it, the deletion is cancelled. */
   callers: number;
@@ -22,18 +23,21 @@ interface Deletion {
 export class PausedDeletions {
   readonly #deletions = new Set<Deletion>();
 
-  /** Runs the steps that delete a key. They must never wait for other work (`yield LATER`), only pause. */
+  /**
+   * Wraps the steps that delete a key, so that `complete` can find them. Each step must make progress by itself: the
+   * steps may pause with a plain `yield`, but must never wait for other work.
+   */
   run(key: string, steps: Steps<void>): Steps<void> {
-    return this.#continue({ key, steps, callers: 0 });
+    return this.#drive({ key, steps, callers: 0 });
   }
 
   /** Completes the deletions of these keys, including those that begin meanwhile. Errors: those of a deletion. */
   *complete(keys: readonly string[]): Steps<void> {
-    for (const deletion of this.#deletions) if (keys.includes(deletion.key)) yield* this.#continue(deletion);
+    for (const deletion of this.#deletions) if (keys.includes(deletion.key)) yield* this.#drive(deletion);
   }
 
   /** Drives a deletion to its end. Several callers can do so at once: each advances the same generator. */
-  *#continue(deletion: Deletion): Steps<void> {
+  *#drive(deletion: Deletion): Steps<void> {
     this.#deletions.add(deletion);
     deletion.callers++;
     try {
@@ -43,6 +47,7 @@ export class PausedDeletions {
     } finally {
       if (--deletion.callers === 0) {
         this.#deletions.delete(deletion);
+        // Cancel the generator if the last caller has abandoned it. This has no effect on a finished generator.
         deletion.steps.return();
       }
     }

@@ -5,19 +5,30 @@
  * register-fields.ts, with the same result; a test compares both.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
- * A plain field has one slot, which lies in the cell's own record (the *home slot*, crdt/slot-layout.ts). The value of
- * that slot is a reference to a block in the arena of encoded values (crdt/byte-arena.ts):
+ * Each cell has a fixed-size *record* in a *segment*, a typed array with many records. A plain field has one slot,
+ * which lies in that record (the *home slot*, crdt/slot-layout.ts). A *word* has 4 bytes. With `at = recordAt(cell)`:
+ *
+ *   words[at + META]                            the cell's flags
+ *   words[at + HEAD]                            the number of its first slot; HOME + cell is the home slot
+ *   words[at + HOME_WORD + DOT, ACTOR or NEXT]  the home slot's dot, its actor, and the number of the next slot
+ *   values[(at >>> 1) + HOME_VALUE]             the home slot's value; `values` views the segment as Float64
+ *
+ * The slot's value is a reference to a block in the arena of encoded values (crdt/byte-arena.ts):
  *
  *   reference   length of the write in bytes · 2^32 + address of the block
+ *   address     selects a segment of the arena; `address & OFFSET_MASK` is the block's first word in it
  *   block       header | timestamp (a varint of 5 to 8 bytes) | encoded value
  *
- * A *word* has 4 bytes. After the header, the timestamp fills word 0 and ends in word 1, where the value may begin.
+ * After the header, the timestamp fills word 0 and ends in word 1, where the value may begin.
  *
  * Example: a document has { state: 'queued', at: 5 }, and is set to { state: 'up', at: 5 }. `#locate` finds the blocks
  * of both fields, `#encode` writes both values after the new timestamp, `#markUnchanged` finds that `at` is the same,
- * and `#write` copies the words of `state` over the old ones.
+ * and `#overwriteChanged` copies the words of `state` over the old ones.
  *
- * Invariant: nothing changes before `#write` or `#writeNew`, which cannot fail.
+ * The fast path keeps no copies for a rollback or a snapshot. So it requires `admitsAtOnce`, which confirms that no
+ * transaction or snapshot is open, that the store accepts writes, and that the memory limit allows all fields.
+ *
+ * Invariant: nothing changes before `#overwriteChanged` or `#createFields`, which cannot fail.
  * Cost: about 0.2 microseconds per field, without cache misses.
  */
 import { NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
@@ -50,6 +61,8 @@ const WRITE_WORDS = (TIME_BYTES + MAX_BYTES) / 4;
 /** In NEW_LENGTHS: the field already has the value, and is not written. */
 const UNCHANGED = 0;
 const ALL_BITS = -1;
+/** The bits of the ACTOR word that hold the actor. */
+const ACTOR_MASK = 0xffff;
 
 // Scratch arrays that pass data between the phases of one call, indexed by field. All stores share them, because V8
 // accesses a module-level constant fastest.
@@ -94,6 +107,7 @@ export class PlainFields {
     const count = names.length;
     const replica = this.#replica;
     const { cells } = replica;
+    // `cells.room` is the number of cells that can still be created. OTHER_CELLS includes the map and its expiry.
     if (count > MAX_FIELDS || cells.room < count + OTHER_CELLS || !this.#guard.admitsAtOnce(count)) return false;
     for (let i = 0; i < count; i++) if (!this.#nameAt(i, names[i] as string).isValid) return false;
     TIME.restart();
@@ -101,7 +115,8 @@ export class PlainFields {
     if (!this.#encode(values, TIME.length)) return false;
     replica.slots.compact();
     const mapCell = cells.create(MAP, cells.encode(key, NO_PARENT), NO_PARENT, NO_FLAGS);
-    this.#writeNew(mapCell, count);
+    this.#createFields(mapCell, count);
+    // List the fields as the map's children, then update the map's LIVE flag and the key counts.
     replica.containers.fill(mapCell, CELLS, count);
     replica.reindex(mapCell);
     return true;
@@ -116,23 +131,25 @@ export class PlainFields {
   overwrite(mapCell: number, names: readonly string[], values: readonly unknown[]): boolean {
     const count = names.length;
     const { cells, overlay } = this.#replica;
+    // An `overlay` holds received writes that are not merged yet, so the records could be out of date.
     if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
     // Compaction moves blocks, so it must run before `#locate` notes their addresses.
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
-    // `hasOnlyNextChildren` reads only the map's own record. For most documents it avoids the cache miss of `live`.
+    // Usually the map's fields are exactly the `count` cells after it, which its own record shows. Only otherwise look
+    // up its number of live fields, because that costs a cache miss.
     const hasOtherFields =
       !cells.hasOnlyNextChildren(mapCell, count) && this.#replica.containers.live(mapCell) !== count;
     if (hasOtherFields) return false;
     this.#prefetch(count);
     TIME.restart();
     TIME.uint(this.#replica.clock.next());
-    // `#markUnchanged` assumes that the timestamp ends in word 1. That holds unless the clock shows a time before the
-    // first minutes of 2020 were over.
+    // `#markUnchanged` assumes that the timestamp ends in word 1. Timestamps count from the start of 2020, so only a
+    // clock that is years behind produces one that fits into word 0.
     if (TIME.length <= 4) return false;
     if (!this.#encode(values, TIME.length)) return false;
     if (!this.#markUnchanged(count, TIME.length)) return false;
-    this.#write(count);
+    this.#overwriteChanged(count);
     return true;
   }
 
@@ -148,21 +165,20 @@ export class PlainFields {
     const { cells, self } = this.#replica;
     let cell = mapCell;
     for (let i = 0; i < texts.length; i++) {
-      // Fields that were created together usually have consecutive cell numbers.
+      // Try `cell + 1` first, because fields that were created together usually have consecutive cell numbers.
       cell = cells.findChild(cell + 1, REGISTER, this.#nameAt(i, texts[i] as string), mapCell);
       if (cell === NO_CELL) return false;
-      const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+      const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
       const at = recordAt(cell);
-      // The field is live and has one type. Its state begins with the slot in its record, has no second slot, and this
-      // node wrote it.
+      // The field exists (LIVE), and no cell of another type has the same name (CONTESTED). Its only slot is the home
+      // slot, and this node wrote it.
       const isPlain =
-        ((record[at + META] as number) & (LIVE | CONTESTED)) === LIVE &&
-        record[at + HEAD] === HOME + cell &&
-        record[at + HOME_WORD + NEXT] === NO_SLOT &&
-        ((record[at + HOME_WORD + ACTOR] as number) & 0xffff) === self;
-      const reference = (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[
-        (at >>> 1) + HOME_VALUE
-      ] as number;
+        ((words[at + META] as number) & (LIVE | CONTESTED)) === LIVE &&
+        words[at + HEAD] === HOME + cell &&
+        words[at + HOME_WORD + NEXT] === NO_SLOT &&
+        ((words[at + HOME_WORD + ACTOR] as number) & ACTOR_MASK) === self;
+      const values = cells.records.values[cell >>> RECORDS_BITS] as Float64Array;
+      const reference = values[(at >>> 1) + HOME_VALUE] as number;
       // A number below 2^32 has no length, so it is no reference to a block.
       if (!isPlain || reference < TWO_32) return false;
       CELLS[i] = cell;
@@ -203,21 +219,22 @@ export class PlainFields {
 
   /**
    * Sets the new length to UNCHANGED for each field that has its value already. Returns false if the values cannot be
-   * compared, because a present write does not begin with a timestamp of the same length as the new one.
+   * compared, because a stored write does not begin with a timestamp of the same length as the new one. This also
+   * rejects a write with an expiry or increments, which begins with a one-byte code instead.
    */
   #markUnchanged(count: number, timeBytes: number): boolean {
     const { arena } = this.#replica.slots;
     // The bits of word 1 that belong to the timestamp.
-    const timeBits = lowBytes(timeBytes);
+    const timeBits = lastWordMask(timeBytes);
     for (let i = 0; i < count; i++) {
       const address = ADDRESSES[i] as number;
       const stored = arena.segmentOf(address).words;
       const at = (address & OFFSET_MASK) + HEADER_WORDS;
       const start = i * WRITE_WORDS;
       // Two varints have the same length if their continuation bits are equal.
-      const inWord0 = (stored[at] as number) ^ (WORDS[start] as number);
-      const inWord1 = (stored[at + 1] as number) ^ (WORDS[start + 1] as number);
-      if (((inWord0 | (inWord1 & timeBits)) & CONTINUATION_BITS) !== 0) return false;
+      const diffInWord0 = (stored[at] as number) ^ (WORDS[start] as number);
+      const diffInWord1 = (stored[at + 1] as number) ^ (WORDS[start + 1] as number);
+      if (((diffInWord0 | (diffInWord1 & timeBits)) & CONTINUATION_BITS) !== 0) return false;
       const length = NEW_LENGTHS[i] as number;
       if (length === OLD_LENGTHS[i] && hasSameValue(stored, at, start, length, timeBits)) NEW_LENGTHS[i] = UNCHANGED;
     }
@@ -225,7 +242,7 @@ export class PlainFields {
   }
 
   /** Writes each changed field under a new dot. */
-  #write(count: number): void {
+  #overwriteChanged(count: number): void {
     const { cells, slots } = this.#replica;
     const { arena } = slots;
     for (let i = 0; i < count; i++) {
@@ -234,35 +251,36 @@ export class PlainFields {
       const cell = CELLS[i] as number;
       const address = ADDRESSES[i] as number;
       const values = cells.records.values[cell >>> RECORDS_BITS] as Float64Array;
-      const at = recordAt(cell);
+      const referenceAt = (recordAt(cell) >>> 1) + HOME_VALUE;
       const start = i * WRITE_WORDS;
-      const size = (length + 3) >>> 2;
-      const { words: block, sizeClass } = arena.segmentOf(address);
-      // The block is reused if the write fills it or leaves one word free, so a field that alternates between two sizes
-      // does not move.
-      const spare = sizeClass.size - HEADER_WORDS - size;
-      if (spare === 0 || spare === 1) {
+      const wordCount = (length + 3) >>> 2;
+      // All blocks in a segment of the arena have `sizeClass.size` words.
+      const { words: arenaWords, sizeClass } = arena.segmentOf(address);
+      // Reuse the block if the write fills it or leaves one word free, so that a field that alternates between two
+      // sizes does not move.
+      const spareWords = sizeClass.size - HEADER_WORDS - wordCount;
+      if (spareWords === 0 || spareWords === 1) {
         const to = (address & OFFSET_MASK) + HEADER_WORDS;
-        for (let word = 0; word < size; word++) block[to + word] = WORDS[start + word] as number;
-        values[(at >>> 1) + HOME_VALUE] = length * TWO_32 + (address >>> 0);
+        for (let word = 0; word < wordCount; word++) arenaWords[to + word] = WORDS[start + word] as number;
+        values[referenceAt] = length * TWO_32 + (address >>> 0);
       } else {
-        const old = values[(at >>> 1) + HOME_VALUE] as number;
-        values[(at >>> 1) + HOME_VALUE] = arena.replace(old, BYTES, start * 4, length, cell);
+        const oldReference = values[referenceAt] as number;
+        values[referenceAt] = arena.replace(oldReference, BYTES, start * 4, length, cell);
       }
       this.#commit(cell);
     }
   }
 
   /** Creates the cell of each field, with the write in its home slot. */
-  #writeNew(mapCell: number, count: number): void {
+  #createFields(mapCell: number, count: number): void {
     const { cells, slots } = this.#replica;
     for (let i = 0; i < count; i++) {
       const cell = cells.create(REGISTER, cells.encodeChild(this.#names[i] as ChildName, mapCell), mapCell, LIVE);
       const reference = slots.arena.storeWords(WORDS, i * WRITE_WORDS, NEW_LENGTHS[i] as number, cell);
-      const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+      const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
       const at = recordAt(cell);
-      record[at + HEAD] = HOME + cell;
-      record[at + HOME_WORD + NEXT] = NO_SLOT;
+      words[at + HEAD] = HOME + cell;
+      words[at + HOME_WORD + NEXT] = NO_SLOT;
       (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
       CELLS[i] = cell;
       this.#commit(cell);
@@ -277,11 +295,11 @@ export class PlainFields {
     this.#guard.checkMemory();
     const dot = (vv.dots[self] as number) + 1;
     vv.dots[self] = dot;
-    const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+    const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
     const at = recordAt(cell);
     // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
-    record[at + HOME_WORD + DOT] = dot | 0;
-    record[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
+    words[at + HOME_WORD + DOT] = dot | 0;
+    words[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
     changes.touch(cell);
   }
 }
@@ -311,7 +329,7 @@ function copyValue(bytes: Uint8Array, length: number, at: number): number {
  */
 function hasSameValue(stored: Int32Array, at: number, start: number, length: number, timeBits: number): boolean {
   // The last word can have unused bytes.
-  let mask = lowBytes(length);
+  let mask = lastWordMask(length);
   for (let word = (length - 1) >>> 2; word >= 1; word--) {
     if (word === 1) mask &= ~timeBits;
     if ((((stored[at + word] as number) ^ (WORDS[start + word] as number)) & mask) !== 0) return false;
@@ -321,7 +339,7 @@ function hasSameValue(stored: Int32Array, at: number, start: number, length: num
 }
 
 /** A mask for the used bytes in the last word of `length` bytes: 0xffff for 6, and all bits for 8. */
-function lowBytes(length: number): number {
+function lastWordMask(length: number): number {
   const unusedBytes = (4 - (length & 3)) & 3;
   return (ALL_BITS >>> (unusedBytes * 8)) | 0;
 }

@@ -3,7 +3,8 @@
  * (crdt/presence.ts), but still take memory. One node is responsible for each ended incarnation
  * (`ClusterView.isSelfOrHeirOf`). Choosing one node only saves work: duplicate removals would be harmless.
  *
- * In this file, a *member* is a member of a presence key, such as a user, and not a node of the cluster.
+ * In this file, a *member* is a member of a presence key, such as a user, and not a node of the cluster. Each member
+ * is a cell. An *entry* is a slot of that cell, in which one actor has recorded the member as present.
  *
  * Example: a node crashes while 500 members are online there. They become invisible when it counts as down. Once its
  * incarnation has ended, one other node removes their entries everywhere.
@@ -46,8 +47,9 @@ export class PresenceCleanup {
 
   /** Starts a round if one is due, and runs a part of it. @param now milliseconds of a monotonic clock */
   run(now: number): void {
-    // `presenceSeenAt` has an entry for each presence key.
+    // `presenceSeenAt` is used only for its keys: the cells of all presence keys.
     const { presenceSeenAt, overlay } = this.#replica;
+    // Do nothing while received writes are still being merged (`overlay`), or the store refuses writes (`isFenced`).
     if (presenceSeenAt.size === 0 || overlay !== undefined || this.#writer.isFenced) return;
     if (this.#due.size === 0) {
       if (now - this.#checkedAt < CHECK_MS) return;
@@ -57,7 +59,7 @@ export class PresenceCleanup {
     if (this.#due.size > 0) this.#continueRound();
   }
 
-  /** Fills `#due` with the actors that have newly ended writes, and for which this node is responsible. */
+  /** Fills `#due` with the actors that this node must clean up: their ended dots go beyond `#cleanedUpTo`. */
   #startRound(): void {
     const { actors, presenceSeenAt, cluster } = this.#replica;
     for (let actor = 0; actor < actors.size; actor++) {

@@ -53,9 +53,10 @@ export class RegisterFields {
   }
 
   /**
-   * Prepares the fields for `write`, which must follow at once. Returns false if they must be set in another way,
-   * because some are not registers, or there may be too little room. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT,
-   * KEY_TOO_LONG, OUT_OF_MEMORY; the fence's error if the store refuses writes.
+   * Prepares the fields for `write`, which must follow at once. Returns false if the caller must set them another way:
+   * a field is not a register, the limit of cells is near, or received writes are not merged yet (`overlay`).
+   * Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, KEY_TOO_LONG, OUT_OF_MEMORY. Also throws if the store refuses all
+   * writes, for example because the node is stopping.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
    * @param given the value of each field, at the index of its name
    */
@@ -95,12 +96,13 @@ export class RegisterFields {
     let previousCell = mapCell;
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string;
-      // Fields that were created together usually have consecutive cell numbers.
+      // Try `previousCell + 1` first, because fields that were created together usually have consecutive cell numbers.
       const cell =
         mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, childName(name), mapCell);
       if (cell === NO_CELL) checkField(name);
       else previousCell = cell;
-      // `findChild` sets `rival` if it meets a cell of another type with this name.
+      // `findChild` sets `rival` if it meets a cell of another type with this name. The flag CONTESTED means that
+      // regions have created the field with different types.
       const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));
       if (hasOtherType) return false;
       const field = (this.#fields[i] ??= { name, cell, start: 0, end: 0 });
@@ -119,6 +121,7 @@ export class RegisterFields {
   write(mapCell: number): void {
     const replica = this.#replica;
     const { buffer } = this.#encoded;
+    // Reclaim the memory of released values now. Compaction moves values, so it must not run during a change.
     replica.slots.compact();
     for (let i = 0; i < this.#count; i++) {
       const field = this.#fields[i] as PreparedField;
@@ -134,7 +137,7 @@ export class RegisterFields {
     const replica = this.#replica;
     const { cells, self, slots } = replica;
     const { buffer } = this.#encoded;
-    const created = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encode(name, mapCell), mapCell) : cell;
-    this.#writer.mutate(created, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, start, end));
+    const fieldCell = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encode(name, mapCell), mapCell) : cell;
+    this.#writer.mutate(fieldCell, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, start, end));
   }
 }

@@ -1,17 +1,26 @@
 /**
- * Joins two states of a cell that should be equal, but differ because one is damaged. The rules are those of repair.ts:
+ * Joins two states of a cell that should be equal, but differ because one is damaged. The caller, repair.ts, deletes
+ * slots with invalid dots (rule 1), and chooses between rule 2 (`replace`) and rules 3 and 4 (`join`):
  *
  *   rule 2   a state that has lost operations is replaced by the other state
  *   rule 3   otherwise the later dot of each actor wins; at equal dots, a live entry wins over a removed one
  *   rule 4   at equal dots with different contents, guess: the author's version wins, or else the larger one
  *
  * The merge of each type does most of the work. But where two slots have the same dot, a merge assumes that they have
- * the same content, or that an empty one was removed. So the losing slots are taken out of their states first.
+ * the same content, or that an empty slot was removed. So the losing slots are taken out of their states first.
  *
  * Example: both replicas have a slot with the dot us:4, but only the other one has its value. A merge would treat the
  * value as removed. Rule 3 takes the local slot out, and the merge then copies the other one.
  *
- * A state is a chain of slots, identified by its first slot, the head (crdt/slots.ts).
+ * A state is a linked list (*chain*) of slots, identified by its first slot, the *head*. `slots.actor` returns the
+ * *kind* of a slot:
+ *
+ *   an actor's number   the actor's ordinary slot, with its last dot and a value
+ *   BASE + actor        a second slot of the actor. In a sorted set, it refers to a pair of numbers in `slots.pairs`
+ *   CELL                refers to one object with the data of the whole cell, such as the entries of a log
+ *
+ * In a *causal* type, such as a set or register, the slot of a removed entry has the value REMOVED. Contents are
+ * compared by their *canonical* bytes, an encoding that is the same at all replicas.
  */
 import { Writer } from '../base/bytes.js';
 import { compareBytes } from '../base/byte-array.js';
@@ -61,8 +70,6 @@ export class StateJoin {
   /** Rules 3 and 4: combines both states. The method depends on where the type keeps its content. */
   join(head: number, otherHead: number): number {
     const { content } = this.#type;
-    // A CELL slot belongs to no actor. It refers to one object with the data of the whole cell, such as a log's
-    // entries.
     const haveObjects = this.#slots.find(head, CELL) !== NO_SLOT && this.#otherSlots.find(otherHead, CELL) !== NO_SLOT;
     if (content === 'object per cell' && haveObjects) return this.#joinObjects(head, otherHead);
     // With 'pair per BASE', an actor can have a second slot (BASE), and its two slots must win or lose together.
@@ -129,11 +136,12 @@ export class StateJoin {
     for (const actor of actorsInOrder(slots, head)) {
       const otherSlot = otherSlots.find(theirs, actor);
       if (otherSlot === NO_SLOT || otherSlots.dot(otherSlot) !== slots.dot(slots.find(mine, actor))) continue;
-      const myPart = contributionOf(this.#type, slots, mine, actor);
-      const theirPart = contributionOf(this.#type, otherSlots, theirs, actor);
-      const order = myPart.length - theirPart.length || this.#preference(actor, () => compareBytes(myPart, theirPart));
-      if (order >= 0) theirs = withoutActor(otherSlots, theirs, actor);
-      else mine = withoutActor(slots, mine, actor);
+      const myPart = canonicalOfActor(this.#type, slots, mine, actor);
+      const theirPart = canonicalOfActor(this.#type, otherSlots, theirs, actor);
+      let order = myPart.length - theirPart.length;
+      if (order === 0) order = this.#guessWinner(actor, () => compareBytes(myPart, theirPart));
+      if (order >= 0) theirs = removeActor(otherSlots, theirs, actor);
+      else mine = removeActor(slots, mine, actor);
     }
     return [mine, theirs];
   }
@@ -151,25 +159,27 @@ export class StateJoin {
       storage === undefined
         ? Math.abs(mine) - Math.abs(theirs) || mine - theirs
         : compareBytes(
-            contentOf(type, storage, this.#slots, slot),
-            contentOf(type, storage, this.#otherSlots, otherSlot),
+            canonicalOfSlot(type, storage, this.#slots, slot),
+            canonicalOfSlot(type, storage, this.#otherSlots, otherSlot),
           );
-    return order === 0 || this.#preference(actorOfKind(this.#slots.actor(slot)), () => order) >= 0;
+    if (order === 0) return true;
+    const author = actorOfKind(this.#slots.actor(slot));
+    return this.#guessWinner(author, () => order) >= 0;
   }
 
   /**
    * Rule 4: chooses between two versions of content that `actor` wrote. The replica that writes as `actor` wins. If
    * neither does, `compare` decides. Returns a negative number if the other replica wins.
    */
-  #preference(actor: number, compare: () => number): number {
+  #guessWinner(actor: number, compare: () => number): number {
     const { mayGuess, peer } = this.#options;
     if (!mayGuess || actor === this.#self) return KEEP_LOCAL;
     return actor === peer ? TAKE_OTHER : compare();
   }
 }
 
-/** The canonical bytes of one actor's contribution. */
-function contributionOf(type: Crdt, slots: Slots, head: number, actor: number): Uint8Array {
+/** Copies an actor's ordinary slot and BASE slot into a temporary state, and returns its canonical bytes. */
+function canonicalOfActor(type: Crdt, slots: Slots, head: number, actor: number): Uint8Array {
   const temporary = new Slots(slots.actors);
   let copy = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -185,7 +195,7 @@ function contributionOf(type: Crdt, slots: Slots, head: number, actor: number): 
 }
 
 /** Removes the slot of an actor and its BASE slot from a chain. Returns the new head. */
-function withoutActor(slots: Slots, head: number, actor: number): number {
+function removeActor(slots: Slots, head: number, actor: number): number {
   const result = slots.remove(head, slots.find(head, actor));
   const base = slots.find(result, baseKindOf(actor));
   if (base === NO_SLOT) return result;
@@ -194,7 +204,7 @@ function withoutActor(slots: Slots, head: number, actor: number): number {
 }
 
 /** The canonical bytes of a slot and the content to which it refers. */
-function contentOf(type: Crdt, storage: EntryStorage, slots: Slots, slot: number): Uint8Array {
+function canonicalOfSlot(type: Crdt, storage: EntryStorage, slots: Slots, slot: number): Uint8Array {
   const temporary = new Slots(slots.actors);
   const value = storage.copy(temporary, slots, slots.value(slot));
   return canonical(type, temporary, temporary.push(NO_SLOT, slots.actor(slot), slots.dot(slot), value));

@@ -1,14 +1,18 @@
 /**
  * Repairs a cell whose state differs between two replicas with equal version vectors. An ordinary merge would make the
  * damage worse: it would treat entries that one side has lost as removed. Instead, each state is merged into the other
- * with empty causal contexts, so that nothing counts as removed for being absent. Restored entries keep their dots,
- * because under new dots they would survive legitimate concurrent removals.
+ * as if both version vectors were empty, so that nothing counts as removed for being absent. Restored entries keep
+ * their dots, because under new dots they would survive legitimate concurrent removals.
+ *
+ * A state is a linked list of slots, passed as its storage (`slots`) and its first slot (`head`). Each actor's slot has
+ * the dot (sequence number) of that actor's last operation on the cell. A state *knows* the operations up to these
+ * dots.
  *
  * Rules, in this order:
  *   1. A slot with a dot beyond the version vector is invalid and deleted.
  *   2. If one side knows strictly more operations on the cell, its state replaces the other one. Two exceptions:
  *      - The extra operations are all removals, and the side without them may just have dropped their tombstone
- *        (ghosts.ts). Either side can then be the damaged one, so the rule needs `RepairOptions.mayGuess`.
+ *        (ghosts.ts). Either side can then be the damaged one, so the rule applies only if the caller sets `mayGuess`.
  *      - In a gauge, an operation changes only its own actor's slot, so a lost operation cannot explain a difference
  *        in the other slots. Gauges always use rule 3.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
@@ -16,11 +20,10 @@
  *   4. Equal dots with different contents cannot be decided from two replicas. With `mayGuess`, the replica that made
  *      the write wins; if neither made it, the larger content wins. Without `mayGuess`, each side keeps its version.
  *
- * A state is a chain of slots, one per actor, each with the dot of that actor's last write (crdt/slots.ts).
  * repair-join.ts applies the rules 2 to 4 to the slots.
  *
- * Example of rule 2: one replica knows two operations on a cell, by `us` and `eu`. The other knows only that by `us`,
- * although its version vector contains both. It has lost the other operation, and takes over the state.
+ * Example of rule 2: one replica knows two operations on a cell, by `us` and `eu`. The second knows only the operation
+ * of `us`, although its version vector covers both. So it has lost a write, and adopts the first replica's state.
  *
  * Both sides compute the same result from the same two states. A cell that has changed since the replicas were compared
  * is left to the next comparison.
@@ -36,11 +39,13 @@ import type { Replica } from './replica.js';
 /** Rule 1: deletes slots with dots beyond the version vector. */
 export function dropImpossible(replica: Replica, cell: number): void {
   const { slots, cells, vv } = replica;
+  // Preserve the current state for open snapshots.
   replica.beforeImages.save(cell);
   let head = cells.head(cell);
   let hasRemoved = false;
   for (let slot = head; slot !== NO_SLOT;) {
     const after = slots.next(slot);
+    // `slots.actor` returns the slot's *kind*: an actor number, possibly with a flag that `actorOfKind` strips.
     const actor = actorOfKind(slots.actor(slot));
     // Skip a slot that holds data of the whole cell, because it has no actor.
     if (isActorKind(actor) && slots.dot(slot) > vv.get(actor)) {
@@ -52,8 +57,7 @@ export function dropImpossible(replica: Replica, cell: number): void {
   }
   if (!hasRemoved) return;
   cells.setHead(cell, head);
-  replica.changes.touch(cell);
-  replica.reindex(cell);
+  noteChanged(replica, cell);
 }
 
 /**
@@ -68,35 +72,38 @@ export function repair(
 ): void {
   const { cells, slots } = replica;
   dropImpossible(replica, cell);
+  // Required before any change: lets a new slot use the room in the cell's own record.
   slots.home = homeOf(cell);
   const [type, head] = [replica.type(cell), cells.head(cell)];
-  const [mine, theirs] = [modsOf(slots, head), modsOf(otherSlots, otherHead)];
-  // Rule 2. If the local state knows more, it stays, and the other replica takes it over.
+  const [mine, theirs] = [lastDotsOf(slots, head), lastDotsOf(otherSlots, otherHead)];
+  // Rule 2, from which gauges (`hasIndependentSlots`) are exempt. If the local state knows more, it stays unchanged,
+  // and the other replica adopts it in its own repair.
   const mayReplace = type.hasIndependentSlots !== true;
   const knowsMore = mayReplace && mine.covers(theirs) && !theirs.covers(mine);
   if (!knowsMore) {
     const knowsLess = mayReplace && theirs.covers(mine) && !mine.covers(theirs);
-    const isUndecided =
+    const needsGuess =
       knowsLess && head !== NO_SLOT && mayLackOnlyDroppedRemovals(replica, cell, otherSlots, otherHead);
-    if (isUndecided && !options.mayGuess) return;
+    if (needsGuess && !options.mayGuess) return;
     const join = new StateJoin(replica, type, otherSlots, options);
     cells.setHead(cell, knowsLess ? join.replace(head, otherHead) : join.join(head, otherHead));
   }
-  // The other state may have an expiry, and `reindex` ignores expiries until this flag is set.
+  // The other state may have an expiry, and the indexes ignore expiries until this flag is set.
   slots.mayExpire = true;
-  replica.changes.touch(cell);
-  replica.reindex(cell);
+  noteChanged(replica, cell);
 }
 
 /**
  * The first exception to rule 2: whether each operation that the local state lacks may be a removal whose tombstone was
- * dropped here. `ghostFloor` must cover the operation, and neither state may have content of its actor.
+ * dropped here. That requires two things:
+ * - `ghostFloor`, the version vector that covers all dropped tombstones, covers the operation;
+ * - neither state has content written by the operation's actor.
  */
 function mayLackOnlyDroppedRemovals(replica: Replica, cell: number, otherSlots: Slots, otherHead: number): boolean {
   const { cells, slots, ghostFloor } = replica;
   const [type, head] = [replica.type(cell), cells.head(cell)];
-  const mine = modsOf(slots, head);
-  return modsOf(otherSlots, otherHead).dots.every((dot, actor) => {
+  const mine = lastDotsOf(slots, head);
+  return lastDotsOf(otherSlots, otherHead).dots.every((dot, actor) => {
     if (dot <= mine.get(actor)) return true;
     const hasContent = hasContentOf(type, otherSlots, otherHead, actor) || hasContentOf(type, slots, head, actor);
     return dot <= ghostFloor.get(actor) && !hasContent;
@@ -108,7 +115,7 @@ function mayLackOnlyDroppedRemovals(replica: Replica, cell: number, otherSlots: 
  * removes the writes of all other actors (`forget`), and tests whether more than a tombstone remains.
  */
 function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): boolean {
-  const others = modsOf(slots, head);
+  const others = lastDotsOf(slots, head);
   if (others.get(actor) === 0) return false;
   others.set(actor, 0);
   const temporary = new Slots(slots.actors);
@@ -117,8 +124,14 @@ function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): bo
 }
 
 /** The last dot of each actor that has changed the cell. */
-function modsOf(slots: Slots, head: number): VersionVector {
-  const mods = new VersionVector();
-  joinDotsInto(slots, head, mods);
-  return mods;
+function lastDotsOf(slots: Slots, head: number): VersionVector {
+  const lastDots = new VersionVector();
+  joinDotsInto(slots, head, lastDots);
+  return lastDots;
+}
+
+/** Lists the cell in the changes feed, and updates the indexes and counts that are derived from its state. */
+function noteChanged(replica: Replica, cell: number): void {
+  replica.changes.touch(cell);
+  replica.reindex(cell);
 }

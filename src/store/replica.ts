@@ -6,11 +6,27 @@
  * frames of other replicas; also rollbacks (undo-log.ts) and repairs (repair.ts). This file creates the cells
  * (`findOrCreate`), and updates everything that is derived from a state after its change (`reindex`).
  *
+ * A *frame* is a batch of changed cells. A *large frame* counts as applied at once, but waits in the `overlay`, from
+ * which its cells are merged one by one.
+ *
  * Every write has a *dot*: its actor (the writing node) and a sequence number. A version vector *covers* a write if its
  * entry for that actor is at least this number.
  *
+ * A cell is identified by a number, and its type by a *tag*. Its state is a linked list of *slots* that begins at its
+ * *head*; NO_SLOT means no state. A cell has these flags:
+ *
+ *   LIVE        readers see a value in the cell
+ *   CHILD       it is an element or field of a *container*, such as a set or map
+ *   INTERNAL    it has a *reserved* name: it holds Merganser's own data, and is hidden from users
+ *   CONTESTED   a cell of another type has the same name
+ *   EXPIRES     the key has an expiry; EXPIRED is set once that time has passed
+ *   GHOST       it is a tombstone, which is *dropped* (freed) once all members have the removal
+ *
  * Example: the first element is added to a set. `reindex` marks the cell of the element as live, and raises the number
  * of live elements of the set to 1. So the set is live as well, and the number of keys rises.
+ *
+ * All parts of the store can reach the replica. So it also holds state that these parts share, and callbacks that the
+ * node installs, such as memory checks. This file only declares most of these fields.
  *
  * Invariants:
  *   - the state is a function of the transactions that `vv` covers; `vv` changes only through local writes and `apply`;
@@ -64,9 +80,9 @@ export interface ReplicaOptions {
   readonly clock: () => number;
   /** Maximum number of cells: keys and the elements of containers. */
   readonly maxCells?: number;
-  /** The actors of another replica, for a copy of its states. */
+  /** An existing table of actors. A snapshot passes it, so that copied states keep their actor numbers. */
   readonly actors?: ActorTable;
-  /** The kind of memory for the records of cells (cells.ts). */
+  /** The buffer class for the records of cells. Snapshots pass `ArrayBuffer`, because V8 reports its size. */
   readonly recordMemory?: ArrayBufferConstructor;
 }
 
@@ -105,9 +121,11 @@ export class Replica {
   readonly expiryIndex: ExpiryIndex;
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
-  /** For Yjs docs: the memory limit, the queue of docs to load, and the backoff after a load has run out of memory. */
+  /** The memory limit for Yjs docs. */
   readonly docMemory: DocMemory = new DocMemory();
+  /** The queue of Yjs docs to load. */
   readonly docBuilds: DocBuilds = new DocBuilds();
+  /** Delays the retries after loading a Yjs doc has run out of memory. */
   docBackoff: DocBackoff = new DocBackoff(
     () => this.expiryIndex.clock.now(),
     () => this.isMemoryFull(),
@@ -162,9 +180,9 @@ export class Replica {
   readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
-  /** The keys that imports have written in part (export/key-import.ts). */
+  /** The keys that an import has begun to write, and has not finished. */
   readonly keysInImport: Set<string> = new Set();
-  /** For each gauge, the sum of the shares of this node's client sessions, unless it is 0. */
+  /** By key of a gauge: the total that this node's client sessions contribute to it. Totals of 0 are omitted. */
   readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
@@ -288,8 +306,9 @@ export class Replica {
       { incarnation: this.incarnation, since: this.vv.get(actor) },
     ]);
     this.self = actor;
-    // The earlier process may have dropped tombstones of counters, while other replicas still have the old sums. The
-    // flag makes new sums of the actor replace the old ones there (crdt/counter.ts).
+    // The earlier process may have dropped the tombstone of a deleted counter. If the key is used again, the actor's
+    // sum restarts at zero, but other replicas would still subtract the deleted amount. With `hasDroppedSums`, each new
+    // sum also resets that amount to zero.
     if (this.ghostFloor.get(actor) > 0) this.slots.hasDroppedSums = true;
   }
 
@@ -319,9 +338,9 @@ export class Replica {
   }
 
   /**
-   * Finds or creates the cell of the encoded name (`Cells.encode`). If another type uses the name, both cells are
-   * marked as contested. Errors: TOO_MANY_KEYS; then nothing has changed.
-   * @param length of the encoded name
+   * Finds or creates a cell. The caller must first call `Cells.encode`, which puts the name into a shared buffer. If
+   * another type uses the name, both cells are marked as contested. Errors: TOO_MANY_KEYS; then nothing has changed.
+   * @param length the result of `Cells.encode`
    */
   findOrCreate(tag: number, length: number, parent: number): number {
     const existing = this.cells.find(tag, length, parent);
@@ -329,12 +348,14 @@ export class Replica {
     const isKey = parent === NO_PARENT;
     // A key may be a container, and then needs room for its first child as well. An expiry cell has no children.
     checkCapacity(this.cells, isKey && tag !== expiry.tag ? 2 : 1);
-    // The second result of `find`: the cell of another type with this name.
+    // As a side effect, `find` has set `rival` to a cell of another type with this name, or to NO_CELL.
     const { rival } = this.cells;
+    // `isReserved` tests the name in the shared buffer.
     const isInternal = isKey && this.cells.isReserved;
     const cell = this.cells.create(tag, length, parent, isInternal ? INTERNAL : 0);
     if (isInternal) for (const notify of this.onReservedChange) notify(cell);
     if (rival !== NO_CELL) this.#markSameName(this.cells.cellsNamed(length, parent));
+    // Start a running total if the cell is a map of `exactlyOnce` increments (see `sessionSums`).
     if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
       this.sessionSums.set(cell, new SessionTotal());
     if (!isKey) this.containers.add(parent, cell);
@@ -364,8 +385,10 @@ export class Replica {
   reindex(cell: number): number {
     const type = this.type(cell);
     const head = this.cells.head(cell);
-    if (type.tag >= FIRST_REGISTERED_TAG && head !== NO_SLOT) this.#noteRegisteredType(type.tag);
-    // The expiry is updated before the flags are read, because the update can set the flag EXPIRED.
+    const isCustomType = type.tag >= FIRST_REGISTERED_TAG;
+    if (isCustomType && head !== NO_SLOT) this.#noteCustomType(type.tag);
+    // The expiry is updated before the flags are read, because the update can set the flag EXPIRED. `mayExpire` stays
+    // false until the replica has seen its first expiry.
     if (this.slots.mayExpire || type === expiry) this.#updateExpiry(cell, type, head);
     const flags = this.cells.flags(cell);
     // A container has no state, and is live if one of its children is.
@@ -373,12 +396,14 @@ export class Replica {
     const isLive = hasContent && (flags & EXPIRED) === 0;
     const wasLive = (flags & LIVE) !== 0;
     const isChild = (flags & CHILD) !== 0;
+    // Move a member of a sorted container to the position of its score. Undefined removes it from the order.
     if (isChild && type.score !== undefined)
       this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
     // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
     const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, flags, isLive);
     if ((flags & INTERNAL) !== 0) {
+      // The scale of a counter is stored under a reserved key, so this change may begin or end a conflict.
       this.scaleConflicts.note(this.cells, this.slots, cell);
       for (const notify of this.onReservedChange) notify(cell);
     }
@@ -386,7 +411,7 @@ export class Replica {
     return createdKey;
   }
 
-  #noteRegisteredType(tag: number): void {
+  #noteCustomType(tag: number): void {
     if (!this.usedCustomTypes.includes(tag)) this.usedCustomTypes.push(tag);
   }
 
@@ -440,6 +465,7 @@ export class Replica {
     // Save the cell for open snapshots here too, because a key can disappear without a write: when it expires, or when
     // the node to which it belongs goes down.
     this.beforeImages.save(cell);
+    // Keys are counted by type and by Redis database. The first four bytes of the key identify the database.
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);

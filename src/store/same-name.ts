@@ -3,7 +3,7 @@
  * different types at the same time, and for a key with a separate cell for its expiry.
  *
  * Example: `us` creates `visits` as a counter, while `eu` creates it as a set. All replicas keep both cells, and show
- * the counter, because its type has the lower tag.
+ * the counter, because its type has the lower *tag*, the numeric code of a type.
  */
 import { expiry } from '../crdt/expiry.js';
 import { register } from '../crdt/register.js';
@@ -18,9 +18,13 @@ export interface NamedCells {
 }
 
 /**
- * Finds the cells with the name that was encoded last (`Cells.encode`), and brings them up to date: merges pending
- * large frames into them, and hides them if they have expired. This can overwrite the name buffer of `Cells`, so the
- * caller must encode the name again before another look-up.
+ * Finds all cells with a name, and brings them up to date: merges pending large frames into them, and hides them if
+ * they have expired.
+ *
+ * The name is not a parameter: the caller first writes it into a shared buffer with `Cells.encode`. This function can
+ * overwrite that buffer, so the caller must encode the name again before another lookup.
+ * @param length the result of `Cells.encode`
+ * @param parent for a field, the cell of its key
  */
 export function examineName(replica: Replica, length: number, parent: number): NamedCells {
   const { cells, expiryIndex } = replica;
@@ -40,8 +44,9 @@ export function cellOfType({ cells }: Replica, { all }: NamedCells, tag: number)
 }
 
 /**
- * Whether only the remains of an expired key use the name: no cell is live, and either `cell` is marked as expired, or
- * a separate expiry cell still exists.
+ * Whether only the remains of an expired key use the name. No cell is live then, and either `cell` is marked as
+ * expired, or the separate cell with the key's expiry time still exists.
+ * @param cell the result of `cellOfType` for the type that the caller wants to access
  */
 export function hasExpired(replica: Replica, named: NamedCells, cell: number): boolean {
   if (named.live.length > 0) return false;

@@ -27,7 +27,7 @@ export class ScaleCleanup {
   readonly #replica: Replica;
   readonly #access: Access;
   /** The names of dropped counters whose scales `run` must still remove. */
-  readonly #keys: string[] = [];
+  readonly #droppedKeys: string[] = [];
 
   constructor(access: Access) {
     this.#replica = access.replica;
@@ -38,6 +38,7 @@ export class ScaleCleanup {
   /** Called after this node's first increment of a counter. Rewrites its scale, which another node may be removing. */
   renew(cell: number): void {
     const { cells, scaleConflicts } = this.#replica;
+    // Only top-level counters have scales. A child is a counter field of a map.
     if (!this.#mayHaveScales || cells.isChild(cell)) return;
     const key = cells.name(cell);
     if (this.#scaleCell(key) === NO_CELL) return;
@@ -48,28 +49,34 @@ export class ScaleCleanup {
     if (scale !== undefined && !scaleConflicts.disputed.has(key)) register.set(scale);
   }
 
-  /** False if no scale has ever been seen here, and no unmerged large frame could contain one. */
+  /** False if no scale has ever been seen here, and no large frame of a peer (`overlay`) is still being merged. */
   get #mayHaveScales(): boolean {
     return this.#replica.scaleConflicts.changes > 0 || this.#replica.overlay !== undefined;
   }
 
+  /**
+   * Called when ghosts are dropped. Queues the counters that have a scale, and requests a step that will call `run`.
+   */
   #noteDropped(dropped: ReadonlySet<number>): void {
     const { cells, changes } = this.#replica;
     if (!this.#mayHaveScales) return;
     for (const cell of dropped) {
       if (cells.tag(cell) !== counter.tag || cells.isChild(cell)) continue;
       const key = cells.name(cell);
-      if (this.#scaleCell(key) !== NO_CELL) this.#keys.push(key);
+      if (this.#scaleCell(key) !== NO_CELL) this.#droppedKeys.push(key);
     }
-    if (this.#keys.length > 0) changes.requestStep();
+    if (this.#droppedKeys.length > 0) changes.requestStep();
   }
 
   /** Removes the scales of up to KEYS_AT_ONCE dropped counters. Called as background work of the engine. */
   run(): void {
     const { changes, cluster, overlay } = this.#replica;
-    if (this.#keys.length === 0 || overlay !== undefined || this.#access.isFenced || !cluster.isServing()) return;
-    for (const key of this.#keys.splice(-KEYS_AT_ONCE)) this.#removeScale(key);
-    if (this.#keys.length > 0) changes.requestStep();
+    // Postpone the work while a large frame is being merged, while the store refuses writes (is fenced), and until the
+    // node has joined its cluster. A write before the join would keep the node from reusing its previous actor.
+    if (this.#droppedKeys.length === 0 || overlay !== undefined || this.#access.isFenced || !cluster.isServing())
+      return;
+    for (const key of this.#droppedKeys.splice(-KEYS_AT_ONCE)) this.#removeScale(key);
+    if (this.#droppedKeys.length > 0) changes.requestStep();
   }
 
   #removeScale(key: string): void {

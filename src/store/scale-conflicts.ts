@@ -25,12 +25,14 @@ export function scaleName(key: string): string {
 export class ScaleConflicts {
   /** Conflicting scales per counter, ascending. */
   readonly disputed: Map<string, readonly number[]> = new Map();
-  /** Raised when any scale may have changed. Handles that remember a scale must then read it again. */
+  /** A version number, incremented when any scale may have changed. Counter handles then discard their cached scale. */
   changes = 0;
 
   /** Updates `disputed` if the cell is a scale register. The replica calls this after any reserved key has changed. */
   note(cells: Cells, slots: Slots, cell: number): void {
-    if (cells.keyWord(cell, 0) !== PREFIX_WORD || cells.tag(cell) !== register.register.tag) return;
+    // `keyWord(cell, 0)` is the first four bytes of the cell's name, and `tag` is its data type.
+    const isScale = cells.keyWord(cell, 0) === PREFIX_WORD && cells.tag(cell) === register.register.tag;
+    if (!isScale) return;
     this.changes++;
     const scales = new Set(register.values(slots, cells.head(cell)) as number[]);
     const key = cells.name(cell).slice(PREFIX.length);

@@ -1,12 +1,16 @@
 /**
  * Stores and sums the entries of client sessions in a counter. A session with `exactlyOnce` does not add its increments
- * to the counter itself, but to an entry of its own (handles/session-sums.ts).
+ * to the counter itself, but to an entry of its own (handles/session-sums.ts). An entry has the session's running sum,
+ * so a write that is retried at another node only produces the same entry again.
+ *
+ * Example: the entry "9 30 4 10" means that the session has added 30 up to its 9th write, and that the counter was
+ * reset after the 4th write, when the sum was 10. The entry contributes 20.
  *
  * Sessions that have lost their connections keep their entries for an hour, so a counter can have thousands. The
- * replica updates the sum with each entry that changes, so that a read of the counter does not visit them all.
+ * replica updates their total (`SessionTotal`) whenever an entry changes, so that a read does not visit them all.
  *
- * Invariant: the sum depends only on the present entries, not on the order of their changes. It is a bigint, because a
- * float would accumulate rounding errors once the sum is large.
+ * Invariant: the total depends only on the present entries, not on the order of changes. It is a bigint, because a
+ * float would accumulate rounding errors once the total is large.
  * Cost: some 40 bytes for each entry with a non-zero contribution.
  */
 import * as registers from '../crdt/register.js';
@@ -64,19 +68,19 @@ export class SessionTotal {
 
 /** The entries of a counter are the fields of a reserved map, which is named with this prefix and the counter's key. */
 export const SUMS_PREFIX = 'sums/';
-const PREFIX = `\u0000${SUMS_PREFIX}`;
+const RESERVED_PREFIX = `\u0000${SUMS_PREFIX}`;
 
 /** The name of the map with the entries of a counter. */
 export function sumsName(counter: string): string {
-  return PREFIX + counter;
+  return RESERVED_PREFIX + counter;
 }
 
 /** The inverse of `sumsName`: the key of the counter to which a map of entries belongs. */
 export function counterOfSums(name: string): string {
-  return name.slice(PREFIX.length);
+  return name.slice(RESERVED_PREFIX.length);
 }
 
 /** Whether a key is the name of a map of entries. */
 export function isSumsName(name: string): boolean {
-  return name.startsWith(PREFIX);
+  return name.startsWith(RESERVED_PREFIX);
 }

@@ -1,6 +1,9 @@
 /**
- * The store that users hold: handles, transactions, watches and tokens. Its engine (engine.ts) has the methods that
- * replication and the node need.
+ * The public API of an embedded node's data: operations on whole keys, transactions, watches and tokens. The methods
+ * that return a *handle*, the API of one key, such as `counter(key)`, are inherited from `HandleSource`. Replication
+ * and the node use the larger API in engine.ts.
+ *
+ * A parameter of the type `NoOptions` exists only so that `refuseOptions` can throw for a surplus argument.
  *
  * All writes of one turn of the event loop reach other regions together, because frames are encoded between turns. A
  * transaction is also undone if it throws. A write that fails changes nothing: it is refused at its start, or undone
@@ -39,6 +42,9 @@ export type Synchronous<T> =
 
 /** The data of a node. Do not construct it: call `createNode`, and use the node's `store`. */
 export class Store extends HandleSource {
+  /**
+   * The internals that all handles share: `replica` holds the data, and `guard` runs transactions and undoes writes.
+   */
   readonly #access: Access;
 
   constructor(access: Access) {
@@ -120,15 +126,16 @@ export class Store extends HandleSource {
    */
   expire(key: string, ttl: number, options?: NoOptions): boolean {
     refuseOptions(options);
-    return this.#expireAt(key, timeAfter(ttl, this.#access.replica.expiryIndex.nowForWrite()));
+    return this.#setExpiry(key, timeAfter(ttl, this.#access.replica.expiryIndex.nowForWrite()));
   }
 
   /** Lets a key expire at a time in milliseconds since 1970. Returns whether the key exists. Errors: as `expire`. */
   expireAt(key: string, time: number, options?: NoOptions): boolean {
     refuseOptions(options);
-    // Called only for its side effect: it records that an expiry is being written after a jump of the wall clock.
+    // The result is not needed, but this call must precede every write of an expiry. After a jump of the wall clock, it
+    // tells the expiry index that expiries are being written with the new time.
     this.#access.replica.expiryIndex.nowForWrite();
-    return this.#expireAt(key, checkExpiryTime(time));
+    return this.#setExpiry(key, checkExpiryTime(time));
   }
 
   /** Removes the expiry of a key. Returns whether it had one. */
@@ -136,7 +143,7 @@ export class Store extends HandleSource {
     refuseOptions(options);
     const ttl = this.ttl(key);
     if (ttl === undefined || ttl === Number.POSITIVE_INFINITY) return false;
-    return this.#expireAt(key, NEVER);
+    return this.#setExpiry(key, NEVER);
   }
 
   /** Milliseconds until the key expires; Infinity if it does not, undefined if there is no such key. */
@@ -145,7 +152,7 @@ export class Store extends HandleSource {
     return timeLeft(this.#access, checkKey(key));
   }
 
-  #expireAt(key: string, time: number): boolean {
+  #setExpiry(key: string, time: number): boolean {
     const type = this.type(key);
     if (type === undefined) return false;
     const { tag } = dataTypeOf(type).crdt;
@@ -172,7 +179,7 @@ export class Store extends HandleSource {
     const { after, limit } = checkPage(prefix, options);
     this.#access.guard.checkReadable();
     const { replica } = this.#access;
-    // Finish merging large frames, because their keys are not in the index before.
+    // Large batches of changes from peers are merged in the background. Finish that, so that the index has their keys.
     replica.finishMerging();
     return finish(replica.keyOrder.page(prefix, after, limit));
   }
@@ -194,7 +201,7 @@ export class Store extends HandleSource {
   get size(): number {
     this.#access.guard.checkReadable();
     const { replica } = this.#access;
-    // Finish merging large frames, because their keys are not counted before.
+    // As in `keys`: finish merging the changes from peers, so that their keys are counted.
     replica.finishMerging();
     return replica.keyCounts.total;
   }

@@ -4,6 +4,9 @@
  *
  * Example: a transaction increments a counter from 5 to 6, and then throws. The counter is 5 again, and the next write
  * gets the dot that the increment had.
+ *
+ * Each transaction creates an `UndoLog`, and ends it with either `commit` or `rollback`. A *dot* is the sequence number
+ * of a write. The state of a cell is a linked list of *slots*, and its *head* is the first slot.
  */
 import { NO_SLOT } from '../crdt/slots.js';
 import { homeOf } from './cells.js';
@@ -12,13 +15,13 @@ import type { Replica } from './replica.js';
 export class UndoLog {
   #replica: Replica;
   /** The last dot of this node before the transaction. */
-  #dot: number;
+  #dotAtStart: number;
   /** Cell → the first slot of the copy of its state; NO_SLOT if the state was empty. */
   #saved = new Map<number, number>();
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#dot = replica.vv.get(replica.self);
+    this.#dotAtStart = replica.vv.get(replica.self);
   }
 
   /** Number of cells that have changed. */
@@ -44,7 +47,10 @@ export class UndoLog {
     for (const [cell, copy] of this.#saved) if (copy !== NO_SLOT) this.#replica.type(cell).free(slots, copy);
   }
 
-  /** Restores the saved states and this node's dot, and then runs the callbacks in `Replica.onRollback`. */
+  /**
+   * Restores the saved states and this node's dot. Then runs the callbacks in `Replica.onRollback`, which undo changes
+   * outside of cells.
+   */
   rollback(): void {
     const { cells, changes, slots, vv, self } = this.#replica;
     for (const [cell, copy] of this.#saved) {
@@ -59,7 +65,7 @@ export class UndoLog {
       // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.
       changes.touch(cell);
     }
-    vv.set(self, this.#dot);
+    vv.set(self, this.#dotAtStart);
     for (const undo of this.#replica.onRollback.splice(0)) undo();
   }
 }

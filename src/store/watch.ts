@@ -5,6 +5,9 @@
  * also called when a node goes down or returns.
  *
  * Example: a counter changes ten times between two calls of `notify`. Each of its watchers is called once.
+ *
+ * The feed lists changed cells by ascending *position*. `changes.seal()` returns the current position, and ensures that
+ * all later changes get a higher one. In this file, a `key` is the number of the key's cell.
  */
 import { WATCHED } from './cells.js';
 import type { Replica } from './replica.js';
@@ -83,6 +86,7 @@ export class Watch {
     // If there are fewer watched keys than changes, testing each watched key is cheaper, and may save the scan.
     if (this.#watchers.size < changes.countAfter(from) && !this.#mayHaveChanged(from)) return changedKeys;
     changes.scan(from, (cell, position) => {
+      // A change of an element or field counts as a change of its key.
       const key = replica.keyCellOf(cell);
       if (cells.hasFlag(key, WATCHED)) changedKeys.set(key, position);
     });

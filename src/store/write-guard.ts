@@ -1,6 +1,10 @@
 /**
- * Accepts or refuses the reads and writes of a store. Before an accepted write changes a cell, the guard saves the
- * cell's state for the rollback of the open transaction and for open snapshots.
+ * The checks and bookkeeping around each write of a store. The guard has three jobs:
+ *
+ * - Transactions and snapshots. `beforeChange` saves the old state of a cell, for a rollback and for open snapshots.
+ * - Fences. While a fence is set, for example because the node is stopping, all writes throw. Reads can be refused too.
+ * - Memory admission. `checkMemory` refuses writes while memory is full. It does not measure the memory for each write:
+ *   one check grants an *allowance* of writes, and the next check runs when the allowance is used up.
  *
  * Cost: one comparison per write, unless a transaction or a snapshot is open.
  */
@@ -22,10 +26,10 @@ export class WriteGuard {
   #isFencePermanent = false;
   /** The error with which every read is refused. */
   #readFence: MerganserError | undefined;
-  /** The memory check, set through `admitWrites`. Throws, or returns a new allowance for `#admittedWrites`. */
-  #admitWrites = (): number => Number.POSITIVE_INFINITY;
-  /** The allowance: how many more writes `checkMemory` lets pass before it runs the memory check again. */
-  #admittedWrites = Number.POSITIVE_INFINITY;
+  /** The memory check, set through `admitWrites`. Throws, or returns the new `#allowance`. */
+  #memoryCheck = (): number => Number.POSITIVE_INFINITY;
+  /** How many more writes `checkMemory` lets pass before it runs the memory check again. */
+  #allowance = Number.POSITIVE_INFINITY;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -44,7 +48,7 @@ export class WriteGuard {
 
   /**
    * Runs `work` as a transaction: if it throws, all its writes are undone. A nested call joins the open transaction. If
-   * the nested `work` throws after it has written, the whole transaction fails, even if it catches the error.
+   * the nested `work` throws after it has written, the whole transaction fails, even if the error is caught.
    */
   atomically<T>(work: () => T): T {
     if (this.#undoLog !== undefined) return this.#runNested(work);
@@ -69,11 +73,12 @@ export class WriteGuard {
   /** Runs a nested `atomically`. It gets no undo log of its own, which would copy large states once per nested call. */
   #runNested<T>(work: () => T): T {
     const { vv, self } = this.#replica;
-    const dot = vv.get(self);
+    // Each local write raises this node's entry in the version vector.
+    const dotBefore = vv.get(self);
     try {
       return work();
     } catch (error) {
-      const hasWritten = vv.get(self) !== dot;
+      const hasWritten = vv.get(self) !== dotBefore;
       if (hasWritten) this.#nestedFailure ??= { error };
       throw error;
     }
@@ -129,13 +134,13 @@ export class WriteGuard {
    * many such writes may follow before it is called again, or throws the error with which they are refused.
    */
   set admitWrites(admit: () => number) {
-    this.#admitWrites = admit;
-    this.#admittedWrites = 0;
+    this.#memoryCheck = admit;
+    this.#allowance = 0;
   }
 
   /** Whether `checkMemory` may refuse the next write. */
   get mayLackMemory(): boolean {
-    return this.#admittedWrites <= 0;
+    return this.#allowance <= 0;
   }
 
   /**
@@ -143,7 +148,7 @@ export class WriteGuard {
    * a counter that this node has incremented before. Errors: OUT_OF_MEMORY.
    */
   checkMemory(): void {
-    if (--this.#admittedWrites < 0) this.#admittedWrites = this.#admitWrites();
+    if (--this.#allowance < 0) this.#allowance = this.#memoryCheck();
   }
 
   /**
@@ -151,7 +156,7 @@ export class WriteGuard {
    * `Replica.checkMemoryForFrame` would accept the frames of other nodes.
    */
   withReplicationMemoryLimit<T>(work: () => T): T {
-    const admit = this.#admitWrites;
+    const admit = this.#memoryCheck;
     const admitAnyway = (): number => {
       try {
         return admit();
@@ -166,30 +171,30 @@ export class WriteGuard {
         return 0;
       }
     };
-    this.#admitWrites = admitAnyway;
+    this.#memoryCheck = admitAnyway;
     try {
       return work();
     } finally {
       // Restore the usual check, unless `work` has installed another one.
-      if (this.#admitWrites === admitAnyway) this.#admitWrites = admit;
+      if (this.#memoryCheck === admitAnyway) this.#memoryCheck = admit;
     }
   }
 
   /** For fast paths: whether this many writes can skip `beforeChange`, and are certain to pass `checkMemory`. */
   admitsAtOnce(writes: number): boolean {
-    return !this.isActive && this.#admittedWrites >= writes;
+    return !this.isActive && this.#allowance >= writes;
   }
 
   /**
    * Runs `work` without memory checks, so that it cannot be refused halfway. The caller checks the memory beforehand.
    */
   withoutMemoryCheck<T>(work: () => T): T {
-    const admitted = this.#admittedWrites;
-    this.#admittedWrites = Number.POSITIVE_INFINITY;
+    const allowance = this.#allowance;
+    this.#allowance = Number.POSITIVE_INFINITY;
     try {
       return work();
     } finally {
-      this.#admittedWrites = admitted;
+      this.#allowance = allowance;
     }
   }
 

@@ -1,7 +1,7 @@
 /**
- * Finds the live queries that a document can match, without testing all of them. Each query is indexed by one of its
- * conditions, its *anchor*: an equality if the query has one. Among several equalities, the anchor is the one that
- * the fewest other queries use as their anchor.
+ * A *live query* keeps its result up to date while documents change. This index finds the live queries that a document
+ * can match, without testing all of them. Each query is indexed by one of its conditions (filters), its *anchor*: an
+ * equality if the query has one. Among several equalities, the anchor is the one that the fewest other queries use.
  *
  * Example: 10,000 queries have the conditions `state` = "queued" and `agent` = a name. The first one gets `state` as
  * its anchor, all others `agent`. So a queued document is tested against at most two of them.
@@ -14,7 +14,7 @@ import type { Filter } from './query.js';
 import { RangeSet } from './range-set.js';
 import { compareValues } from './value-order.js';
 
-/** Adding this many queries to a set takes as long as reading a small document. */
+/** Collecting this many queries counts as one work unit, because it takes as long as reading a small document. */
 export const QUERIES_PER_READ = 16;
 /** For an array up to this length, each element is looked up separately among the range conditions. */
 const MAX_SHORT_ARRAY = 64;
@@ -44,7 +44,7 @@ export class Anchors<Q> {
 
   /** Adds a query with its conditions. Returns a function that removes it. */
   add(query: Q, filters: readonly Filter[]): () => void {
-    const anchor = this.#choose(filters);
+    const anchor = this.#chooseAnchor(filters);
     if (anchor === undefined) {
       this.#unconditional.add(query);
       return () => this.#unconditional.delete(query);
@@ -85,7 +85,7 @@ export class Anchors<Q> {
     let fieldsLeft = this.#byField.size;
     for (const anchored of this.#byField.values()) {
       if (fieldsLeft-- === 0) break;
-      this.#visit(document, anchored, add);
+      this.#forEachCandidate(document, anchored, add);
       documents.workUnits++;
       yield;
     }
@@ -96,9 +96,9 @@ export class Anchors<Q> {
    * Calls `visit` with the candidate queries that are anchored on one field. It never pauses: a paused call would hold
    * on to the decoded array, and one such array per collection could fill the memory.
    */
-  #visit(document: number, { field, byValue, byRange }: Anchored<Q>, visit: (query: Q) => void): void {
+  #forEachCandidate(document: number, { field, byValue, byRange }: Anchored<Q>, visit: (query: Q) => void): void {
     const value = this.#documents.valueOf(document, field);
-    // A list field, such as `skills[]`, matches by any of its elements.
+    // A list field, such as `skills[]`, matches by any of its elements, and never matches if its value is not an array.
     const values = !field.isList ? [value] : Array.isArray(value) ? (value as readonly Value[]) : [];
     if (values.length <= MAX_SHORT_ARRAY) {
       for (const each of values) {
@@ -124,13 +124,13 @@ export class Anchors<Q> {
   /**
    * Chooses the anchor: the equality (a filter with `values`) that the fewest queries use, or else the first filter.
    */
-  #choose(filters: readonly Filter[]): Filter | undefined {
+  #chooseAnchor(filters: readonly Filter[]): Filter | undefined {
     let [best] = filters;
     let fewest = Number.POSITIVE_INFINITY;
     for (const filter of filters) {
       const byValue = this.#byField.get(filter.field.name)?.byValue;
-      const others = filter.values?.reduce<number>((sum, value) => sum + (byValue?.get(value)?.size ?? 0), 0);
-      if (others !== undefined && others < fewest) [best, fewest] = [filter, others];
+      const queriesSharingIt = filter.values?.reduce<number>((sum, value) => sum + (byValue?.get(value)?.size ?? 0), 0);
+      if (queriesSharingIt !== undefined && queriesSharingIt < fewest) [best, fewest] = [filter, queriesSharingIt];
     }
     return best;
   }

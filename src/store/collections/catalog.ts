@@ -1,7 +1,8 @@
 /**
- * Keeps track of the collections in use at a replica: it *lists* the documents of each, and maintains the indexes that
- * its *policy* declares (policy.ts). All of this is derived from the data and is not replicated. A document is
- * identified by the number of its map's cell. Beyond 10,000 collections, a new one replaces another
+ * Keeps track of the collections in use at a replica. For each collection it *lists* the documents (keeps the set of
+ * their cell numbers), and maintains the indexes that the collection's settings, its *policy*, declare (policy.ts). It
+ * also notifies live queries. All of this is derived from the data and is not replicated. A document is a map, and is
+ * identified by the number of the map's cell. Beyond 10,000 collections, a new collection replaces an old one
  * (listed-collections.ts).
  *
  * The catalog reads the changes feed (changes.ts), as a peer does. So a write need not update it, and one mechanism
@@ -17,11 +18,20 @@
  * A scan completes the collections and indexes that existed when it began. Later ones wait for the next scan: if they
  * restarted this one, it might never end.
  *
+ *   state of a collection    recorded in         queries can use
+ *   waits for a scan         `#awaitingScan`     only the list and the indexes that earlier scans have completed
+ *   is being scanned         `#inRunningScan`    the same
+ *   complete                 neither of them     the list (`isComplete`) and every index (`indexes` = `allIndexes`)
+ *
+ * While `replica.overlay` is defined, a large frame from a peer is only partly merged into the cells. Background work
+ * then pauses, and a query either waits (`yield LATER`) or finishes the merge itself.
+ *
  * An indexed array has one index entry per element. The entries of a long array are added over several steps, and the
  * index must not be read meanwhile. Only one long array is decoded at a time.
  *
- * The work of a step is budgeted in cells. Expensive cells, with large values or many indexes, also raise the running
- * counter `Documents.workUnits`. Loops charge each such *extra read* to their budget as one more cell.
+ * A *step* is work without a pause; `changes.requestStep()` makes the node schedule another one. The work of a step is
+ * budgeted in cells. Expensive cells, with large values or many indexes, also raise the running counter
+ * `Documents.workUnits`. Each of these units is an *extra read*, and loops charge it to their budget as one more cell.
  *
  * Two rules apply while memory is full. A small collection gets no new indexes, because even an empty index takes 40
  * kB, and its queries work without them (`#mayGetIndexes`). And an index that is about to exhaust the memory is
@@ -84,12 +94,14 @@ const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
 /** A collection up to this size is *small*: a query is allowed to read all its documents without an index. */
 const MAX_SMALL_COLLECTION = MAX_SKIPPED;
+/** Values of `#nextCell`: a scan is about to begin, or no scan is needed. */
 const FIRST_CELL = 1;
 const NO_SCAN = Number.POSITIVE_INFINITY;
 
 export class Catalog {
+  /** Reads the fields of documents, and tells whether readers see a document (`isShown`). */
   readonly documents: Documents;
-  /** Decides which node may hand out each document through `take`. */
+  /** For collections that are used as queues: decides which node may hand out each document through `take`. */
   readonly homes: Homes;
   /** Counts the values that writes have looked up in unique indexes (unique.ts). */
   uniqueLookups = 0;
@@ -100,7 +112,7 @@ export class Catalog {
   /** A logical clock for `lastQuery`, by which the least recently queried collection is replaced. */
   #queryCount = 0;
   /** The number of the collection that `#collectionByName` has found last. */
-  #lastFound = 0;
+  #lastCollectionNumber = 0;
   /** Changed cells that are not examined yet. */
   #changedCells: ChangesReader;
   /**
@@ -111,9 +123,9 @@ export class Catalog {
   /** The next cell to scan for new collections and indexes; NO_SCAN if none is new. */
   #nextCell = NO_SCAN;
   /** The collections that the running scan completes, with their indexes at its start. */
-  #scanned: (readonly [ListedCollection, readonly ValueIndex[]])[] = [];
+  #inRunningScan: (readonly [ListedCollection, readonly ValueIndex[]])[] = [];
   /** The collections that wait for the next scan, because they or their indexes are new. */
-  readonly #toScan = new Set<ListedCollection>();
+  readonly #awaitingScan = new Set<ListedCollection>();
   /** The extra reads that `#finishScanIfShort` may still spend. They are renewed when no scan is left. */
   #extraReadsForScan = EXTRA_READS_PER_QUERY;
   /** Whether the last `#examineChanges` ran out of budget, and spent more than half of it on extra reads. */
@@ -122,10 +134,10 @@ export class Catalog {
   #notifyCount = 0;
   /** Number of changed cells that the last `notify` has left unexamined. */
   #backlogAtNotify = 0;
-  /** Names of the collections whose policy has changed, until `#readPolicies` or `policyOf` applies the change. */
+  /** Names of the collections with a policy change that `#applyChangedPolicies` or `policyOf` must still apply. */
   readonly #changedPolicies = new Set<string>();
   /** Indexes that must still add or remove the elements of long arrays, with their collections. */
-  readonly #unfinished = new Map<ValueIndex, ListedCollection>();
+  readonly #indexesWithArrayWork = new Map<ValueIndex, ListedCollection>();
   /** Decide when indexes must be dropped: one guard watches the JavaScript heap, the other the whole process. */
   readonly #memoryGuards: readonly IndexMemoryGuard[];
   /** Functions that begin the live queries which were requested within a transaction. */
@@ -148,7 +160,7 @@ export class Catalog {
       ),
     ];
     replica.onReservedChange.add((cell) => this.#noteReserved(cell));
-    replica.onDrop.add((gone) => this.#forget(gone));
+    replica.onDrop.add((gone) => this.#forgetCells(gone));
   }
 
   // Queries and writes.
@@ -158,15 +170,15 @@ export class Catalog {
    * @param mayScan applies if much of the collection's first scan remains: true finishes the scan now, false throws
    *   MISSING_INDEX
    */
-  #forQuery(name: string, mayScan: boolean): ListedCollection {
-    const collection = this.#use(name);
+  #listAndUpdate(name: string, mayScan: boolean): ListedCollection {
+    const collection = this.#openForQuery(name);
     this.#bringUpToDate();
     if (collection.isComplete) return collection;
     if (!mayScan) {
-      const share = Math.floor((100 * this.#nextCell) / this.#access.replica.cells.end);
+      const percent = Math.floor((100 * this.#nextCell) / this.#access.replica.cells.end);
       throw new MerganserError(
         'MISSING_INDEX',
-        `the documents of ${name} are being listed for the first time (${share} %); ${WAIT_OR_BUILD}`,
+        `the documents of ${name} are being listed for the first time (${percent} %); ${WAIT_OR_BUILD}`,
       );
     }
     this.#finishScan();
@@ -181,8 +193,9 @@ export class Catalog {
   *listIfSmall(name: string): Steps<boolean> {
     for (;;) {
       while (this.#access.replica.overlay !== undefined) yield LATER;
-      const collection = this.#use(name);
-      this.#readPolicies();
+      const collection = this.#openForQuery(name);
+      this.#applyChangedPolicies();
+      // A short scan is run until the indexes are built too. A long scan stops once the collection proves large.
       const isDone = this.#hasFewCellsToScan
         ? collection.isComplete && !collection.hasUnbuiltIndex
         : collection.isComplete || collection.size > MAX_SMALL_COLLECTION;
@@ -194,7 +207,7 @@ export class Catalog {
 
   /** Like `listIfSmall`, without pauses. */
   listNowIfSmall(name: string): void {
-    if (this.#use(name).isComplete && !this.isBuilding) return;
+    if (this.#openForQuery(name).isComplete && !this.isBuilding) return;
     this.#access.replica.finishMerging();
     finish(this.listIfSmall(name));
   }
@@ -202,19 +215,20 @@ export class Catalog {
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
   build(name: string): void {
     const mayScan = true;
-    if (this.#forQuery(name, mayScan).hasUnbuiltIndex) this.#finishScan();
+    if (this.#listAndUpdate(name, mayScan).hasUnbuiltIndex) this.#finishScan();
   }
 
   /**
-   * The index with these fields, complete and up to date, however long that takes. Undefined if it is not declared.
-   * Errors: OUT_OF_MEMORY.
+   * Returns the index on the fields `names`, complete and up to date, however long that takes. Returns undefined if the
+   * policy does not declare this index. Errors: OUT_OF_MEMORY.
    */
   completeIndex(name: string, names: readonly string[]): ValueIndex | undefined {
     const mayScan = true;
-    const collection = this.#forQuery(name, mayScan);
+    const collection = this.#listAndUpdate(name, mayScan);
     // `allIndexes` includes the indexes that are being built; `indexes` has only the complete ones.
     const index = collection.allIndexes.find((each) => each.hasFields(names));
     if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
+    // Memory was too full to create the indexes, or `#relieveMemory` has dropped one.
     const lackedMemory = collection.lacksIndexes || collection.hasDroppedIndex;
     if (lackedMemory && !collection.indexes.some((each) => each === index))
       throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
@@ -252,11 +266,13 @@ export class Catalog {
     // The work for a changed cell in the last step, which is above 1 with large values or many indexes.
     let workPerCell = 1;
     for (let stalledSteps = 0; stalledSteps < MAX_STALLED_STEPS;) {
-      while (this.#access.replica.overlay !== undefined || !this.#ensureListing(name)) yield LATER;
+      while (this.#access.replica.overlay !== undefined || !this.#tryToList(name)) yield LATER;
       const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.workUnits];
       // Extend the budget by the cost of the writes since the previous step, so that the backlog shrinks despite them.
       const workForWrites = Math.min(Math.max(0, leftBefore - backlog) * workPerCell, CELLS_PER_QUERY);
-      const hasMoreWork = this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP + workForWrites);
+      // A step continues a long array if there is one, and otherwise examines changes.
+      const hasContinuedArray = this.#continueArrays();
+      const hasMoreWork = hasContinuedArray || this.#examineChanges(CELLS_PER_STEP + workForWrites);
       if (!hasMoreWork && !this.isIndexingArrays) return;
       const { left } = this.#changedCells;
       if (left < leftBefore) workPerCell = 1 + (this.documents.workUnits - extraReadsBefore) / (leftBefore - left);
@@ -267,10 +283,10 @@ export class Catalog {
   }
 
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
-  #ensureListing(name: string): boolean {
-    const collection = this.#use(name);
+  #tryToList(name: string): boolean {
+    const collection = this.#openForQuery(name);
     // Apply new policies now. Otherwise `search` would start their indexes, and index long arrays without a pause.
-    this.#readPolicies();
+    this.#applyChangedPolicies();
     this.#finishScanIfShort();
     return collection.isComplete;
   }
@@ -280,7 +296,7 @@ export class Catalog {
    * need not do it.
    */
   policyOf(name: string): StoredPolicy {
-    const collection = this.#useIfRoom(name);
+    const collection = this.#openForWrite(name);
     // Read the stored policy if there is no cached one, or if an unmerged large frame may contain a newer one.
     if (collection === undefined || this.#access.replica.overlay !== undefined) return readPolicy(this.#access, name);
     const hasPolicyChanged = this.#changedPolicies.size > 0 && this.#changedPolicies.delete(name);
@@ -290,29 +306,32 @@ export class Catalog {
     return collection.policy ?? readPolicy(this.#access, name);
   }
 
-  /** A collection for a query. Begins to list its documents and to build its indexes, unless that was done. */
-  #use(name: string): ListedCollection {
+  /** Returns a collection for a query. A new collection is added, if necessary in place of another one. */
+  #openForQuery(name: string): ListedCollection {
     const known = this.#collections.named(name);
     if (known === undefined) this.#collections.makeRoom();
     else this.#retryIndexes(known);
-    const collection = known ?? this.#add(name);
+    const collection = known ?? this.#addCollection(name);
     // Mark the collection as recently used on every call, so that it is not replaced while its query is still waiting.
     collection.lastQuery = ++this.#queryCount;
     return collection;
   }
 
   /**
-   * Like `#use`, for a write. At the limit of collections, it replaces only an unused one, or else returns undefined.
+   * Returns a collection for a write, and adds it if it is new. At the limit of collections, a write may replace only a
+   * collection without documents and live queries. Returns undefined if there is no room.
    */
-  #useIfRoom(name: string): ListedCollection | undefined {
+  #openForWrite(name: string): ListedCollection | undefined {
     const known = this.#collections.named(name);
     if (known !== undefined) return known;
-    return this.#collections.tryToMakeRoom() ? this.#add(name) : undefined;
+    return this.#collections.tryToMakeRoom() ? this.#addCollection(name) : undefined;
   }
 
-  #add(name: string): ListedCollection {
+  /** Starts to track a collection: creates its indexes, and requests the scan that finds its documents. */
+  #addCollection(name: string): ListedCollection {
     const { changes } = this.#access.replica;
-    // The first collection can skip all earlier changes, because the scan of all cells finds their documents.
+    // The first collection can skip all earlier changes, because the scan of all cells finds their documents. `seal`
+    // returns the current end of the feed.
     if (this.#collections.isEmpty) this.#changedCells = new ChangesReader(changes, changes.seal());
     const collection = this.#collections.add(name);
     this.#requestScan(collection);
@@ -325,7 +344,7 @@ export class Catalog {
    * Brings a collection up to date, and prepares a search. Errors: MISSING_INDEX while a long first scan is running.
    */
   search(name: string, query: CheckedQuery): Search {
-    return new Search(this.documents, this, this.#forQuery(name, query.mayScan), query);
+    return new Search(this.documents, this, this.#listAndUpdate(name, query.mayScan), query);
   }
 
   // Live queries.
@@ -338,7 +357,7 @@ export class Catalog {
     this.#collections.checkRoomForLiveQuery(name);
     this.#access.replica.changes.requestStep();
     if (this.#access.guard.isInTransaction) return this.#watchLater(name, query, report);
-    return this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
+    return this.#liveQueriesOf(this.#listAndUpdate(name, query.mayScan)).add(query, report);
   }
 
   /**
@@ -364,13 +383,17 @@ export class Catalog {
    */
   follow(name: string, query: CheckedQuery, changed: () => void): Follower {
     this.#collections.checkRoomForLiveQuery(name);
-    const collection = this.#use(name);
+    const collection = this.#openForQuery(name);
     // Examine pending changes first. They would otherwise notify the new follower, and cause a needless second read.
     if (!this.isBehind) this.run(CELLS_PER_QUERY);
+    // With the callback, the followers pull in a batch of pending changes. It returns true if none are left.
     collection.followers ??= new Followers(this.documents, () => !this.#examineChanges(CELLS_PER_STEP));
     return collection.followers.add(query, changed);
   }
 
+  /**
+   * Creates the collection's `LiveQueries` on first use. Its callbacks run a query, and pull in all pending changes.
+   */
   #liveQueriesOf(collection: ListedCollection): LiveQueries {
     const { name } = collection;
     return (collection.live ??= new LiveQueries(
@@ -425,7 +448,10 @@ export class Catalog {
 
   /** Examines changes until at most `cells` are left. It loops, because extra reads can end `#examineChanges` early. */
   #reduceBacklogTo(cells: number): void {
-    while (this.#changedCells.left > cells) if (!this.#examineChanges(this.#changedCells.left - cells)) return;
+    while (this.#changedCells.left > cells) {
+      const hasMoreChanges = this.#examineChanges(this.#changedCells.left - cells);
+      if (!hasMoreChanges) return;
+    }
   }
 
   // Work that is left.
@@ -449,14 +475,17 @@ export class Catalog {
 
   /** Whether a long array is entering or leaving an index. */
   get isIndexingArrays(): boolean {
-    return this.#unfinished.size > 0;
+    return this.#indexesWithArrayWork.size > 0;
   }
 
-  /** Does a part of the work that is left. Must be called in each step. */
+  /**
+   * Does a part of the work that is left. Must be called in each step.
+   * @param maxChangedCells overrides the budget for examining changes
+   */
   run(maxChangedCells?: number): void {
     const { replica } = this.#access;
     if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
-    this.#readPolicies();
+    this.#applyChangedPolicies();
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
     // Without a scan, `#nextCell` is infinite, and the budget is CELLS_PER_STEP.
@@ -469,10 +498,11 @@ export class Catalog {
     if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
 
+  /** Does all pending work at once, except a long scan. */
   #bringUpToDate(): void {
     const { replica } = this.#access;
     replica.finishMerging();
-    this.#readPolicies();
+    this.#applyChangedPolicies();
     this.#examineChanges(Number.POSITIVE_INFINITY);
     this.#finishScanIfShort();
     this.#finishArrays();
@@ -488,15 +518,15 @@ export class Catalog {
     while (this.isIndexingArrays) this.#continueArrays();
   }
 
-  /** Runs one step for the first index in `#unfinished`. Returns false if there is no such index. */
+  /** Runs one step for the first index in `#indexesWithArrayWork`. Returns false if that map is empty. */
   #continueArrays(): boolean {
     if (this.isIndexingArrays) this.#relieveMemory();
-    for (const [index, collection] of this.#unfinished) {
+    for (const [index, collection] of this.#indexesWithArrayWork) {
       // Skip an index that was discarded meanwhile. It no longer learns of dropped cells, so its cell numbers may be
       // stale.
       const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
-      if (isInUse) index.continueArrays(this.documents, (document) => this.#isStillShown(document));
-      if (!isInUse || !index.isUnfinished) this.#unfinished.delete(index);
+      if (isInUse) index.continueArrays(this.documents, (document) => this.#confirmShownOrRequeue(document));
+      if (!isInUse || !index.isUnfinished) this.#indexesWithArrayWork.delete(index);
       return true;
     }
     return false;
@@ -506,7 +536,7 @@ export class Catalog {
    * Whether readers still see a listed document. A hidden one is queued in `#toExamineAgain`, because it may reappear
    * with unchanged fields, and must then be indexed.
    */
-  #isStillShown(document: number): boolean {
+  #confirmShownOrRequeue(document: number): boolean {
     if (this.documents.isShown(document)) return true;
     this.#toExamineAgain.add(document);
     return false;
@@ -537,11 +567,11 @@ export class Catalog {
       const dropped = guard.check(this.#collections, isFull);
       if (dropped.length === 0) continue;
       // The running scan must release the dropped indexes too.
-      this.#scanned = this.#scanned.map(([collection, indexes]) => [
+      this.#inRunningScan = this.#inRunningScan.map(([collection, indexes]) => [
         collection,
         indexes.filter((index) => collection.allIndexes.includes(index)),
       ]);
-      for (const index of dropped) this.#unfinished.delete(index);
+      for (const index of dropped) this.#indexesWithArrayWork.delete(index);
       // Skip the next guard. `dropped` keeps the indexes from being garbage-collected, so it would still count their
       // memory.
       return;
@@ -574,12 +604,12 @@ export class Catalog {
    * while there is room. It does not replace an unused collection, because a query may be about to read that
    * collection.
    */
-  #readPolicies(): void {
+  #applyChangedPolicies(): void {
     for (const name of this.#changedPolicies) {
       this.#changedPolicies.delete(name);
       const known = this.#collections.named(name);
       if (known !== undefined) this.#applyPolicy(known);
-      else if (!this.#collections.isFull) this.#add(name);
+      else if (!this.#collections.isFull) this.#addCollection(name);
     }
   }
 
@@ -616,13 +646,13 @@ export class Catalog {
    * the budget ran out, and false if the end of the feed was reached.
    */
   #examineChanges(maxCells: number): boolean {
-    for (const document of this.#toExamineAgain) this.#examineChanged(document);
+    for (const document of this.#toExamineAgain) this.#examineKeyAndNoteChange(document);
     this.#toExamineAgain.clear();
     const { cells } = this.#access.replica;
     // The fields of a document usually follow each other in the feed, so cache the look-ups for the previous cell.
     let lastParent = NO_PARENT;
     let listedIn: ListedCollection | undefined;
-    let examined = NO_CELL;
+    let lastKey = NO_CELL;
     // Extra reads count towards the budget, so a large value counts as several cells.
     const extraReadsAtStart = this.documents.workUnits;
     let extraReadsAtCheck = extraReadsAtStart;
@@ -647,8 +677,8 @@ export class Catalog {
       else {
         // For a new, removed or hidden document, or an element within a field, the whole key is examined.
         const key = this.#access.replica.keyCellOf(cell);
-        if (key !== examined) this.#examineChanged(key);
-        examined = key;
+        if (key !== lastKey) this.#examineKeyAndNoteChange(key);
+        lastKey = key;
       }
     }
     this.#hasCostlyChanges = this.documents.workUnits - extraReadsAtStart > maxCells / 2;
@@ -664,8 +694,8 @@ export class Catalog {
   /** Updates the indexes that have this field of a listed document. */
   #putField(document: number, fieldCell: number, collection: ListedCollection): void {
     const { allIndexes } = collection;
-    // Word 1 of the key has the first four bytes of the field's name. Another field with the same four bytes causes a
-    // needless update, but no wrong one.
+    // The key of a field's cell consists of 32-bit words: the parent, and then the name. So word 1 has the first four
+    // bytes of the name. Another field with the same four bytes causes a needless update, but no wrong one.
     const nameStart = this.#access.replica.cells.keyWord(fieldCell, 1);
     for (let i = 0, updated = 0; i < allIndexes.length; i++) {
       const index = allIndexes[i] as ValueIndex;
@@ -673,7 +703,7 @@ export class Catalog {
       if (field === NO_FIELD) continue;
       if (++updated > INDEXES_PER_CELL) this.documents.workUnits++;
       index.putFrom(document, field, this.documents);
-      if (index.isUnfinished) this.#unfinished.set(index, collection);
+      if (index.isUnfinished) this.#indexesWithArrayWork.set(index, collection);
     }
   }
 
@@ -699,27 +729,29 @@ export class Catalog {
 
   /** Begins a scan. If one is running, `#endScan` begins the next. */
   #requestScan(collection: ListedCollection): void {
-    this.#toScan.add(collection);
+    this.#awaitingScan.add(collection);
     if (this.#nextCell === NO_SCAN) this.#nextCell = FIRST_CELL;
   }
 
-  /** Scans cells for new collections and indexes. */
+  /**
+   * Continues the scan at `#nextCell`, within a budget of `maxCells`. Lists and indexes the documents that it finds.
+   */
   #scanCells(maxCells: number): void {
     if (this.#nextCell === NO_SCAN) return;
     this.#relieveMemory();
     if (this.#nextCell === FIRST_CELL) {
       // A scan begins: fix the set of collections and indexes that it will complete.
-      this.#scanned = Array.from(this.#toScan, (each) => [each, each.allIndexes]);
-      this.#toScan.clear();
+      this.#inRunningScan = Array.from(this.#awaitingScan, (each) => [each, each.allIndexes]);
+      this.#awaitingScan.clear();
     }
     const { cells } = this.#access.replica;
     const extraReadsAtStart = this.documents.workUnits;
     let to = this.#nextCell + maxCells;
-    const hasNewIndex = this.#scanned.some(([{ hasUnbuiltIndex }]) => hasUnbuiltIndex);
+    const hasNewIndex = this.#inRunningScan.some(([{ hasUnbuiltIndex }]) => hasUnbuiltIndex);
     // Keys that are known to belong to a collection are examined again only for a new index.
     const visit = (cell: number): void => {
       if (cell >= to || cells.isChild(cell)) return;
-      if (hasNewIndex || this.#memberships.collectionOf(cell) === undefined) this.#examine(cell);
+      if (hasNewIndex || this.#memberships.collectionOf(cell) === undefined) this.#examineKey(cell);
       // Large values end the step early.
       if (this.documents.workUnits - extraReadsAtStart > maxCells) to = cell + 1;
     };
@@ -730,30 +762,32 @@ export class Catalog {
 
   /** Makes the scanned collections and indexes available to queries, and starts the next scan if one was requested. */
   #endScan(): void {
-    for (const [collection, indexes] of this.#scanned.splice(0)) {
+    for (const [collection, indexes] of this.#inRunningScan.splice(0)) {
       collection.isComplete = true;
       collection.indexes = collection.allIndexes.filter((index) => indexes.includes(index));
-      // The scan may have shown that the collection is large.
+      // The scan may have shown that the collection is large. It then gets its indexes even while memory is full.
       this.#retryIndexes(collection);
     }
-    this.#nextCell = this.#toScan.size > 0 ? FIRST_CELL : NO_SCAN;
+    this.#nextCell = this.#awaitingScan.size > 0 ? FIRST_CELL : NO_SCAN;
     if (this.#nextCell === NO_SCAN) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
   }
 
-  /** Like `#examine`, and also tells the live queries of the collection that the document has changed. */
-  #examineChanged(key: number): void {
-    this.#examine(key)?.noteChange(key);
+  /** Like `#examineKey`, and also tells the live queries of the collection that the document has changed. */
+  #examineKeyAndNoteChange(key: number): void {
+    this.#examineKey(key)?.noteChange(key);
   }
 
   /** Updates a key in its collection and the indexes. Returns the collection; undefined if the key is no document. */
-  #examine(key: number): ListedCollection | undefined {
+  #examineKey(key: number): ListedCollection | undefined {
     const { cells } = this.#access.replica;
     if (cells.tag(key) !== map.tag) {
       // A key of another type can hide a document of the same name. Its change may hide or reveal that document.
       if (cells.hasFlag(key, CONTESTED))
-        for (const cell of cells.cellsWithNameOf(key)) if (cells.tag(cell) === map.tag) this.#examineChanged(cell);
+        for (const cell of cells.cellsWithNameOf(key))
+          if (cells.tag(cell) === map.tag) this.#examineKeyAndNoteChange(cell);
       return undefined;
     }
+    // Skip a map that is already known to belong to no collection in use.
     if (this.#memberships.isOutsideAll(key)) return undefined;
     const collection = this.#memberships.collectionOf(key) ?? this.#collectionByName(key);
     if (collection === undefined) this.#memberships.setOutsideAll(key);
@@ -766,14 +800,14 @@ export class Catalog {
   #collectionByName(key: number): ListedCollection | undefined {
     const { cells } = this.#access.replica;
     // Try the previous result first. It is usually right, and comparing its prefix avoids decoding the key.
-    const last = this.#collections.numbered(this.#lastFound);
+    const last = this.#collections.numbered(this.#lastCollectionNumber);
     if (last !== undefined && cells.keyStartsWith(key, last.prefix) && cells.keyLength(key) > last.prefix.length)
       return last;
     const [name = '', id = ''] = readDocumentKey(cells.name(key)) ?? [];
     // The key `calls:` is no document, because no method accepts an empty id.
     if (id === '') return undefined;
     const collection = this.#collections.named(name);
-    if (collection !== undefined) this.#lastFound = collection.number;
+    if (collection !== undefined) this.#lastCollectionNumber = collection.number;
     return collection;
   }
 
@@ -787,7 +821,7 @@ export class Catalog {
     this.documents.workUnits += Math.max(0, collection.allIndexes.length - INDEXES_PER_CELL);
     for (const index of collection.allIndexes) {
       index.put(document, this.documents);
-      if (index.isUnfinished) this.#unfinished.set(index, collection);
+      if (index.isUnfinished) this.#indexesWithArrayWork.set(index, collection);
     }
   }
 
@@ -797,15 +831,15 @@ export class Catalog {
     collection.size--;
     for (const index of collection.allIndexes) {
       index.remove(document);
-      if (index.isUnfinished) this.#unfinished.set(index, collection);
+      if (index.isUnfinished) this.#indexesWithArrayWork.set(index, collection);
     }
     this.#memberships.setUnlisted(document, collection);
   }
 
-  // Dropped cells.
+  // Cells that the replica frees.
 
-  /** Forgets cells that are about to be dropped. */
-  #forget(dropped: ReadonlySet<number>): void {
+  /** Called before the replica frees cells. Forgets their keys, and queues a key that loses only some of its fields. */
+  #forgetCells(dropped: ReadonlySet<number>): void {
     if (this.#collections.isEmpty) return;
     for (const cell of dropped) {
       const key = this.#access.replica.keyCellOf(cell);

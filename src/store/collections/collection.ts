@@ -16,6 +16,16 @@
  * Indexes are local: each region derives them from its data, so they always agree with the documents that it shows. An
  * index that was replicated as data of its own could show one document under two values after a merge.
  *
+ * Most reads exist twice. Programs that embed the store call the synchronous form, such as `find`. The node serves
+ * remote clients with the form `…InSteps`: a generator that yields wherever it can pause, and yields LATER to wait for
+ * background work.
+ *
+ * A *follower* is a remote client's live query (`follow`). It records which documents the last read has found, and
+ * signals when the result may have changed.
+ *
+ * `take` uses a collection as a work queue. Each document has a *home*, the only node that may hand it out. Any other
+ * node must first request the document from its home (homes.ts). A *waiter* identifies a caller across its retries.
+ *
  * Cost: `get` is a look-up and 0.1 microseconds per field. A document that changed costs the next query a microsecond
  * or two, and less than that per index.
  */
@@ -119,7 +129,7 @@ const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 const FIELDS_PER_STEP = 512;
 /** A live count tracks its documents individually up to this number. A search finds that many without a pause. */
 const MAX_TRACKED_BY_COUNT = 500;
-/** A new id ends with a hash of the writer, in base 36. */
+/** A new id contains a hash of the writer, in base 36. */
 const ID_SEED = 0x1d;
 const RADIX = 36;
 
@@ -214,8 +224,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
     const time = requestedExpiry(access, options) ?? this.#defaultExpiry(key, ttl);
     if (time !== undefined) checkMemoryForExpiry(access, key, map.tag);
-    // A *plain* key is live, and shares its name with no other cell, so it has no expiry. `plainCell` returns its cell,
-    // UNUSED_NAME for a new key, or NO_CELL if the general look-up is needed.
+    // `plainCell` is a fast look-up with three results:
+    //   a cell        the document exists, and no other cell shares its name, so it has no expiry
+    //   UNUSED_NAME   the key is new
+    //   NO_CELL       any other case, which needs the general look-up
     const plain = access.plainCell(map.tag, key, names.length);
     const isNew = plain === UNUSED_NAME;
     let found = isNew ? NO_CELL : plain;
@@ -231,10 +243,12 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       return;
     }
     // Path 2: all given fields are registers.
-    if (access.registerFields.prepare(found, names, values)) {
+    const isPrepared = access.registerFields.prepare(found, names, values);
+    if (isPrepared) {
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
-      if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
+      const hasOtherFields = access.replica.containers.live(document) > names.length;
+      if (hasOtherFields) this.#removeOtherFields(key, names);
       return this.#replaceExpiry(key, time);
     }
     // Path 3: the general case.
@@ -275,8 +289,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * Returns a unique id. Ids determine which node may hand out a document through `take`, so digits are appended that
-   * assign the document to this node (key-parts.ts).
+   * Returns a unique id: a timestamp, a hash of this process, and further digits. The hash of a document's key
+   * determines its home, so `idInParts` chooses digits that make this node the home.
    */
   newId(): string {
     const { clock, node, incarnation } = this.#access.replica;
@@ -321,7 +335,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       const sizeBefore = handle.size();
       handle.assign(fields);
       for (const [field, value] of Object.entries(valid)) if (value === undefined) handle.delete(field);
-      // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
+      // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
+      // document must still be open to `update` and `take`.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
     const time = requested ?? this.#expiryToRewrite(key, ttl);
@@ -363,9 +378,9 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    */
   find(query?: Query<T>, options?: NoOptions): Entry<T>[] {
     refuseOptions(options);
-    return this.#search(query)
+    return this.#scanAndPlanSearch(checkQuery(query === undefined ? NO_OPTIONS : query))
       .find()
-      .map((document) => this.#entryOf(document));
+      .map((document) => this.#readEntry(document));
   }
 
   /** Like `find`, in steps. Waits until the indexes are complete, where `find` would refuse the query. */
@@ -379,16 +394,16 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    */
   findUnique(values: UniqueValues<T>, options?: NoOptions): Entry<T> | undefined {
     refuseOptions(options);
-    const [document] = this.#searchNow(this.#uniqueQuery({ where: values })).find();
-    return document === undefined ? undefined : this.#entryOf(document);
+    const [document] = this.#scanAndPlanSearch(this.#checkUniqueQuery({ where: values })).find();
+    return document === undefined ? undefined : this.#readEntry(document);
   }
 
   /** Like `findUnique`, in steps. @param query has the values in `where` */
   *findUniqueInSteps(query: object, follower?: Follower): Steps<Entry<T> | undefined> {
-    return (yield* listInSteps(this.#findAndTrack(() => this.#uniqueQuery(query), follower)))[0];
+    return (yield* listInSteps(this.#findAndTrack(() => this.#checkUniqueQuery(query), follower)))[0];
   }
 
-  #uniqueQuery(query: object): CheckedQuery {
+  #checkUniqueQuery(query: object): CheckedQuery {
     this.#access.guard.checkReadable();
     return checkUniqueQuery(this.name, this.#catalog.policyOf(this.name), query);
   }
@@ -403,79 +418,78 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return mustWait ? this.#catalog.prepareUnique(this.name) : undefined;
   }
 
-  /**
-   * Runs a query. For a live query, also tells its follower which documents were found, so that it notices their
-   * changes.
-   */
+  /** Runs a query. For a live query, also records the found documents in its follower. */
   #findAndTrack(check: () => CheckedQuery, follower: Follower | undefined): Batches<Entry<T>> {
-    return follower?.track((found) => this.#findInSteps(check, found)) ?? this.#findInSteps(check);
+    return follower?.track((found) => this.#readResultBatches(check, found)) ?? this.#readResultBatches(check);
   }
 
   /**
    * Yields the result of a query in batches. A batch ends after a limited number of documents or fields; large values
-   * count as additional fields (`workUnits`).
+   * count as additional fields, through the running total `documents.workUnits`.
    * @param check validates and returns the query; called in the first step
    * @param tracked an output: the cells of the found documents are appended to it
    */
-  *#findInSteps(check: () => CheckedQuery, tracked?: number[]): Batches<Entry<T>> {
+  *#readResultBatches(check: () => CheckedQuery, tracked?: number[]): Batches<Entry<T>> {
     const checked = check();
     const { documents } = this.#catalog;
     const search = (rest: CheckedQuery): Steps<Item[]> =>
-      this.#whenComplete(() => this.#searchFor(rest).findItemsInSteps());
-    let part: Entry<T>[] = [];
+      this.#searchWhenIndexed(() => this.#planSearch(rest).findItemsInSteps());
+    let batch: Entry<T>[] = [];
     let fields = 0;
-    let { workUnits } = documents;
+    let workAtLastPause = documents.workUnits;
     for (const document of resultInSteps(documents, this.#prefix, checked, search, tracked)) {
       // A number is the cell of a document. Anything else is a pause of the search, which is passed on to the caller.
       if (typeof document === 'number') {
         const entry = isWide(this.#access, document)
-          ? yield* this.#wideEntryOf(document)
-          : this.#entryOf(document, 'for a client');
-        part.push(entry);
+          ? yield* this.#readWideEntry(document)
+          : this.#readEntry(document, 'for a client');
+        batch.push(entry);
         fields += namesOf(entry.doc).length;
-        if (part.length < ITEMS_PER_STEP && fields + documents.workUnits - workUnits < FIELDS_PER_STEP) continue;
-        yield part;
-        part = [];
+        const extraWork = documents.workUnits - workAtLastPause;
+        const hasRoom = batch.length < ITEMS_PER_STEP && fields + extraWork < FIELDS_PER_STEP;
+        if (hasRoom) continue;
+        yield batch;
+        batch = [];
         fields = 0;
       } else yield document;
-      ({ workUnits } = documents);
+      workAtLastPause = documents.workUnits;
     }
-    yield part;
+    yield batch;
   }
 
   /** Like `count`, in steps. Waits for indexes as `findInSteps` does. */
   countInSteps(query?: Query<T>, follower?: Follower): Steps<number> {
     const all = checkCountQuery(query ?? NO_OPTIONS);
-    return follower === undefined ? this.#count(all) : this.#countAndTrack(all, follower);
+    return follower === undefined ? this.#countWhenIndexed(all) : this.#countAndTrack(all, follower);
   }
 
-  #count(query: CheckedQuery): Steps<number> {
-    return this.#whenComplete(() => this.#searchFor(query).countInSteps());
+  #countWhenIndexed(query: CheckedQuery): Steps<number> {
+    return this.#searchWhenIndexed(() => this.#planSearch(query).countInSteps());
   }
 
   /**
    * Counts for a live query. To notice that a document leaves the result, the follower must know the matching
-   * documents, so they are searched and not just counted. Beyond MAX_TRACKED_BY_COUNT, it follows all changes of the
-   * collection.
+   * documents, so they are searched and not just counted. If more than MAX_TRACKED_BY_COUNT match, the follower instead
+   * reacts to every change of the collection (`followsAll`), and a plain count is enough.
    */
   *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
     // A follower that follows all changes may have a large result. Count first, to avoid a useless search.
-    const count = follower.followsAll() ? yield* this.#count(query) : 0;
+    const count = follower.followsAll() ? yield* this.#countWhenIndexed(query) : 0;
     const max = MAX_TRACKED_BY_COUNT;
     if (count > max) return count;
-    const search = this.#whenComplete(() => this.#searchFor({ ...query, limit: max + 1 }).findInSteps());
+    const search = this.#searchWhenIndexed(() => this.#planSearch({ ...query, limit: max + 1 }).findInSteps());
     const length = yield* follower.track(function* (found): Steps<number> {
       found.push(...(yield* search));
       return found.length;
     }, max);
-    return length > max ? yield* this.#count(query) : length;
+    return length > max ? yield* this.#countWhenIndexed(query) : length;
   }
 
   /**
    * Runs a search once the catalog is up to date. If the search fails with MISSING_INDEX while an index is being built,
    * waits for the index and retries once.
    */
-  *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
+  *#searchWhenIndexed<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
     yield* catalog.catchUp(this.name);
     // Note this before the search, because the missing index may be complete by the time the search fails.
@@ -500,6 +514,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * an earlier document at another node instead of taking a later one here.
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
+    // `waiters.current` is set if this call is an attempt of `node.acquire`.
     const taking = this.#checkTake(query, options, this.#catalog.homes.waiters.current);
     this.#catalog.listNowIfSmall(this.name);
     const candidates = candidatesInSteps(this.#access, taking, (limit) =>
@@ -521,7 +536,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const taking = { ...this.#checkTake(query, options, waiter), isClient: true };
     if (options.set !== undefined) yield* this.prepareWriteInSteps() ?? [];
     const candidates = yield* candidatesInSteps(this.#access, taking, (limit) =>
-      this.#whenComplete(() => this.#searchFor({ ...taking.query, limit }).findInSteps()),
+      this.#searchWhenIndexed(() => this.#planSearch({ ...taking.query, limit }).findInSteps()),
     );
     return complete(() => this.#takeFirst(taking, options, candidates, 'for a client'));
   }
@@ -551,7 +566,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       const id = key.slice(this.#prefix.length);
       this.#catalog.homes.noteTaken(key);
       if (set === undefined) {
-        const entry = this.#entryOf(document, form);
+        const entry = this.#readEntry(document, form);
         this.delete(id);
         return entry;
       }
@@ -562,14 +577,14 @@ export class Collection<T extends object = AnyDocument, Input = never> {
           'BAD_ARGUMENT',
           'the document still fulfils the query after the change, so another caller would get it as well; set a field that the query names',
         );
-      return this.#entryOf(document, form);
+      return this.#readEntry(document, form);
     });
   }
 
   /** Number of documents that fulfil all conditions. Errors: those of `find`. */
   count(query?: Query<T>, options?: NoOptions): number {
     refuseOptions(options);
-    return this.#searchNow(checkCountQuery(query)).count();
+    return this.#scanAndPlanSearch(checkCountQuery(query)).count();
   }
 
   /**
@@ -585,6 +600,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   /** Like `keys`, in steps. */
   *keysInSteps(prefix = '', options: CollectionKeysOptions = NO_OPTIONS): Steps<string[]> {
     const { replica } = this.#access;
+    // Wait until a large frame from a peer is completely merged.
     while (replica.overlay !== undefined) yield LATER;
     const { documents } = this.#catalog;
     const isDocument = (cell: number): boolean => replica.cells.tag(cell) === map.tag && documents.isShown(cell);
@@ -597,7 +613,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   /** How `find` would answer a query: the index that it uses, and how many documents it reads in vain. */
   explain(query: Query<T>, options?: NoOptions): Explanation {
     refuseOptions(options);
-    return this.#search({ ...checkOptions(query), scan: true }).explain();
+    return this.#scanAndPlanSearch(checkQuery({ ...checkOptions(query), scan: true })).explain();
   }
 
   /** Like `explain`, in steps. Waits for new indexes, because later queries will use them. */
@@ -605,7 +621,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const checked = { ...checkQuery(query), mayScan: true };
     while (this.#catalog.isBuildingIndexOf(this.name)) yield LATER;
     yield* this.#catalog.catchUp(this.name);
-    return yield* this.#searchFor(checked).explainInSteps();
+    return yield* this.#planSearch(checked).explainInSteps();
   }
 
   /**
@@ -632,26 +648,26 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return this.#catalog.follow(this.name, checkQuery(query), changed);
   }
 
-  #entryOf(document: number, form?: Form): Entry<T> {
+  #readEntry(document: number, form?: Form): Entry<T> {
     return this.#catalog.documents.readEntry(document, this.#prefix, form) as Entry<T>;
   }
 
-  *#wideEntryOf(document: number): Steps<Entry<T>> {
+  *#readWideEntry(document: number): Steps<Entry<T>> {
     const key = this.#catalog.documents.keyOf(document);
     return { id: key.slice(this.#prefix.length), doc: (yield* readWide(this.#access, key)) as T };
   }
 
-  #search(query: object = NO_OPTIONS): Search {
-    return this.#searchNow(checkQuery(query));
-  }
-
-  /** Like `#searchFor`, for synchronous callers: lists a small collection now instead of waiting for the background. */
-  #searchNow(query: CheckedQuery): Search {
+  /**
+   * For synchronous callers, which cannot wait until the catalog's background scan has found the collection's
+   * documents. `listNowIfSmall` does that scan at once, unless the collection is large.
+   */
+  #scanAndPlanSearch(query: CheckedQuery): Search {
     this.#catalog.listNowIfSmall(this.name);
-    return this.#searchFor(query);
+    return this.#planSearch(query);
   }
 
-  #searchFor(query: CheckedQuery): Search {
+  /** Creates a search over the present indexes. The caller runs it with `find`, `count` or `explain`. */
+  #planSearch(query: CheckedQuery): Search {
     this.#access.guard.checkReadable();
     return this.#catalog.search(this.name, query);
   }

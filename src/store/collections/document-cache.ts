@@ -10,10 +10,10 @@
  */
 import type { Value } from '../../base/value.js';
 
-/** Larger documents would displace many small ones. */
+/** Larger documents are not cached, because each would take the room of many small ones. */
 const MAX_DOCUMENT_BYTES = 2048;
 /** The cache is cleared once the refused documents add up to this multiple of its capacity. */
-const REFUSED_SIZES_BEFORE_RENEWAL = 4;
+const CLEAR_AFTER_CAPACITIES = 4;
 /** Approximate memory of a cached document apart from its fields, of a field apart from its text, and of an id. */
 const DOCUMENT_BYTES = 128;
 const FIELD_BYTES = 24;
@@ -39,6 +39,7 @@ export class DocumentCache {
   readonly #documents = new Map<number, CachedDocument>();
   readonly #maxBytes: () => number;
   #bytes = 0;
+  /** The total size of the documents that found no room since the cache was last cleared. */
   #refusedBytes = 0;
 
   constructor(maxBytes: () => number) {
@@ -53,10 +54,15 @@ export class DocumentCache {
     return this.#documents.get(document);
   }
 
-  /** Caches a document that is not cached, if there is room. @param fieldBytes the sum of `bytesOfField` */
+  /**
+   * Caches a document if there is room. The document must not be cached already.
+   * @param fieldBytes the sum of `bytesOfField` over its fields
+   */
   add(document: number, doc: Fields, fieldBytes: number): void {
     const bytes = DOCUMENT_BYTES + fieldBytes;
-    if (bytes > MAX_DOCUMENT_BYTES || !this.#makeRoom(bytes)) return;
+    if (bytes > MAX_DOCUMENT_BYTES) return;
+    const hasRoom = this.#makeRoom(bytes);
+    if (!hasRoom) return;
     this.#documents.set(document, { doc, entry: undefined, bytes });
     this.#bytes += bytes;
   }
@@ -86,7 +92,7 @@ export class DocumentCache {
     const maxBytes = this.#maxBytes();
     if (this.#bytes + bytes <= maxBytes) return true;
     this.#refusedBytes += bytes;
-    if (this.#refusedBytes < REFUSED_SIZES_BEFORE_RENEWAL * maxBytes) return false;
+    if (this.#refusedBytes < CLEAR_AFTER_CAPACITIES * maxBytes) return false;
     this.#documents.clear();
     this.#bytes = 0;
     this.#refusedBytes = 0;

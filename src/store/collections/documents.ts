@@ -2,7 +2,14 @@
  * Reads documents. A document is a map (handles/map.ts): each of its fields is a cell below the document's cell.
  * The parameter `document` is always the number of that cell.
  *
- * Small documents are cached as JavaScript objects after they were read (document-cache.ts).
+ * Most fields are *registers* (plain values), which are read directly. Counters, sets and other types take a slow path
+ * through `MapHandle`. So do fields with the flag CONTESTED, which have cells of several types under one name. The cell
+ * of a removed field stays for a while, without the flag LIVE.
+ *
+ * Small documents are cached as JavaScript objects after they were read (document-cache.ts). The *changes feed*, the
+ * store's list of changed cells, invalidates the cache through its callback `onMove`. The feed collects changes in
+ * batches, and `seal` ends a batch. `onMove` reports only a cell's first change in each batch. So a document that has
+ * changed in the current batch must not be cached: its next change could go unreported.
  *
  * Cost: 0.3 microseconds for a document that was read before; for others another 0.1 to 0.5 per field, and more for
  * sets.
@@ -58,7 +65,7 @@ export class Documents {
   readonly #access: Access;
   readonly #cache: DocumentCache;
   /** Counts the reads that were not cached because the document had changed since the last `Changes.seal`. */
-  #readsOfChanged = 0;
+  #readsAwaitingSeal = 0;
   readonly #names: FieldNames;
   /** The reused result of `indexedValueOf`. */
   readonly #primitive = new EncodedPrimitive();
@@ -81,6 +88,7 @@ export class Documents {
   /** The cell of a document; NO_CELL if there is none. Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT. */
   find(key: string): number {
     const cell = this.#access.readableCell(map.tag, key);
+    // Merge any received changes that are still pending for the document or its fields.
     this.#access.replica.resolveTree(cell);
     return this.#access.replica.cells.hasFlag(cell, LIVE) ? cell : NO_CELL;
   }
@@ -90,6 +98,7 @@ export class Documents {
     const { cells } = this.#access.replica;
     const flags = cells.flags(document);
     if ((flags & LIVE) === 0) return false;
+    // The fast path: no merge is pending, the key has not expired, and no other type uses its name.
     if (this.#access.isUsable(document)) return true;
     return this.#access.typeOf(cells.name(document)) === map.name;
   }
@@ -118,6 +127,7 @@ export class Documents {
     const values: Value[] = [];
     let bytes = 0;
     let hasJustChanged = false;
+    // The cells of all live fields, and of some or all removed fields.
     const children = containers.candidates(document);
     // A document may be cached only if `onMove` is certain to report its next change. That must also hold for removed
     // fields, which can be set again. So do not cache if `candidates` has omitted some of the removed fields.
@@ -130,12 +140,15 @@ export class Documents {
       // This method reads only registers. The handle of a map reads all types.
       const needsHandle = cells.hasFlag(cell, CONTESTED) || (isLive && !isRegister);
       if (needsHandle) return this.#readByHandle(document, form, maxDecoded);
-      // `onMove` reports a cell only once between two calls of `seal`, so it would miss the next change of this cell.
+      // A change in the current batch of the feed rules out caching (see the header).
       if (changes.hasJustChanged(cell)) hasJustChanged = true;
-      // A removed set has cells for its elements, which this loop does not check.
+      // At this point, a field that is not a register has been removed. It rules out caching, because a removed set has
+      // cells for its elements, and this loop does not check them for recent changes.
       if (!isRegister) mayCache = false;
       if (!isLive) continue;
-      const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell), maxDecoded)), form);
+      // `valueOnce` reads a register without caching its value, and leaves it encoded if it exceeds `maxDecoded` bytes.
+      const stored = registers.valueOnce(slots, cells.head(cell), maxDecoded);
+      const value = inForm(this.#chargeForSize(stored), form);
       const name = this.#names.of(cell);
       addField(names, values, name, value);
       bytes += bytesOfField(name, value);
@@ -144,19 +157,19 @@ export class Documents {
     if (mayCache && !hasJustChanged) this.#cache.add(document, fields, bytes);
     // Usually the node seals the feed in each step. No step runs while a program writes and then reads in a synchronous
     // loop, so seal here from time to time; otherwise its documents would never be cached.
-    else if (mayCache && ++this.#readsOfChanged % READS_PER_SEAL === 0) changes.seal();
+    else if (mayCache && ++this.#readsAwaitingSeal % READS_PER_SEAL === 0) changes.seal();
     return Object.freeze(fields);
   }
 
   /** The slow path of `read`, for documents with fields other than registers. Its result is not cached. */
   #readByHandle(document: number, form: Form, maxDecoded: number): Fields {
     const names = this.#handle(document).fields();
-    const fields = names.map((name) => [name, inForm(this.#fieldOf(document, name, maxDecoded), form)]);
+    const fields = names.map((name) => [name, inForm(this.#readAnyField(document, name, maxDecoded), form)]);
     return Object.freeze(Object.fromEntries(fields) as Fields);
   }
 
   /** The value of a field of any type. */
-  #fieldOf(document: number, name: string, maxDecoded?: number): LazyValue | undefined {
+  #readAnyField(document: number, name: string, maxDecoded?: number): LazyValue | undefined {
     const { cells, slots } = this.#access.replica;
     const [cell] = this.#access.liveFields(document, name);
     const isRegister = cell !== undefined && cells.tag(cell) === REGISTER;
@@ -164,19 +177,19 @@ export class Documents {
       ? registers.valueOnce(slots, cells.head(cell), maxDecoded)
       : this.#handle(document).get(name);
     if (Array.isArray(value)) this.workUnits += Math.floor(value.length / ELEMENTS_PER_READ);
-    return this.#counted(value);
+    return this.#chargeForSize(value);
   }
 
   /** Returns the value, and adds its size to `workUnits`. */
-  #counted(value: LazyValue | undefined): LazyValue | undefined {
+  #chargeForSize(value: LazyValue | undefined): LazyValue | undefined {
     if (typeof value === 'string') this.workUnits += Math.floor(value.length / BYTES_PER_READ);
     else if (EncodedValue.is(value)) this.workUnits += Math.floor(value.encoded.length / BYTES_PER_READ);
     return value;
   }
 
   /**
-   * A number that changes with every visible change of a document, with high probability: the sum of the hashes of all
-   * dots in its fields.
+   * A fingerprint that changes with every visible change of a document, with high probability. Live queries use it to
+   * skip unchanged documents. It is the sum of the hashes of all dots (identifiers of writes) in the fields.
    */
   stampOf(document: number): number {
     const { cells, containers, slots } = this.#access.replica;
@@ -198,11 +211,13 @@ export class Documents {
   valueOf(document: number, field: Field): Value | undefined {
     const { cells, slots } = this.#access.replica;
     const [name] = field.path;
-    const cell = this.#cellOf(document, field);
+    const cell = this.#registerCell(document, field);
     const largeSet = cell === undefined ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
     const value =
-      cell === undefined ? this.#fieldOf(document, name) : this.#counted(registers.valueOnce(slots, cells.head(cell)));
+      cell === undefined
+        ? this.#readAnyField(document, name)
+        : this.#chargeForSize(registers.valueOnce(slots, cells.head(cell)));
     // `valueWithin` follows the rest of a path, such as `city` in `customer.city`.
     return field.path.length === 1 && typeof value !== 'object' ? value : valueWithin(field, value);
   }
@@ -210,7 +225,9 @@ export class Documents {
   /** Like `valueOf`, but a short string stays encoded. The result is then valid only until the next call. */
   indexedValueOf(document: number, field: Field): IndexedValue {
     const { cells, slots } = this.#access.replica;
-    const cell = field.path.length === 1 ? this.#cellOf(document, field) : undefined;
+    const cell = field.path.length === 1 ? this.#registerCell(document, field) : undefined;
+    // `readPrimitive` points `#primitive` at the stored bytes. It returns false unless they are a single primitive
+    // value.
     if (cell === undefined || !registers.readPrimitive(slots, cells.head(cell), this.#primitive))
       return this.valueOf(document, field);
     const { kind, start, end } = this.#primitive;
@@ -218,16 +235,22 @@ export class Documents {
   }
 
   /**
-   * The cell of a register field, or NO_CELL if the field is absent. Undefined if the field has a cell of another type.
+   * Looks a field up as a register. There are three results:
+   *
+   *   a cell      the field is a register
+   *   NO_CELL     the field is absent. Reading NO_CELL as a register gives undefined
+   *   undefined   the field has a cell of another type, so the caller must take the slow path
    */
-  #cellOf(document: number, field: Field): number | undefined {
+  #registerCell(document: number, field: Field): number | undefined {
     const { cells } = this.#access.replica;
 
     // Guess the cell from the previous look-up: documents of one collection usually have a field at the same distance
     // from their own cell.
     const cell = cells.findChild(document + field.distance, REGISTER, field.cellName, document);
     if (cell !== NO_CELL) field.distance = cell - document;
-    return cells.rival === NO_CELL && !cells.hasFlag(cell, CONTESTED) ? cell : undefined;
+    // `rival` is a second result of the look-up: a cell with the same name and another type.
+    const hasOtherType = cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED);
+    return hasOtherType ? undefined : cell;
   }
 
   /** Whether readers see the document, and it fulfils all conditions. */
@@ -273,7 +296,7 @@ export class Documents {
 
   /** The cell of a field that is a large set, or NO_CELL. */
   #largeSetCell(document: number, field: Field): number {
-    if (field.path.length > 1 || this.#cellOf(document, field) !== undefined) return NO_CELL;
+    if (field.path.length > 1 || this.#registerCell(document, field) !== undefined) return NO_CELL;
     const [cell = NO_CELL] = this.#access.liveFields(document, field.path[0]);
     return cell !== NO_CELL && this.#access.replica.containers.live(cell) > SET_PAGE ? cell : NO_CELL;
   }
@@ -288,7 +311,7 @@ export class Documents {
   }
 }
 
-/** Prepares a stored value for a reader: it stays encoded for a client if it is encoded, and is copied otherwise. */
+/** Prepares a stored value for a reader. A client gets an encoded value as it is; otherwise the result is a copy. */
 function inForm(value: LazyValue | undefined, form: Form): Value {
   return (form === 'for a client' && EncodedValue.is(value) ? value : copyForCaller(value)) as Value;
 }

@@ -1,6 +1,9 @@
 /**
  * The fields of documents, as indexes and queries name them: `state` is a field, `customer.city` a field of the object
  * in a field, and `skills[]` stands for each element of an array or set.
+ *
+ * `parseField` parses such a name, and `valueWithin` extracts the named part from a stored value. A stored value is
+ * either plain JavaScript or an `EncodedValue`: bytes that are decoded only on demand.
  */
 import { describeValue } from '../../base/argument.js';
 import { checkWellFormed } from '../../base/element.js';
@@ -20,8 +23,8 @@ export interface Field {
   /** Whether the name ends in `[]`. */
   readonly isList: boolean;
   /**
-   * A hint that documents.ts updates on each look-up: the cell number of this field minus the cell number of its
-   * document. The next document usually has the field at the same distance, so that cell is tried first.
+   * A hint that speeds up look-ups. A document and each of its fields are stored in numbered cells. documents.ts notes
+   * here how far the field's cell was from the document's cell, and tries the same distance first in the next document.
    */
   distance: number;
 }
@@ -32,6 +35,8 @@ export interface Field {
  *
  * `Above` gains one element per level of nesting. After three levels any name is valid, because the expansion of a
  * recursive type would never end. `T extends unknown` expands each member of a union separately.
+ *
+ * Example: `{ customer: { city: string }; skills: string[] }` gives `'customer.city' | 'skills[]'`.
  */
 export type FieldName<T, Above extends unknown[] = []> = Above['length'] extends 3
   ? string
@@ -98,19 +103,19 @@ export const UNREAD: Value = Object.freeze({});
  */
 export function valueWithin({ path, isList }: Field, value: LazyValue | undefined): Value | undefined {
   let found: unknown = value;
-  for (let i = 1; i < path.length; i++) found = partOf(found, path[i] as string);
+  for (let i = 1; i < path.length; i++) found = propertyOf(found, path[i] as string);
   if (!EncodedValue.is(found)) return found as Value | undefined;
   const items = isList ? itemsOf(found) : undefined;
   return items === undefined ? comparable(found) : Array.from(items, comparable);
 }
 
 /** Returns the property `name` of a decoded or encoded value; undefined if the value has no such property. */
-function partOf(value: unknown, name: string): unknown {
+function propertyOf(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   if (!EncodedValue.is(value)) return Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined;
   if (value.isObject) return fieldOf(value, name);
   // The value is an encoded array or scalar. Unpack one level, so that a path such as `tags.0` can index into it.
-  return partOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
+  return propertyOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
 }
 
 /** Decodes an encoded scalar, and replaces an encoded object or array with UNREAD. Other values pass through. */

@@ -8,12 +8,23 @@
  * follower does not know the result, it is notified of every change in the collection. That is the case before the
  * first read, after a failed read, and while the result has too many documents to track.
  *
- * Example: a read of `state` = "queued" finds the document `a`, which was created a moment ago. Then `a` gets another
- * state, still before the next `notify`. The follower is notified, because it knows that the read has found `a`.
+ * Example: a read of `state` = "queued" has found the document `a`. The follower is notified if `a` becomes "done" (it
+ * was in the result), or if `b` becomes "queued" (it matches now). It is not notified if `c` goes from "running" to
+ * "done".
  *
  * Comparing the changed documents with many queries can take several calls of `notify`. The followers are notified at
  * the end of such a *comparison*, so that each reads only once. Documents that change meanwhile wait for the next one.
  * If writes continue for too long during a comparison, it is given up, and all followers are notified.
+ *
+ * The path of a change:
+ *
+ *   1. `note` adds the document to `#noted`.
+ *   2. `notify` starts or resumes a comparison, which empties `#noted`, and adds the affected followers to `#toNotify`.
+ *   3. When the comparison has ended, `notify` calls the `changed` callback of each follower in `#toNotify`.
+ *
+ * A document is identified by the number of its *cell*, its record in the store. Some time after a deletion, the cell
+ * is *released*, and its number can be reused. A document is *shown* if readers see it: it exists, has not expired, and
+ * is not hidden by a key of another type.
  *
  * Cost: about 100 bytes per query and document that it tracks.
  */
@@ -32,7 +43,7 @@ const MAX_TRACKED = 4096;
  */
 export const COMPARED_PER_STEP = 4096;
 /** Each changed document adds this much to the budget, so that comparisons with few queries keep up with the writes. */
-const READS_PER_CHANGE = 8;
+const BUDGET_PER_CHANGE = 8;
 /**
  * A comparison is abandoned after it has paused in this many steps that brought new changes. Those changes pile up
  * meanwhile, so each following comparison would take even longer.
@@ -58,7 +69,7 @@ export interface Follower {
 }
 
 /** The internal state of a `Follower`. */
-interface Followed {
+interface FollowerState {
   readonly query: CheckedQuery;
   readonly changed: () => void;
   /** The documents that the last read has found. */
@@ -75,24 +86,24 @@ export class Followers {
   readonly #documents: Documents;
   readonly #noteChanges: () => boolean;
   /** Indexes each query by one of its conditions (its *anchor*), to find the queries that a document may match. */
-  readonly #anchors: Anchors<Followed>;
+  readonly #anchors: Anchors<FollowerState>;
   /** For each document: the followers that had it in their last result. */
-  readonly #byDocument = new Map<number, Set<Followed>>();
-  readonly #all = new Set<Followed>();
+  readonly #byDocument = new Map<number, Set<FollowerState>>();
+  readonly #all = new Set<FollowerState>();
   /** The followers that do not know their result, and so are notified of every change. */
-  readonly #followingAll = new Set<Followed>();
+  readonly #followingAll = new Set<FollowerState>();
   /** Documents that may have changed since they were last compared. */
   readonly #noted = new Set<number>();
   /** The followers that `notify` calls when the current comparison ends. */
-  readonly #toNotify = new Set<Followed>();
+  readonly #toNotify = new Set<FollowerState>();
   /** Whether any document was noted or released since the last call of `notify`. */
   #hasChange = false;
   /** The comparison in progress, which the next `notify` resumes. */
   #comparison: Steps<void> | undefined;
   /** The document that is being compared. `forget` resets this if the document's cell is released during a pause. */
-  #compared: number = NO_CELL;
+  #currentDocument: number = NO_CELL;
   #pausesUnderWrites = 0;
-  /** The additional budget for the next `notify`: READS_PER_CHANGE for each newly noted document. */
+  /** The additional budget for the next `notify`: BUDGET_PER_CHANGE for each newly noted document. */
   #budgetForChanges = 0;
   /** The value of `workUnits` at which the comparison pauses. */
   #pauseAt = 0;
@@ -127,28 +138,30 @@ export class Followers {
    * The calls come from `notify`, or from the end of a read.
    */
   add(query: CheckedQuery, changed: () => void): Follower {
-    const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
-    const removeAnchor = this.#anchors.add(followed, query.filters);
-    this.#all.add(followed);
-    this.#followingAll.add(followed);
+    const follower: FollowerState = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
+    const removeAnchor = this.#anchors.add(follower, query.filters);
+    this.#all.add(follower);
+    this.#followingAll.add(follower);
+    // A query is indexed under each value of its anchor. Estimate their number by the condition with the most values.
     const anchorValues = Math.max(0, ...query.filters.map(({ values = [] }) => values.length));
     return {
-      usedBytes: () => anchorValues * ANCHOR_VALUE_BYTES + followed.documents.size * TRACKED_BYTES,
-      followsAll: () => this.#followingAll.has(followed),
-      track: (read, max = MAX_TRACKED) => this.#track(followed, read, max),
+      usedBytes: () => anchorValues * ANCHOR_VALUE_BYTES + follower.documents.size * TRACKED_BYTES,
+      followsAll: () => this.#followingAll.has(follower),
+      track: (read, max = MAX_TRACKED) => this.#track(follower, read, max),
       catchUp: () => {
         const areAllNoted = this.#noteChanges();
         this.notify(COMPARED_PER_STEP);
         return areAllNoted && !this.hasWork;
       },
       end: () => {
-        followed.hasEnded = true;
+        follower.hasEnded = true;
         removeAnchor();
-        this.#replaceDocuments(followed, []);
-        this.#all.delete(followed);
-        this.#followingAll.delete(followed);
-        this.#toNotify.delete(followed);
+        this.#replaceDocuments(follower, []);
+        this.#all.delete(follower);
+        this.#followingAll.delete(follower);
+        this.#toNotify.delete(follower);
         if (!this.isEmpty) return;
+        // The last follower has ended, so drop the pending work.
         this.#comparison = undefined;
         this.#noted.clear();
       },
@@ -160,18 +173,18 @@ export class Followers {
     if (this.isEmpty) return;
     const { size } = this.#noted;
     this.#noted.add(document);
-    if (this.#noted.size > size) this.#budgetForChanges += READS_PER_CHANGE;
+    if (this.#noted.size > size) this.#budgetForChanges += BUDGET_PER_CHANGE;
     this.#hasChange = true;
   }
 
-  /** Must be called before the cell of a deleted document is released. */
+  /** Must be called before the cell of a deleted document is released. Queues the followers that had found it. */
   forget(document: number): void {
     this.#noted.delete(document);
-    if (this.#compared === document) this.#compared = NO_CELL;
+    if (this.#currentDocument === document) this.#currentDocument = NO_CELL;
     this.#hasChange = true;
     // Record the next round, so that the change also counts for a read that began in the current round.
     if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round + 1);
-    for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
+    for (const follower of this.#byDocument.get(document) ?? []) this.#toNotify.add(follower);
   }
 
   /**
@@ -182,7 +195,7 @@ export class Followers {
   notify(budget: number): void {
     const hasChange = this.#hasChange;
     if (hasChange || this.hasWork) this.#round++;
-    if (hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
+    if (hasChange) for (const follower of this.#followingAll) this.#toNotify.add(follower);
     this.#hasChange = false;
     this.#pauseAt = this.#documents.workUnits + budget + this.#budgetForChanges;
     this.#budgetForChanges = 0;
@@ -190,18 +203,19 @@ export class Followers {
       this.#comparison ??= this.#compareNoted();
       const hasPaused = this.#comparison.next().done !== true;
       if (hasPaused) {
+        // A pause without new changes is harmless, because no backlog grows.
         if (!hasChange) return;
         this.#pausesUnderWrites++;
         if (this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return;
         // The comparison cannot keep up with the writes. Abandon it, and notify all followers instead.
         this.#noted.clear();
-        for (const followed of this.#all) this.#toNotify.add(followed);
+        for (const follower of this.#all) this.#toNotify.add(follower);
       }
       this.#comparison = undefined;
       this.#pausesUnderWrites = 0;
     }
     // A callback may end another follower, so check that each follower is still in the set.
-    for (const followed of Array.from(this.#toNotify)) if (this.#toNotify.delete(followed)) followed.changed();
+    for (const follower of Array.from(this.#toNotify)) if (this.#toNotify.delete(follower)) follower.changed();
   }
 
   /**
@@ -212,15 +226,18 @@ export class Followers {
     const documents = this.#documents;
     let left = this.#noted.size;
     for (const document of this.#noted) {
-      if (left-- === 0) return;
+      if (left === 0) return;
+      left--;
       this.#noted.delete(document);
-      this.#compared = document;
-      for (const _ of this.#compare(document)) {
+      this.#currentDocument = document;
+      // This loop only drives the generator. At each possible pause, it checks the budget.
+      for (const _ of this.#queueAffected(document)) {
         if (documents.workUnits < this.#pauseAt) continue;
         yield;
         // Skip the rest of this document if it was released, deleted or hidden during the pause.
-        if (this.#compared !== document || !documents.isShown(document)) break;
+        if (this.#currentDocument !== document || !documents.isShown(document)) break;
       }
+      // Do not pause after the last document, which would only delay the notifications.
       if (left === 0) continue;
       // Each document costs at least one unit of work.
       documents.workUnits++;
@@ -232,25 +249,26 @@ export class Followers {
    * Adds the followers that a changed document affects to `#toNotify`: first those that had it in their result, then
    * those that it matches now. Yields wherever the comparison can pause.
    */
-  *#compare(document: number): Steps<void> {
+  *#queueAffected(document: number): Steps<void> {
     const documents = this.#documents;
     if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round);
     const tracking = this.#byDocument.get(document);
-    for (const followed of tracking ?? []) this.#toNotify.add(followed);
+    for (const follower of tracking ?? []) this.#toNotify.add(follower);
+    // Visiting QUERIES_PER_READ followers counts as one unit of work.
     documents.workUnits += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
     if (!documents.isShown(document)) return;
-    const candidates = new Set<Followed>();
+    const candidates = new Set<FollowerState>();
     yield* this.#anchors.collect(document, candidates);
-    for (const followed of candidates) {
-      if (followed.hasEnded || this.#toNotify.has(followed)) continue;
-      if (this.#mayEnter(document, followed)) this.#toNotify.add(followed);
-      documents.workUnits += followed.query.filters.length;
+    for (const follower of candidates) {
+      if (follower.hasEnded || this.#toNotify.has(follower)) continue;
+      if (this.#mayEnter(document, follower)) this.#toNotify.add(follower);
+      documents.workUnits += follower.query.filters.length;
       yield;
     }
   }
 
   /** Whether a document fulfils the conditions, and does not come after the end of a full result. */
-  #mayEnter(document: number, { query: { filters, order }, last }: Followed): boolean {
+  #mayEnter(document: number, { query: { filters, order }, last }: FollowerState): boolean {
     const documents = this.#documents;
     if (!documents.matches(document, filters)) return false;
     if (order === undefined || last === undefined || !documents.isShown(last)) return true;
@@ -259,19 +277,21 @@ export class Followers {
     return order.isDescending ? difference >= 0 : difference <= 0;
   }
 
-  *#track<Y, R>(followed: Followed, read: Read<Y, R>, max: number): Generator<Y, R, undefined> {
+  /** Implements `Follower.track`. The `finally` block also covers a read that fails or is cancelled. */
+  *#track<Y, R>(follower: FollowerState, read: Read<Y, R>, max: number): Generator<Y, R, undefined> {
     const startRound = this.#round;
     const found: number[] = [];
     let isTracked = false;
-    followed.last = undefined;
+    follower.last = undefined;
     this.#runningReads++;
     try {
       const result = yield* read(found);
       isTracked = found.length <= max;
       return result;
     } finally {
-      if (!followed.hasEnded) this.#follow(followed, isTracked ? found : undefined, startRound);
-      if (--this.#runningReads === 0) this.#changedDuringReads.clear();
+      if (!follower.hasEnded) this.#finishRead(follower, isTracked ? found : undefined, startRound);
+      this.#runningReads--;
+      if (this.#runningReads === 0) this.#changedDuringReads.clear();
     }
   }
 
@@ -280,30 +300,30 @@ export class Followers {
    * @param found undefined if the read has failed or found too much; all documents are then followed
    * @param startRound the value of `#round` when the read began
    */
-  #follow(followed: Followed, found: readonly number[] | undefined, startRound: number): void {
-    this.#replaceDocuments(followed, found ?? []);
-    if (found === undefined) this.#followingAll.add(followed);
-    else this.#followingAll.delete(followed);
-    if (found !== undefined && found.length >= followed.query.limit) followed.last = found.at(-1);
+  #finishRead(follower: FollowerState, found: readonly number[] | undefined, startRound: number): void {
+    this.#replaceDocuments(follower, found ?? []);
+    if (found === undefined) this.#followingAll.add(follower);
+    else this.#followingAll.delete(follower);
+    if (found !== undefined && found.length >= follower.query.limit) follower.last = found.at(-1);
     // A read pauses between its steps. So a document may have changed after the read found it, but before it was
     // entered in `#byDocument`. If the result is unknown, any change during the read counts.
     const hasChanged = (document: number): boolean => (this.#changedDuringReads.get(document) ?? 0) > startRound;
     const isStale = found === undefined ? this.#round > startRound : found.some(hasChanged);
-    if (isStale) followed.changed();
+    if (isStale) follower.changed();
   }
 
   /** Replaces the tracked documents of a follower, and updates the reverse index `#byDocument`. */
-  #replaceDocuments(followed: Followed, found: readonly number[]): void {
-    const before = followed.documents;
-    followed.documents = new Set(found);
+  #replaceDocuments(follower: FollowerState, found: readonly number[]): void {
+    const before = follower.documents;
+    follower.documents = new Set(found);
     for (const document of before) {
-      if (followed.documents.has(document)) continue;
+      if (follower.documents.has(document)) continue;
       const followers = this.#byDocument.get(document);
-      followers?.delete(followed);
+      followers?.delete(follower);
       if (followers?.size === 0) this.#byDocument.delete(document);
     }
     for (const document of found)
       if (!before.has(document))
-        this.#byDocument.set(document, (this.#byDocument.get(document) ?? new Set<Followed>()).add(followed));
+        this.#byDocument.set(document, (this.#byDocument.get(document) ?? new Set<FollowerState>()).add(follower));
   }
 }

@@ -9,8 +9,8 @@
  * it writes `eu` to the call's *home register*. When `eu` receives that write, the agent gets the call.
  *
  *   - The *first home* follows from the key. Keys are hashed into PARTS parts (key-parts.ts), and each part has one
- *     owning node. The owners are those that bounded counters already use (escrow/initial-rights.ts). So a document
- *     that was never requested needs no home register.
+ *     owning node. So a document that was never requested needs no home register. The table of owners is shared with
+ *     bounded counters (escrow/initial-rights.ts).
  *   - To pass a document on, its home writes the *next home* to the home register. The next home deletes the register
  *     when the document is taken or stays unused for a while. The document then belongs to its first home again.
  *
@@ -22,8 +22,8 @@
  * last write, a node *resigns*: it replaces the keys in its request register with its incarnation number. The other
  * nodes then ignore all home registers that name this incarnation.
  *
- * If a home crashes, another node replaces it once all writes of the home that survived have arrived there. A document
- * that was taken shortly before the crash can then be taken again, unless the caller required a durable write.
+ * If a home crashes, its successor first waits for all writes of the home that have reached any other node. A `take`
+ * that had reached no other node is lost, so its document can be taken again. A durable `take` prevents that.
  *
  * Cost: a microsecond per examined document; about 200 bytes for each document on its way to another node.
  */
@@ -51,8 +51,8 @@ const RADIX = 36;
 const REQUEST_MS = 50;
 /** A wanted document is repeated in every request for this long, because each request overwrites the previous one. */
 const WANTED_MS = 300;
-/** After a requested document has arrived, it is reserved for local callers for this long, and is not passed on. */
-const KEPT_MS = 500;
+/** After a requested document has arrived, it is not passed on for this long, so that local callers can take it. */
+const LOCAL_PRIORITY_MS = 500;
 /** A document that was not taken for this time returns to its first home. */
 const UNUSED_MS = 10_000;
 /** Interval between searches for unused documents. */
@@ -108,7 +108,9 @@ export class Homes {
   /** Whether this node may hand out a document. The replica must have merged everything that it received. */
   isHere(key: string): boolean {
     const home = this.#nextHomeOf(key);
-    return home === undefined ? this.#access.rights.owns(partOf(key)) : this.#isSelf(home);
+    if (home !== undefined) return this.#isSelf(home);
+    // The first home applies. `rights` tracks which parts this node owns.
+    return this.#access.rights.owns(partOf(key));
   }
 
   /**
@@ -119,26 +121,34 @@ export class Homes {
     const { replica } = this.#access;
     const { actors, cluster } = replica;
     let unreachable: readonly string[] | undefined;
-    const otherHome = (node: string, isRunning: boolean): OtherHome => ({
-      node,
-      isReachable: isRunning && !(unreachable ??= cluster.unreachable()).includes(node),
-    });
-    const owner = (part: number): OtherHome => {
+    const otherHome = (node: string, isRunning: boolean): OtherHome => {
+      if (!isRunning) return { node, isReachable: false };
+      unreachable ??= cluster.unreachable();
+      return { node, isReachable: !unreachable.includes(node) };
+    };
+    const firstHomeOf = (part: number): OtherHome => {
       const { node, incarnation } = readOwnerships(replica)[part] as Actor;
       const isOwner = (server: Actor): boolean => server.node === node && server.incarnation === incarnation;
-      // `'ending'` includes the running members that are about to stop or leave.
-      return otherHome(node, cluster.servers('ending').some(isOwner));
+      // `servers` lists the running members. `'ending'` includes those that are about to stop or leave.
+      const isRunning = cluster.servers('ending').some(isOwner);
+      return otherHome(node, isRunning);
     };
-    const owners: OtherHome[] = [];
+    const firstHomesByPart: OtherHome[] = [];
     return (key) => {
       const home = this.#nextHomeOf(key);
-      if (home !== undefined) return otherHome(home.node, actors.nodes.running(home.node) === home.incarnation);
+      if (home !== undefined) {
+        const runningIncarnation = actors.nodes.running(home.node);
+        return otherHome(home.node, runningIncarnation === home.incarnation);
+      }
       const part = partOf(key);
-      return (owners[part] ??= owner(part));
+      return (firstHomesByPart[part] ??= firstHomeOf(part));
     };
   }
 
-  /** Adds a document to the next request. Returns false if it is already wanted, or if the request is full. */
+  /**
+   * Adds a document to the next request, and schedules a step of the node, in which `run` sends it. Returns false if
+   * the document is already wanted or the request is full; the request is then still sent again.
+   */
   request(key: string): boolean {
     this.#mustRequest = true;
     this.#access.replica.changes.requestStep();
@@ -156,8 +166,8 @@ export class Homes {
   noteTaken(key: string): void {
     this.#wanted.delete(key);
     if (this.#homeRegisters.size === 0) return;
-    const register = registerOf(key);
-    if (this.#homeRegisters.has(register)) this.#open(register).delete();
+    const register = homeRegisterOf(key);
+    if (this.#homeRegisters.has(register)) this.#openRegister(register).delete();
   }
 
   /** Tracks home registers and incoming requests. The catalog calls this for both local and replicated changes. */
@@ -174,7 +184,7 @@ export class Homes {
   }
 
   /**
-   * Sends and answers requests, and returns unused documents. The engine calls this as part of its background work.
+   * Sends and answers requests, and gives unused documents back. The engine calls this as background work.
    * @param now milliseconds of a monotonic clock
    */
   run(now: number): void {
@@ -187,16 +197,16 @@ export class Homes {
     // partly merged large frame (the overlay) may still change homes.
     if (isFenced || replica.overlay !== undefined || !hasJoined) return;
     this.#sendRequest();
-    for (const node of this.#requesters) this.#answer(node);
+    for (const node of this.#requesters) this.#answerRequest(node);
     this.#requesters.clear();
     this.#returnUnusedDocuments();
   }
 
-  /** Returns the documents that were passed to this node to their first homes. */
+  /** Gives the documents that were passed to this node back to their first homes. Called before the node stops. */
   returnAll(): void {
     for (const register of this.#homeRegisters.keys()) {
-      const home = this.#homeIn(register);
-      if (home !== undefined && this.#isSelf(home)) this.#open(register).delete();
+      const home = this.#readHome(register);
+      if (home !== undefined && this.#isSelf(home)) this.#openRegister(register).delete();
     }
   }
 
@@ -206,7 +216,7 @@ export class Homes {
    */
   resign(): void {
     const { node, incarnation } = this.#access.replica;
-    if (this.#hasRequested) this.#open<number>(REQUEST_PREFIX + node).set(incarnation);
+    if (this.#hasRequested) this.#openRegister<number>(REQUEST_PREFIX + node).set(incarnation);
   }
 
   #sendRequest(): void {
@@ -214,7 +224,7 @@ export class Homes {
     if (this.#mustRequest && this.#wanted.size > 0) {
       this.#requestedAt = this.#now;
       this.#hasRequested = true;
-      this.#open<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted.keys()]);
+      this.#openRegister<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted.keys()]);
     }
     this.#mustRequest = false;
     for (const [key, since] of this.#wanted) if (this.#now - since >= WANTED_MS) this.#wanted.delete(key);
@@ -227,26 +237,30 @@ export class Homes {
   }
 
   /** Reads the request register of `node`, and passes on each requested document that has its home here. */
-  #answer(node: string): void {
-    const request: unknown = this.#open(REQUEST_PREFIX + node).get();
+  #answerRequest(node: string): void {
+    const request: unknown = this.#openRegister(REQUEST_PREFIX + node).get();
     // A number in place of the list of keys is a resignation (see `resign`).
     if (typeof request === 'number') this.#resigned.set(node, request);
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
     for (const key of Array.isArray(request) ? request.filter(isKey) : []) {
-      const register = registerOf(key);
+      const register = homeRegisterOf(key);
       const arrivedAt = this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY;
-      const isKept = this.#now - arrivedAt < KEPT_MS;
-      if (isKept || !this.#exists(key) || !this.isHere(key)) continue;
-      this.#open<Home>(register).set({ key, node, incarnation });
+      const haveLocalCallersPriority = this.#now - arrivedAt < LOCAL_PRIORITY_MS;
+      if (haveLocalCallersPriority || !this.#documentExists(key) || !this.isHere(key)) continue;
+      this.#openRegister<Home>(register).set({ key, node, incarnation });
     }
   }
 
+  /**
+   * Deletes a home register if its document was deleted, or has not been taken for UNUSED_MS. Only the current home may
+   * do so, because the deletion passes the document back to its first home.
+   */
   #deleteIfUnused(register: string, since: number): void {
-    const home = this.#homeIn(register);
+    const home = this.#readHome(register);
     if (home === undefined) return;
-    const isUnused = this.#now - since >= UNUSED_MS || !this.#exists(home.key);
-    if (isUnused && this.isHere(home.key)) this.#open(register).delete();
+    const isUnused = this.#now - since >= UNUSED_MS || !this.#documentExists(home.key);
+    if (isUnused && this.isHere(home.key)) this.#openRegister(register).delete();
   }
 
   /**
@@ -255,13 +269,14 @@ export class Homes {
    */
   #nextHomeOf(key: string): Home | undefined {
     if (this.#homeRegisters.size === 0) return undefined;
-    const register = registerOf(key);
+    const register = homeRegisterOf(key);
     if (!this.#homeRegisters.has(register)) return undefined;
-    const home = this.#homeIn(register);
+    const home = this.#readHome(register);
     const { actors, cluster } = this.#access.replica;
     if (home === undefined || this.#resigned.get(home.node) === home.incarnation) return undefined;
     const hasNotEnded = home.incarnation > actors.nodes.endedUpTo(home.node);
     if (hasNotEnded) return home;
+    // `isFinal`: no further writes of the ended incarnation can arrive.
     if (cluster.isFinal(home.node, home.incarnation)) return undefined;
     // Another replica may still have a write in which the ended home handed the document out. Query the other nodes,
     // and keep the ended home in place until their answers rule that out.
@@ -270,8 +285,8 @@ export class Homes {
   }
 
   /** Reads a home register. Returns undefined if it is absent, or if a faulty member has written a malformed value. */
-  #homeIn(register: string): Home | undefined {
-    const home: Partial<Home> | null | undefined = this.#open<Home>(register).get();
+  #readHome(register: string): Home | undefined {
+    const home: Partial<Home> | null | undefined = this.#openRegister<Home>(register).get();
     const isHome = isKey(home?.key) && typeof home.node === 'string' && typeof home.incarnation === 'number';
     return isHome ? (home as Home) : undefined;
   }
@@ -281,11 +296,11 @@ export class Homes {
     return replica.node === node && replica.incarnation === incarnation;
   }
 
-  #exists(key: string): boolean {
+  #documentExists(key: string): boolean {
     return this.#access.typeOf(key) === map.name;
   }
 
-  #open<T>(register: string): Register<T> {
+  #openRegister<T>(register: string): Register<T> {
     return new Register<T>(this.#access, register);
   }
 }
@@ -300,7 +315,7 @@ function partOf(key: string): number {
 }
 
 /** The name of the register for a document's next home. */
-function registerOf(key: string): string {
+function homeRegisterOf(key: string): string {
   const bytes = utf8(key);
   const [first, second] = [partHash(bytes), hashBytes(bytes, 0, bytes.length, SECOND_SEED) >>> 0];
   return `${HOME_PREFIX}${first.toString(RADIX)}-${second.toString(RADIX)}`;

@@ -1,5 +1,6 @@
 /**
- * Lists the ids of documents in order and in pages, filtered by a prefix, a range or a glob pattern.
+ * Lists the ids of documents in order and in pages, filtered by a prefix, a range or a glob pattern. The key of a
+ * document is the prefix of its collection followed by its id, so this file scans a range of the store's sorted keys.
  *
  * Cost: O(log n) plus about 0.2 microseconds per id that is read. With a pattern, all ids are read that begin with the
  * characters before its first wildcard.
@@ -51,22 +52,23 @@ export function* listIds(
   const idPrefix = combinePrefixes(checkWellFormed('a prefix', prefix), literal);
   const found: string[] = [];
   const pattern = match.split('').map((character) => character.charCodeAt(0));
+  const matchesAll = match === '*';
   let comparisons = 0;
   if (idPrefix === undefined) return found;
   for (let last = checkWellFormed('after', after); found.length < limit;) {
-    const pageSize = match === '*' ? Math.min(PAGE, limit - found.length) : PAGE;
+    const pageSize = matchesAll ? Math.min(PAGE, limit - found.length) : PAGE;
     // With `last` empty, the page begins after `keyPrefix` itself. That key has no id, so it is not a document.
     const page = yield* pages(keyPrefix + idPrefix, keyPrefix + last, pageSize);
     for (const key of page) {
       const id = key.slice(keyPrefix.length);
       if (before !== undefined && compareUtf8(id, before) >= 0) return found;
       // Charge the worst case of `isMatch`, so that long ids and patterns cause a pause within a page.
-      if (match !== '*') comparisons += id.length * match.length;
+      if (!matchesAll) comparisons += id.length * match.length;
       if (comparisons > COMPARISONS_PER_STEP) {
         comparisons = 0;
         yield;
       }
-      if ((match === '*' || isMatch(id, pattern)) && isDocument(key)) found.push(id);
+      if ((matchesAll || isMatch(id, pattern)) && isDocument(key)) found.push(id);
       if (found.length === limit) return found;
       last = id;
     }
@@ -96,15 +98,20 @@ function isMatch(text: string, pattern: readonly number[]): boolean {
   let [star, starEnd] = [-1, 0];
   while (at < text.length) {
     const code = pattern[i];
-    if (code === ANY_TEXT) [star, starEnd] = [++i, at];
-    else if (code === ANY_CHARACTER || code === text.charCodeAt(at)) {
+    if (code === ANY_TEXT) {
+      // Let the `*` match nothing at first.
+      i++;
+      star = i;
+      starEnd = at;
+    } else if (code === ANY_CHARACTER || code === text.charCodeAt(at)) {
       i++;
       // `?` takes both halves of a surrogate pair, such as an emoji.
       at += code === ANY_CHARACTER && (text.codePointAt(at) as number) > 0xffff ? 2 : 1;
     } else if (star < 0) return false;
     else {
       // A mismatch: the last `*` takes one more character, and the rest of the pattern is tried again.
-      at = ++starEnd;
+      starEnd++;
+      at = starEnd;
       i = star;
     }
   }

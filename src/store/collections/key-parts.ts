@@ -1,10 +1,13 @@
 /**
- * Hashes the keys of documents into PARTS parts, and generates ids. Each part is owned by one node. By default, only
- * that node may hand out the part's documents through `take`: it is their first *home* (homes.ts).
+ * Generates document ids, and hashes the keys of documents into PARTS partitions, the *parts*.
+ *
+ * The parts serve `Collection.take`, which claims a document as from a job queue. No two nodes may hand out the same
+ * document, so only one node, the document's *home*, may do so. Each part is owned by one node, which is the home of
+ * the part's documents until it passes them on (homes.ts).
  *
  * `Collection.add` chooses an id that hashes to a part of the writer's node, so that this node can hand out its own
- * documents while other nodes are unreachable. This is only an optimisation. The home always follows from the hash of
- * the key, so `take` stays correct even if the writer had an outdated view of the owners.
+ * documents while other nodes are unreachable. This is only an optimisation. The first home always follows from the
+ * key's hash, so `take` stays correct even if the writer had an outdated view of the owners.
  */
 import { utf8 } from '../../base/text.js';
 import { hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/escrow-parts.js';
@@ -13,8 +16,8 @@ import { hashBytes } from '../indexes/key-index.js';
 const PART_SEED = 0x686f;
 const RADIX = 36;
 /**
- * The number of suffixes that `idInParts` tries: all with up to two digits. Even if the node owns a single part, the
- * probability that no suffix hits it is below 10^-19.
+ * The number of endings that `idInParts` tries: all with up to two digits. Even if the node owns a single part, the
+ * probability that no ending hits it is below 10^-19.
  */
 const ENDINGS = RADIX ** 2;
 /** The base-36 digits that a timestamp of 53 bits needs. Padding to this width makes ids sort by time. */

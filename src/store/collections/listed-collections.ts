@@ -2,10 +2,10 @@
  * The collections that are in use at a replica, each with its documents and indexes; catalog.ts keeps them up to date.
  * Clients can name any collection, and each takes some memory, so this is a bounded cache. At the limit, a new
  * collection replaces another one. No data is lost: the next query of the replaced collection rebuilds its list of
- * documents. Collections with live queries are never replaced.
+ * documents. Collections with *live queries* (subscriptions to the result of a query) are never replaced.
  *
- * Each collection has a number, by which keys refer to it (memberships.ts). A new collection does not reuse the number
- * of the one that it replaces.
+ * Each collection has a number, and memberships.ts stores that number for each of its keys. A new collection does not
+ * reuse the number of the one that it replaces, so a stale number finds no collection instead of the wrong one.
  */
 import { documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -25,7 +25,7 @@ const MIN_WITHOUT_LIVE_QUERIES = 1000;
 /** The largest number of a collection. Twice the number must fit into an Int32 (memberships.ts). */
 const MAX_NUMBER = 2 ** 30 - 1;
 
-/** A collection in use. */
+/** A collection for which this replica keeps a list of the documents. catalog.ts updates its fields. */
 export class ListedCollection {
   readonly name: string;
   /** The beginning of the keys of its documents, in UTF-8. */
@@ -143,7 +143,7 @@ export class ListedCollections {
     return dropped;
   }
 
-  /** Adds a collection without documents. There must be room for it. */
+  /** Adds a collection without documents. Call `makeRoom` or `tryToMakeRoom` first. */
   add(name: string): ListedCollection {
     this.#newestNumber = (this.#newestNumber % MAX_NUMBER) + 1;
     const collection = new ListedCollection(name, this.#newestNumber);

@@ -1,6 +1,7 @@
 /**
- * Live queries of an embedded collection, whose watchers receive the changes of the result. Those of clients are in
- * followers.ts.
+ * Live queries on a collection: a watcher receives the result of its query, and then each change of that result. This
+ * file serves programs that embed the store; followers.ts serves remote clients. A `document` is identified by the
+ * number of its cell, and its `id` is the name that users see.
  *
  * The catalog (catalog.ts) calls `note` for each changed document. At the end of a step, `notify` compares each noted
  * document with the queries that it can affect: those that had it in their result, and those that it may match now
@@ -54,8 +55,8 @@ class LiveQuery {
   }
 }
 
-/** A document in the result of a query. */
-interface Reported {
+/** A document that is in the result of at least one query. */
+interface ResultDocument {
   readonly queries: Set<LiveQuery>;
   /** A hash of the document's state at its last comparison (`Documents.stampOf`). An equal hash means no change. */
   stamp: number;
@@ -66,21 +67,22 @@ export class LiveQueries {
   /** The part of a document's key before its id. */
   readonly #prefix: string;
   readonly #search: (query: CheckedQuery) => Search;
-  readonly #noteChanges: () => void;
+  readonly #fetchChanges: () => void;
   /** Indexes each query by one of its conditions (its *anchor*), to find the queries that a document may match. */
   readonly #anchors: Anchors<LiveQuery>;
-  readonly #byDocument = new Map<number, Reported>();
+  /** The reverse index of `LiveQuery.documents`: for each document, the queries that have it in their result. */
+  readonly #byDocument = new Map<number, ResultDocument>();
   /** Documents that may have changed since the last comparison. */
   readonly #noted = new Set<number>();
   /** The queries for which the next `notify` may have something to report. */
   readonly #toReport = new Set<LiveQuery>();
 
-  /** @param noteChanges calls `note` for all changes that are not noted yet */
-  constructor(documents: Documents, prefix: string, search: (query: CheckedQuery) => Search, noteChanges: () => void) {
+  /** @param fetchChanges calls `note` for all changes that are not noted yet */
+  constructor(documents: Documents, prefix: string, search: (query: CheckedQuery) => Search, fetchChanges: () => void) {
     this.#documents = documents;
     this.#prefix = prefix;
     this.#search = search;
-    this.#noteChanges = noteChanges;
+    this.#fetchChanges = fetchChanges;
     this.#anchors = new Anchors(documents);
   }
 
@@ -92,11 +94,11 @@ export class LiveQueries {
   add(query: CheckedQuery, report: Report): () => void {
     const found = this.#search(query).find();
     const live = new LiveQuery(query, report);
-    live.undelivered.push(this.#changesOf(found, []));
+    live.undelivered.push(this.#buildReport(found, []));
     this.#toReport.add(live);
     // Apply the pending changes to the other queries before this query is registered. Its result already includes those
-    // changes, and the stamps that `#enter` stores would make `#compare` skip them.
-    this.#compareNoted();
+    // changes, and the stamps that `#enter` stores would make `#updateResults` skip them.
+    this.#applyNotedChanges();
     for (const document of found) this.#enter(live, document);
     // `#enter` has marked the documents as changed, but the first report already contains them.
     live.changed.clear();
@@ -115,29 +117,29 @@ export class LiveQueries {
     if (!this.isEmpty) this.#noted.add(document);
   }
 
-  /** Must be called before the cell of a deleted document is released. */
+  /** Removes a deleted document from all results. Must be called before its cell is released. */
   forget(document: number): void {
     this.#noted.delete(document);
     for (const live of this.#byDocument.get(document)?.queries ?? []) {
       this.#leave(live, document);
       this.#toReport.add(live);
-      live.isStale = live.hasLimit;
+      if (live.hasLimit) live.isStale = true;
     }
   }
 
-  /** Reports what has changed since the last call. Errors: the first that a watcher threw, after all were called. */
+  /** Reports the changes since the last call. If watchers throw, calls the others and then rethrows the first error. */
   notify(): void {
-    this.#compareAll();
+    this.#fetchAndApplyChanges();
     const errors: unknown[] = [];
     // Iterate over a copy. Watchers that write add queries to the set, which could keep this loop running forever.
     for (const live of Array.from(this.#toReport)) {
       // An earlier watcher may have written, or ended this query.
-      this.#compareAll();
+      this.#fetchAndApplyChanges();
       if (!this.#toReport.has(live)) continue;
       if (live.isStale) this.#rerun(live);
       this.#toReport.delete(live);
       if (live.changed.size > 0 || live.left.length > 0)
-        live.undelivered.push(this.#changesOf([...live.changed.keys()], live.left.splice(0)));
+        live.undelivered.push(this.#buildReport([...live.changed.keys()], live.left.splice(0)));
       live.changed.clear();
       // Dequeue the reports one by one, because a watcher can cancel its query, which empties the queue.
       while (live.undelivered.length > 0) {
@@ -151,34 +153,36 @@ export class LiveQueries {
     if (errors.length > 0) throw errors[0];
   }
 
-  #changesOf(entered: readonly number[], left: readonly string[]): Changes {
+  #buildReport(entered: readonly number[], left: readonly string[]): Changes {
     const entries = entered.map((document) => this.#documents.readEntry(document, this.#prefix));
     return [...left.map((id) => ({ id, doc: undefined })), ...entries];
   }
 
   /** Fetches all pending changes from the catalog, and applies them to the results of the queries. */
-  #compareAll(): void {
-    this.#noteChanges();
-    this.#compareNoted();
+  #fetchAndApplyChanges(): void {
+    this.#fetchChanges();
+    this.#applyNotedChanges();
   }
 
-  #compareNoted(): void {
+  #applyNotedChanges(): void {
     for (const document of this.#noted) {
       this.#noted.delete(document);
-      this.#compare(document);
+      this.#updateResults(document);
     }
   }
 
   /** Updates the results of the queries that a changed document can affect. */
-  #compare(document: number): void {
+  #updateResults(document: number): void {
+    // False if the document is deleted, has expired, or is hidden by a key of another type.
     const isShown = this.#documents.isShown(document);
-    const reported = this.#byDocument.get(document);
-    const candidates = new Set(reported?.queries);
+    const tracked = this.#byDocument.get(document);
+    const candidates = new Set(tracked?.queries);
     if (isShown) {
       const stamp = this.#documents.stampOf(document);
       // Skip a document that has not changed since its last comparison. One change can be noted twice.
-      if (reported?.stamp === stamp) return;
-      if (reported !== undefined) reported.stamp = stamp;
+      if (tracked?.stamp === stamp) return;
+      if (tracked !== undefined) tracked.stamp = stamp;
+      // Add the queries that the document may match now. `finish` runs the generator without pauses.
       finish(this.#anchors.collect(document, candidates));
     }
     for (const live of candidates) {
@@ -186,7 +190,7 @@ export class LiveQueries {
       const isInResult = live.documents.has(document);
       if (!fits && !isInResult) continue;
       this.#toReport.add(live);
-      live.isStale = live.hasLimit;
+      if (live.hasLimit) live.isStale = true;
       // A new match does not enter a result with a limit here: `#rerun` decides whether it is within the limit.
       if (!fits) this.#leave(live, document);
       else if (isInResult || !live.hasLimit) this.#enter(live, document);
@@ -195,6 +199,7 @@ export class LiveQueries {
 
   /** Runs a query again, and records the difference to its previous result. */
   #rerun(live: LiveQuery): void {
+    // `mayScan` lifts the limit on the number of documents that a query may read without returning them.
     const found = new Set(this.#search({ ...live.query, mayScan: true }).find());
     live.isStale = false;
     for (const document of live.documents.keys()) if (!found.has(document)) this.#leave(live, document);
@@ -207,8 +212,8 @@ export class LiveQueries {
     if (!live.changed.has(document)) live.changed.set(document, isNew);
     if (!isNew) return;
     live.documents.set(document, this.#documents.keyOf(document).slice(this.#prefix.length));
-    const reported = this.#byDocument.get(document);
-    if (reported !== undefined) reported.queries.add(live);
+    const tracked = this.#byDocument.get(document);
+    if (tracked !== undefined) tracked.queries.add(live);
     else this.#byDocument.set(document, { queries: new Set([live]), stamp: this.#documents.stampOf(document) });
   }
 
@@ -222,8 +227,8 @@ export class LiveQueries {
   }
 
   #unlinkDocument(live: LiveQuery, document: number): void {
-    const reported = this.#byDocument.get(document);
-    reported?.queries.delete(live);
-    if (reported?.queries.size === 0) this.#byDocument.delete(document);
+    const tracked = this.#byDocument.get(document);
+    tracked?.queries.delete(live);
+    if (tracked?.queries.size === 0) this.#byDocument.delete(document);
   }
 }

@@ -1,14 +1,16 @@
 /**
- * Remembers for each key to which collection it belongs, so that the catalog (catalog.ts) need not read the name of the
- * key after each change. A key is identified by the number of its cell. There can be millions, so its *membership* is a
- * single number:
+ * Caches the collection of each key. The catalog (catalog.ts), which maintains the indexes of collections, needs the
+ * collection after every change of a key, and would otherwise have to parse the key's name.
  *
- *   UNKNOWN   the key was not examined
- *   2n + 1    it is a document of collection n, and is *listed* there, because readers see it
- *   2n        it belongs to collection n, but is not listed, for example after its deletion
- *   −n        it belongs to none of the collections 1 to n, but may belong to a collection that is added later
+ * A key is identified by the number of its cell. The collections in use are numbered from 1, in the order in which they
+ * were added. There can be millions of keys, so the *membership* of a key is a single number:
  *
- * The collections in use are numbered from 1, in the order in which they were added (listed-collections.ts).
+ *   UNKNOWN   the catalog has not examined the key
+ *   2n + 1    *listed*: the key is an existing document of collection n
+ *   2n        *unlisted*: the name belongs to collection n, but no document is visible, for example after a deletion
+ *   −n        the key belongs to none of the collections 1 to n, but may belong to a collection that is added later
+ *
+ * Example: a document of collection 3 has the membership 7, and 6 after its deletion.
  */
 import { CellTable } from '../indexes/cell-table.js';
 import type { ListedCollection, ListedCollections } from './listed-collections.js';

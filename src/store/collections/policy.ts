@@ -14,10 +14,10 @@
  * declaration may not have reached this region. The client's policy can be outdated, and the node cannot know that. So
  * the node stores it apart from the declared policy, in the field `restored` of a version:
  *
- *   version                       written by
- *   { restored }                  a repetition, while the node has no declared policy
- *   { indexes, …, restored }      a later declaration. It keeps the restored policy, except the settings that it names
- *   { indexes, … }                `configure`, or a declaration at a node without a restored policy
+ *   version                    written by
+ *   { restored }               `restorePolicy`: a client repeats its policy, and the node has no declared one
+ *   { indexes, …, restored }   `declarePolicy` after that. The declared settings override the restored ones
+ *   { indexes, … }             `declarePolicy` without a restored policy; or `writePolicy`, for the API's `configure`
  *
  * Invariant: the restored policy stops applying as soon as a version without `restored` arrives, however old it is.
  *
@@ -75,7 +75,7 @@ type Version = Partial<StoredPolicy> & { readonly restored?: StoredPolicy };
  * Encodes `ttl: Infinity` in a restored policy, because JSON has no Infinity. The `ttl` cannot simply be omitted as in
  * a declared policy, because that would mean that no client has specified one.
  */
-const LONGEST_TTL = Number.MAX_VALUE;
+const ENDLESS_TTL = Number.MAX_VALUE;
 const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const EMPTY: StoredPolicy = { indexes: [] };
 
@@ -114,45 +114,45 @@ function checkIndex(index: string | readonly string[]): readonly string[] {
 
 /** Returns the effective policy of a collection, by merging the concurrent versions of its register. */
 export function readPolicy(access: Access, name: string): StoredPolicy {
-  return joinParts(readParts(access, name));
+  return effectivePolicy(readParts(access, name));
 }
 
 /** Merges both parts: the indexes are united, and a declared `ttl` or `backing` overrides the restored one. */
-function joinParts({ declared = EMPTY, restored }: Parts): StoredPolicy {
+function effectivePolicy({ declared = EMPTY, restored }: Parts): StoredPolicy {
   if (restored === undefined) return declared;
   return withoutEndlessTtl({ ...restored, ...declared, ...indexesOfAll([restored, declared]) });
 }
 
+/** Reads the register, and merges its concurrent versions into one declared and one restored policy. */
 function readParts(access: Access, name: string): Parts {
   // All concurrent versions, the latest first. A version that has only `restored` does not pass `isPolicy`.
   const versions = registerOf(access, name).values();
   const declared = versions.filter(isPolicy);
-  // Once there are declarations, only the restored policies that they have kept count. If any declaration has none,
-  // `every` fails below, and no restored policy applies (the invariant in the header).
-  const restored = (declared.length > 0 ? declared : versions).map((version) =>
-    isPlainObject(version) ? version['restored'] : undefined,
-  );
+  // Once there are declarations, only the restored policies inside those declarations count.
+  const relevantVersions = declared.length > 0 ? declared : versions;
+  const restored = relevantVersions.map((version) => (isPlainObject(version) ? version['restored'] : undefined));
   return {
-    declared: declared.length > 0 ? combined(declared, declared[0]?.ttl) : undefined,
-    restored: restored.length > 0 && restored.every(isPolicy) ? joinRestored(restored) : undefined,
+    declared: declared.length > 0 ? mergeWithTtl(declared, declared[0]?.ttl) : undefined,
+    // A single version without `restored` cancels all restored policies (the invariant in the header).
+    restored: restored.length > 0 && restored.every(isPolicy) ? mergeRestored(restored) : undefined,
   };
 }
 
 /** Merges restored policies. Their age is unknown, so the longest `ttl` wins, which deletes no document too early. */
-function joinRestored(policies: readonly StoredPolicy[]): StoredPolicy {
-  const ttl = Math.min(LONGEST_TTL, Math.max(...policies.map((policy) => policy.ttl ?? 0)));
-  return combined(policies, ttl > 0 ? ttl : undefined);
+function mergeRestored(policies: readonly StoredPolicy[]): StoredPolicy {
+  const ttl = Math.min(ENDLESS_TTL, Math.max(...policies.map((policy) => policy.ttl ?? 0)));
+  return mergeWithTtl(policies, ttl > 0 ? ttl : undefined);
 }
 
 /** A policy with the indexes of all these policies, the first of their backing stores, and this `ttl`. */
-function combined(policies: readonly StoredPolicy[], ttl: number | undefined): StoredPolicy {
+function mergeWithTtl(policies: readonly StoredPolicy[], ttl: number | undefined): StoredPolicy {
   const backing = policies.find((policy) => policy.backing !== undefined)?.backing;
   return { ...indexesOfAll(policies), ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
 }
 
 /** Omits an infinite `ttl`. "Never expires" is expressed by an absent `ttl`, because JSON has no Infinity. */
 function withoutEndlessTtl({ ttl, ...rest }: StoredPolicy): StoredPolicy {
-  return ttl === undefined || ttl >= LONGEST_TTL ? rest : { ...rest, ttl };
+  return ttl === undefined || ttl >= ENDLESS_TTL ? rest : { ...rest, ttl };
 }
 
 /** Replaces the policy. Errors: OUT_OF_MEMORY, but only if the policy grows, so that a full node can remove indexes. */
@@ -176,7 +176,7 @@ function writeVersion(access: Access, name: string, version: Version): void {
 export function restorePolicy(access: Access, name: string, repeated: StoredPolicy): void {
   const { declared, restored: present } = readParts(access, name);
   if (declared !== undefined) return;
-  const restored = joinRestored([present ?? EMPTY, repeated]);
+  const restored = mergeRestored([present ?? EMPTY, repeated]);
   // Skip a write that changes nothing, because thousands of clients may repeat the same policy.
   if (JSON.stringify(restored) === JSON.stringify(present)) return;
   if (restored.indexes.length > MAX_INDEXES)
@@ -194,10 +194,10 @@ export function restorePolicy(access: Access, name: string, repeated: StoredPoli
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const parts = readParts(access, name);
   const { declared = EMPTY, restored } = parts;
-  const present = joinParts(parts);
+  const present = effectivePolicy(parts);
   const isNew = parts.declared === undefined;
-  // The first declaration chooses the `ttl`. A later one may replace it only if it comes from the restored policy,
-  // which may be outdated.
+  // The first declaration chooses the `ttl`. A later declaration may replace only a restored `ttl`, because a restored
+  // `ttl` may be outdated.
   const mayChooseTtl = isNew || (declared.ttl === undefined && restored?.ttl !== undefined);
   const isOtherTtl = needed.ttl !== undefined && needed.ttl !== (present.ttl ?? Number.POSITIVE_INFINITY);
   if (!mayChooseTtl && isOtherTtl)
@@ -211,15 +211,10 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       'CONFIG_CONFLICT',
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
-  const all = indexesOfAll([present, needed]);
-  // Concurrent declarations in several regions can exceed the limit together. Their programs must keep working, so
-  // above the limit only a declaration that adds another index is refused.
-  if (all.indexes.length > Math.max(MAX_INDEXES, present.indexes.length))
-    throw new MerganserError(
-      'CONFIG_CONFLICT',
-      `${name} would have ${all.indexes.length} indexes, and the limit is ${MAX_INDEXES}; to remove some, call collection('${name}').configure({ … })`,
-    );
-  const policy = combined([declared, needed], needed.ttl ?? declared.ttl);
+  checkIndexCount(name, present, needed);
+
+  // There is no conflict. Merge the declaration, and stop if it changes nothing.
+  const policy = mergeWithTtl([declared, needed], needed.ttl ?? declared.ttl);
   const addsIndex =
     policy.indexes.length > declared.indexes.length || policy.unique?.length !== declared.unique?.length;
   const choosesTtl = mayChooseTtl && needed.ttl !== undefined;
@@ -232,16 +227,29 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
     );
   // Keep the restored policy, but drop its `ttl` if this declaration has one. A declared Infinity is stored as an
   // absent `ttl`, so the restored `ttl` would otherwise still apply.
-  const kept = restored && combined([restored], needed.ttl === undefined ? restored.ttl : undefined);
+  const kept = restored && mergeWithTtl([restored], needed.ttl === undefined ? restored.ttl : undefined);
   const version = { ...withoutEndlessTtl(policy), ...(kept && { restored: kept }) };
   // Allow this write even while ordinary writes are refused for lack of memory. A handle with a refused declaration
   // could neither read nor delete, and both must work while memory is full.
   access.guard.withReplicationMemoryLimit(() => writeVersion(access, name, version));
 }
 
+/** Throws CONFIG_CONFLICT if declaring `needed` would give the collection too many indexes. */
+function checkIndexCount(name: string, present: StoredPolicy, needed: StoredPolicy): void {
+  const all = indexesOfAll([present, needed]);
+  // Concurrent declarations in several regions can exceed the limit together. Their programs must keep working, so
+  // above the limit only a declaration that adds another index is refused.
+  if (all.indexes.length > Math.max(MAX_INDEXES, present.indexes.length))
+    throw new MerganserError(
+      'CONFIG_CONFLICT',
+      `${name} would have ${all.indexes.length} indexes, and the limit is ${MAX_INDEXES}; to remove some, call collection('${name}').configure({ … })`,
+    );
+}
+
 /** Whether a stored value has the form of a policy. A faulty member may have written anything. */
 function isPolicy(value: unknown): value is StoredPolicy {
   if (!isPlainObject(value)) return false;
+  // The defaults are arbitrary valid values, so that absent settings pass the checks.
   const { indexes, unique = [], ttl = 1, backing = '' } = value;
   const isIndex = (index: unknown): boolean => Array.isArray(index) && index.every((name) => typeof name === 'string');
   const hasIndexes = [indexes, unique].every((list) => Array.isArray(list) && list.every(isIndex));
@@ -253,11 +261,14 @@ function registerOf(access: Access, name: string): Register {
 }
 
 function indexesOfAll(policies: readonly StoredPolicy[]): Pick<StoredPolicy, 'indexes' | 'unique'> {
-  const unique = union(policies.flatMap((policy) => policy.unique ?? []));
-  return { indexes: union(policies.flatMap((policy) => policy.indexes)), ...(unique.length > 0 && { unique }) };
+  const unique = withoutDuplicates(policies.flatMap((policy) => policy.unique ?? []));
+  return {
+    indexes: withoutDuplicates(policies.flatMap((policy) => policy.indexes)),
+    ...(unique.length > 0 && { unique }),
+  };
 }
 
-function union(indexes: readonly (readonly string[])[]): (readonly string[])[] {
+function withoutDuplicates(indexes: readonly (readonly string[])[]): (readonly string[])[] {
   // Deduplicate by JSON text. Joining the names would be ambiguous, because a name can contain any separator.
   return [...new Map(indexes.map((index) => [JSON.stringify(index), index])).values()];
 }

@@ -111,7 +111,7 @@ export interface SortKey {
   readonly value: Value | undefined;
 }
 
-/** Compares two places in a query with pages: by the value, and for equal values by the id. */
+/** Compares two documents of a paginated query: by the value, and for equal values by the id. */
 export function compareSortKeys({ isDescending }: Order, a: SortKey, b: SortKey): number {
   const byValue = compareValues(a.value, b.value);
   return (isDescending ? -byValue : byValue) || compareUtf8(a.id, b.id);
@@ -140,6 +140,7 @@ const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^-?[+ ]/i;
 
 /** Validates a query, and converts its top-level conditions and those in `where` to filters. Errors: BAD_ARGUMENT. */
 export function checkQuery(query: object): CheckedQuery {
+  // Drop options that are undefined. An undefined condition is an error.
   const given = checkDefined(query);
   const { where, order, limit, after, scan = false } = given as OpenQuery;
   const direct = Object.entries(given).filter(([name]) => !QUERY_OPTIONS.includes(name));
@@ -194,13 +195,14 @@ function isWithin(distance: number, isIncluded: boolean): boolean {
   return isIncluded ? distance >= 0 : distance > 0;
 }
 
-/** Converts the option `after` into a place in the order; null for the first page. Errors: BAD_ARGUMENT. */
+/** Converts the option `after` into a sort key; null for the first page. Errors: BAD_ARGUMENT. */
 function checkPrevious(after: Previous | null, order: Order | undefined): SortKey | null {
   if (order === undefined) throw new MerganserError('BAD_ARGUMENT', 'a query with after needs an order');
   if (after === null) return null;
   if (!isPlainObject(after) || typeof after.id !== 'string' || !isPlainObject(after.doc))
     throw wrongArgument('after must be the last document of a page, with its id, or null', after);
   const fields = after.doc as Readonly<Record<string, Value>>;
+  // For the order `customer.city`, `name` is `customer`, and `valueWithin` follows the rest of the path.
   const [name] = order.field.path;
   return { id: after.id, value: valueWithin(order.field, Object.hasOwn(fields, name) ? fields[name] : undefined) };
 }
@@ -241,11 +243,9 @@ function rangeOf(name: string, { gt, gte, lt, lte, startsWith: prefix }: Compari
     .map((limit) => checkScalar(name, limit));
   const [first] = limits;
   const kind = kindOf(first);
-  if (
-    (kind !== NUMBER && kind !== STRING) ||
-    limits.some((limit) => kindOf(limit) !== kind) ||
-    (prefix !== undefined && kind !== STRING)
-  )
+  const isOrderedKind = kind === NUMBER || kind === STRING;
+  const hasNonStringPrefix = prefix !== undefined && kind !== STRING;
+  if (!isOrderedKind || limits.some((limit) => kindOf(limit) !== kind) || hasNonStringPrefix)
     throw new MerganserError('BAD_ARGUMENT', `a range of ${name} needs limits that are all numbers or all strings`);
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw new MerganserError('BAD_ARGUMENT', `the range of ${name} has two limits on one side`);

@@ -1,5 +1,6 @@
 /**
- * Finds the ranges that contain a value, for live queries (live-queries.ts).
+ * Finds the ranges that contain a value. Each range carries an *item*, which the search reports. live-queries.ts uses
+ * this to find the queries whose range condition, such as `age > 30`, a changed document may match.
  *
  * The ranges are sorted by their lower limit and divided into blocks. Each block knows its highest upper limit. So a
  * search ends at the first range that begins after the value, and skips the blocks whose ranges all end before it.
@@ -14,7 +15,7 @@ import type { Range } from './value-index.js';
 import { compareValues, NUMBER } from './value-order.js';
 
 const BLOCK_SIZE = 64;
-/** A lone surrogate, which `compareUtf8` sorts after every character. Stored strings never contain one. */
+/** A lone surrogate, which `compareValues` sorts after every character. Stored strings never contain one. */
 const AFTER_ALL_CHARACTERS = '\udfff';
 
 interface Entry<T> {
@@ -26,7 +27,7 @@ interface Entry<T> {
 export class RangeSet<T> {
   readonly #entries: Entry<T>[] = [];
   /** The highest upper limit of each block. A change resets it to undefined, and the next search recomputes it. */
-  #highest: readonly (number | string)[] | undefined;
+  #blockMaxima: readonly (number | string)[] | undefined;
 
   get size(): number {
     return this.#entries.length;
@@ -35,14 +36,14 @@ export class RangeSet<T> {
   add(range: Range, item: T): void {
     const entry = { ...limitsOf(range), item };
     this.#entries.splice(this.#countStartingUpTo(entry.low), 0, entry);
-    this.#highest = undefined;
+    this.#blockMaxima = undefined;
   }
 
   delete(item: T): void {
     const at = this.#entries.findIndex((entry) => entry.item === item);
     if (at < 0) return;
     this.#entries.splice(at, 1);
-    this.#highest = undefined;
+    this.#blockMaxima = undefined;
   }
 
   /**
@@ -56,7 +57,7 @@ export class RangeSet<T> {
   /** Like `visit`, for the ranges that contain any value from `first` to `last`. */
   visitBetween(first: Value | undefined, last: Value | undefined, visit: (item: T) => void): void {
     const end = this.#countStartingUpTo(last);
-    const highest = (this.#highest ??= this.#findHighest());
+    const highest = (this.#blockMaxima ??= this.#computeBlockMaxima());
     for (let from = 0; from < end; from += BLOCK_SIZE) {
       if (compareValues(highest[from / BLOCK_SIZE], first) < 0) continue;
       for (let i = from; i < Math.min(from + BLOCK_SIZE, end); i++) {
@@ -77,7 +78,7 @@ export class RangeSet<T> {
     return low;
   }
 
-  #findHighest(): (number | string)[] {
+  #computeBlockMaxima(): (number | string)[] {
     const highest: (number | string)[] = [];
     for (const [i, { high }] of this.#entries.entries()) {
       const block = Math.floor(i / BLOCK_SIZE);
@@ -88,7 +89,10 @@ export class RangeSet<T> {
   }
 }
 
-/** The limits of a range, both inclusive. An open end becomes the lowest or highest value of its kind. */
+/**
+ * The limits of a range, both inclusive. A range holds either numbers or strings (`kind`), and an open end becomes the
+ * lowest or highest value of that kind. A range with a `prefix` holds all strings that begin with it.
+ */
 function limitsOf({ kind, low, high, prefix }: Range): {
   readonly low: number | string;
   readonly high: number | string;

@@ -3,8 +3,8 @@
  * search has found them, so each one is tested again in the step in which it is yielded.
  *
  * Pagination needs two precautions. The next page starts at the sort value of this page's last document, so a document
- * is omitted if its sort value has changed since the search. And callers take a short page for the last one, so further
- * searches replace the omitted documents with later ones.
+ * is omitted if its sort value has changed since the search. Callers also treat a short page as the end of the result,
+ * so further searches replace the omitted documents with later ones.
  *
  * Example: a page has the documents with `at` from 0 to 99. During a pause, the last one gets the value 5,000. The page
  * then ends with 100 instead; otherwise the next page would skip all documents up to 5,000.
@@ -18,7 +18,8 @@ import { compareValues } from './value-order.js';
 /**
  * Yields the cell numbers of the resulting documents. Where the search pauses, it yields `undefined` or LATER instead.
  * @param prefix the part of a document's key before its id
- * @param found receives all documents that the searches find, also those that are not yielded
+ * @param search returns the matching documents, each with the sort `value` that it had during the search
+ * @param found an output list: receives all documents that the searches find, even if they are not yielded
  */
 export function* resultInSteps(
   documents: Documents,
@@ -27,7 +28,7 @@ export function* resultInSteps(
   search: (query: CheckedQuery) => Steps<Item[]>,
   found?: number[],
 ): Generator<number | typeof LATER | undefined, void, undefined> {
-  /** The order of a paginated query; undefined if the query has no pages. */
+  /** The order of a paginated query; undefined without pagination. On the first page, `after` is null. */
   const pageOrder = query.after === undefined ? undefined : query.order;
   /**
    * The keys that earlier searches have found. A document that has moved to a later position can be found again, and
@@ -35,8 +36,9 @@ export function* resultInSteps(
    */
   const earlier = new Set<string>();
   let missing = query.limit;
-  for (let rest = query; ;) {
-    const items = yield* search(rest);
+  let currentQuery = query;
+  for (;;) {
+    const items = yield* search(currentQuery);
     // Collect the cells that are released while the caller pauses, because other keys may reuse their numbers.
     const dropped = documents.watchDrops();
     try {
@@ -47,16 +49,18 @@ export function* resultInSteps(
           pageOrder !== undefined && compareValues(value, documents.valueOf(document, pageOrder.field)) !== 0;
         if (hasMoved) continue;
         yield document;
-        if (--missing === 0) return;
+        missing--;
+        if (missing === 0) return;
       }
     } finally {
       dropped.end();
     }
     const last = items.at(-1);
-    // Only pages are filled up, and only if the search has stopped at its limit, so that more documents may match.
-    if (pageOrder === undefined || last === undefined || items.length < rest.limit) return;
+    // Search for replacements only in a paginated query. If the search stayed below its limit, there are none left.
+    if (pageOrder === undefined || last === undefined || items.length < currentQuery.limit) return;
     for (const { id } of items) earlier.add(id);
     // Continue after the last item. Raise the limit, because each earlier document may turn up again and be skipped.
-    rest = { ...query, limit: missing + earlier.size, after: { id: last.id.slice(prefix.length), value: last.value } };
+    const after = { id: last.id.slice(prefix.length), value: last.value };
+    currentQuery = { ...query, limit: missing + earlier.size, after };
   }
 }

@@ -55,9 +55,9 @@ export function validate<T>(
 /**
  * Checks a document as it will be after some changes. Returns the changes as the validator converts them, without the
  * fields that it strips. Errors: those of `validate`.
- * @param mayStayInvalid tolerates issues that the document already had in fields that do not change. `take` needs this:
- *   another program or a merge may have made a document invalid, and refusing it would block its queue. If an issue is
- *   tolerated, the changes are returned unconverted
+ * @param mayStayInvalid tolerates issues that the document already had in fields that do not change. `take`, which
+ *   claims the next document of a queue, needs this: another program or a merge may have made that document invalid,
+ *   and refusing it would block the queue. If an issue is tolerated, the changes are returned unconverted
  */
 export function validateChanges<T extends object>(
   schema: StandardSchema<T>,
@@ -68,10 +68,15 @@ export function validateChanges<T extends object>(
 ): Partial<T> {
   let oldIssues: readonly string[] | undefined;
   // An issue is new if it concerns a changed field, or if the document did not have it before the changes.
-  const isNew = (issue: Issue): boolean =>
-    Object.hasOwn(changes, stepsOf(issue)[0] as string) ||
-    !(oldIssues ??= resultOf(schema, document).issues?.map(describeIssue) ?? []).includes(describeIssue(issue));
-  const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), mayStayInvalid && isNew);
+  const isNew = (issue: Issue): boolean => {
+    const field = pathOf(issue)[0] as string;
+    if (Object.hasOwn(changes, field)) return true;
+    oldIssues ??= resultOf(schema, document).issues?.map(describeIssue) ?? [];
+    return !oldIssues.includes(describeIssue(issue));
+  };
+  // Without `mayStayInvalid`, this is undefined, and `validate` refuses every issue.
+  const isRefused = mayStayInvalid && isNew;
+  const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), isRefused);
   return Object.fromEntries([
     // A change to `undefined` removes a field. The validator has not seen these removals, so add them back.
     ...Object.entries(changes).filter(([, value]) => value === undefined),
@@ -87,11 +92,11 @@ function resultOf<T>(schema: StandardSchema<T>, document: unknown): Result<T> {
 }
 
 /** The path to the value that has the issue, such as `['customer', 'city']`. */
-function stepsOf({ path = [] }: Issue): string[] {
+function pathOf({ path = [] }: Issue): string[] {
   return path.map((step) => String(typeof step === 'object' ? step.key : step));
 }
 
 function describeIssue(issue: Issue): string {
-  const steps = stepsOf(issue);
+  const steps = pathOf(issue);
   return steps.length === 0 ? issue.message : `${steps.join('.')}: ${issue.message}`;
 }

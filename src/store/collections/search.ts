@@ -14,9 +14,21 @@
  * this limit. Pages order equal values by id, which no index does, so a page must read all documents that have the same
  * sort value as its first or last document.
  *
- * A `Search` runs one query once. `find` runs without a pause. `findInSteps` first tries the same with a small budget.
- * If that fails, it works in phases, and documents can change in the pauses: it copies *candidates* from the index
- * (`#list`), tests them (`#readInSteps`), sorts the matches, and tests those a second time (`#confirm`).
+ * Throughout this file, a `document` is the number of the document's cell (storage record). `query.after` is the cursor
+ * for pagination:
+ *
+ *   undefined    the query has no pages
+ *   null         the first page
+ *   a sort key   a later page: the sort value and the id of the last document of the previous page
+ *
+ * A `Search` runs one query once. `find` runs synchronously. `findInSteps` is a generator; each `yield` is a *pause*,
+ * in which other clients can change documents. It first tries `find` with a small budget. If the budget runs out,
+ * `#findWithPauses` starts over in four phases:
+ *
+ *   1. `#listCandidates` copies *candidates* from the index, without a pause.
+ *   2. `#readCandidates` tests the candidates. If too few match, phase 1 is repeated with more candidates.
+ *   3. `#sortInSteps` sorts the matches.
+ *   4. `#confirm` tests the matches again. If some no longer match, phase 2 continues, to find replacements.
  */
 import { documentKey, documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -31,8 +43,8 @@ import { compareValues } from './value-order.js';
 
 /** Reading this many documents takes a few milliseconds. */
 export const MAX_SKIPPED = 10_000;
-/** The budget of a query in steps for its first attempt, which has no pauses, in documents read. */
-const READS_AT_ONCE = 512;
+/** How many documents `findInSteps` and `countInSteps` may read synchronously, before they start over with pauses. */
+const FIRST_ATTEMPT_READS = 512;
 /** A query with pauses first lists this many candidates in addition to twice its limit. */
 const SPARE_CANDIDATES = 2048;
 /** If the candidates do not suffice, the query starts again with this many times more. */
@@ -54,7 +66,7 @@ export interface Searched {
 
 /** Maintains the indexes (catalog.ts). */
 interface Indexer {
-  /** Applies pending changes to the indexes of a collection. They are up to date from its end until the next pause. */
+  /** Applies pending changes to the indexes of a collection. The indexes then stay up to date until the next pause. */
   catchUp(name: string): Steps<void>;
 }
 
@@ -71,7 +83,10 @@ export interface Explanation {
   readonly returned: number;
 }
 
-/** A matching document with its sort key. In a query with pages, `id` holds the whole key; otherwise it is empty. */
+/**
+ * A matching document with its sort key: `value` is the value of the sort field, and `id` breaks ties. In a query with
+ * pages, `id` holds the document's whole key (`COLLECTION:ID`); otherwise it is empty.
+ */
 export interface Item extends SortKey {
   readonly document: number;
   /** The result of the second test in `#confirm`; undefined until that test has run. */
@@ -84,11 +99,14 @@ interface Listing {
   /** Whether the index has further candidates. */
   readonly isPartial: boolean;
   /**
-   * Checkpoints at which reading a page may stop: position in `candidates` → sort key of that candidate when it was
-   * listed. If `limit` items sort before a checkpoint, no later candidate can belong to the page. A checkpoint has the
-   * empty id, so that items with the same value do not count as sorting before it.
+   * Positions in `candidates` at which reading a page may stop, each with the sort value that its candidate had when it
+   * was listed. If `limit` items sort before that value, no later candidate can belong to the page. A checkpoint has
+   * the empty id, so that items with the same value do not count as sorting before it.
+   *
+   * Example: the limit is 2, and the candidates have the values 5, 7, 7, 9. Reading continues at the second 7, because
+   * only one item sorts before 7. It stops at 9.
    */
-  readonly pageEnds: ReadonlyMap<number, SortKey>;
+  readonly checkpoints: ReadonlyMap<number, SortKey>;
   /** The position of the first candidate that is not read yet. */
   next: number;
   /** The candidates before `next` that fulfil all conditions. */
@@ -100,6 +118,10 @@ export class Search {
   readonly #indexer: Indexer;
   readonly #collection: Searched;
   readonly #query: CheckedQuery;
+  /**
+   * The chosen `index` (undefined for a full scan), its `lookups`, and an optional `range` on the next index field.
+   * `rest` has the remaining conditions. `isOrdered` means that each look-up yields its documents in the query's order.
+   */
   readonly #plan: Plan;
   /** One test for each condition that the look-ups do not cover. */
   readonly #tests: ((document: number) => boolean)[];
@@ -110,14 +132,14 @@ export class Search {
   /** How many of `#skipped` are ties of a page (see the header), which do not count towards MAX_SKIPPED. */
   #ties = 0;
   /**
-   * The remaining budget of `find` or `count`, in documents read. Negative if the search was aborted for lack of it.
+   * How many more documents `find` or `count` may read. Negative once the budget has run out and aborted the search.
    */
   #readsLeft: number = Number.POSITIVE_INFINITY;
   /**
-   * The value of `Documents.workUnits` when `#isPauseDue` last returned true. That counter measures the additional
-   * work for large values, in reads of small documents.
+   * The value of `Documents.workUnits` at the last pause for large values. `workUnits` is a running total of the extra
+   * work that large values cause. One unit is the time to read a small document.
    */
-  #extraReadsAtPause = 0;
+  #workUnitsAtPause = 0;
   /** Whether `findInSteps` has reached the limit, so that it may have left out documents that match. */
   hasReachedLimit = false;
 
@@ -133,8 +155,6 @@ export class Search {
   /** The documents in the order of the query. Errors: MISSING_INDEX. */
   find(): number[] {
     const { order, limit, after } = this.#query;
-    // `after` is undefined in a query without pages, null for the first page, and otherwise the end of the previous
-    // page.
     if (order !== undefined && after !== undefined) return this.#findPage(order, after);
     const { isOrdered, lookups } = this.#plan;
     const found: number[] = [];
@@ -145,13 +165,13 @@ export class Search {
       let end = Number.POSITIVE_INFINITY;
       if (isOrdered) end = mustSort ? found.length + limit : limit;
       if (found.length >= end) continue;
-      this.#visit(lookup, (document) => {
+      this.#forEachMatch(lookup, (document) => {
         found.push(document);
-        if (found.length > limit) this.#countSkipped();
+        if (found.length > limit) this.#noteSkipped();
         return found.length < end;
       });
     }
-    if (mustSort) this.#sort(found);
+    if (mustSort) this.#sortWithinBudget(found);
     if (found.length > limit) found.length = limit;
     return found;
   }
@@ -163,17 +183,14 @@ export class Search {
     return this.#readsLeft >= 0 ? found : undefined;
   }
 
-  /**
-   * Like `find`. A query that reads many documents pauses between them, and they can change meanwhile. So it tests all
-   * conditions in the documents, and again before it returns them.
-   */
+  /** Like `find`, but pauses if the query reads many documents (see the header). */
   *findInSteps(): Steps<number[]> {
     return (yield* this.findItemsInSteps()).map(({ document }) => document);
   }
 
   /** Like `findInSteps`, but returns items. In a query with pages, each has the sort key that decided its position. */
   *findItemsInSteps(): Steps<Item[]> {
-    const found = this.findWithin(READS_AT_ONCE);
+    const found = this.findWithin(FIRST_ATTEMPT_READS);
     if (found === undefined) return yield* this.#findWithPauses();
     const { limit, order, after } = this.#query;
     this.hasReachedLimit = found.length >= limit;
@@ -191,14 +208,16 @@ export class Search {
     for (let max = isOrdered ? firstMax : Number.POSITIVE_INFINITY; ; max *= LISTING_GROWTH) {
       this.#skipped = 0;
       this.#ties = 0;
-      // Collect the cells that are released during pauses, because other keys may reuse their numbers.
+      // `dropped.cells` collects the cells that are released during the pauses. They must not be read, because other
+      // keys may reuse their numbers.
       const dropped = this.#documents.watchDrops();
       try {
-        const items = yield* this.#findAmong(this.#list(max), dropped.cells);
+        const items = yield* this.#findAmong(this.#listCandidates(max), dropped.cells);
         if (items !== undefined) return items;
       } finally {
         dropped.end();
       }
+      // The candidates did not suffice. Bring the index up to date before listing more.
       yield* this.#indexer.catchUp(this.#collection.name);
       // If the index was dropped during a pause, it is no longer maintained, so the query needs a new plan.
       const { index } = this.#plan;
@@ -222,8 +241,8 @@ export class Search {
     for (;;) {
       let items: Item[] = [];
       for (const listing of listings) {
-        yield* this.#readInSteps(listing, items.length, dropped);
-        const needsLongerListing = listing.isPartial && listing.next === listing.candidates.length;
+        yield* this.#readCandidates(listing, items.length, dropped);
+        const needsLongerListing = listing.isPartial && isFullyRead(listing);
         if (needsLongerListing) return undefined;
         yield* forEachInSteps(listing.items, (item) => items.push(item));
       }
@@ -232,8 +251,7 @@ export class Search {
       const countBeforeConfirm = items.length;
       items = yield* this.#confirm(items, dropped);
       const hasLostNone = items.length === countBeforeConfirm;
-      if (hasLostNone || listings.every(({ next, candidates }) => next === candidates.length))
-        return items.slice(0, limit);
+      if (hasLostNone || listings.every(isFullyRead)) return items.slice(0, limit);
       // Some documents have stopped matching during a pause. Remove them, so that the next round reads replacements.
       for (const listing of listings) listing.items = withoutLost(listing.items, dropped);
       // The next round may pause again, so a small result is confirmed anew. A large result is not: confirming it needs
@@ -255,14 +273,15 @@ export class Search {
    * order of the query, each look-up has a listing of its own, because any of them can contain the first documents.
    * @param max candidates per listing
    */
-  #list(max: number): Listing[] {
+  #listCandidates(max: number): Listing[] {
     const { index, lookups, isOrdered } = this.#plan;
-    if (index === undefined) return [this.#listingOf(this.#collection.documents.toArray(), false)];
+    if (index === undefined) return [this.#newListing(this.#collection.documents.toArray(), /* isPartial */ false)];
     const { order, after } = this.#query;
     const seen = index.hasList ? new Set<number>() : undefined;
     const groups = isOrdered && order !== undefined ? lookups.map((lookup) => [lookup]) : [lookups];
     return groups.map((group) => {
       const candidates: number[] = [];
+      // Returns false to stop the scan of the index.
       const add = (document: number): boolean => {
         if (seen?.has(document) === true) return true;
         if (candidates.length === max) return false;
@@ -271,67 +290,68 @@ export class Search {
         return true;
       };
       const isWhole = group.every((lookup) => this.#visitIndex(index, lookup, add, after ?? undefined));
-      return this.#listingOf(candidates, !isWhole);
+      return this.#newListing(candidates, !isWhole);
     });
   }
 
   /**
-   * Creates a listing, including its `pageEnds`. Their values must be read now, because after a pause a document may no
+   * Creates a listing with its `checkpoints`. Their values must be read now, because after a pause a document may no
    * longer have the value under which it was listed. To keep this cheap, the gaps between the checkpoints double: for a
    * limit of 600, they are at 600, 601, 603, 607 and so on.
    */
-  #listingOf(candidates: ArrayLike<number>, isPartial: boolean): Listing {
+  #newListing(candidates: ArrayLike<number>, isPartial: boolean): Listing {
     const { order, limit, after } = this.#query;
-    const pageEnds = new Map<number, SortKey>();
+    const checkpoints = new Map<number, SortKey>();
     if (order !== undefined && after !== undefined && this.#plan.isOrdered)
       for (let position = limit, gap = 1; position < candidates.length; position += gap, gap *= 2) {
         const document = candidates[position] as number;
         if (this.#documents.isShown(document))
-          pageEnds.set(position, { value: this.#documents.valueOf(document, order.field), id: '' });
+          checkpoints.set(position, { value: this.#documents.valueOf(document, order.field), id: '' });
       }
-    return { candidates, isPartial, pageEnds, next: 0, items: [] };
+    return { candidates, isPartial, checkpoints, next: 0, items: [] };
   }
 
   /**
    * Adds the candidates that fulfil all conditions to the items of a listing, until these suffice for the result.
    * @param otherItems the number of items in earlier listings
    */
-  *#readInSteps(listing: Listing, otherItems: number, dropped: ReadonlySet<number>): Steps<void> {
+  *#readCandidates(listing: Listing, otherItems: number, dropped: ReadonlySet<number>): Steps<void> {
     const { order, limit, after, filters } = this.#query;
     const { candidates, items } = listing;
     const { isOrdered } = this.#plan;
     const hasPages = after !== undefined;
     // A page cannot stop at `limit` items, because a later candidate may have the same value and a smaller id. It stops
-    // at one of `pageEnds` instead.
+    // at one of `checkpoints` instead.
     const maxItems = isOrdered && !hasPages ? limit : Number.POSITIVE_INFINITY;
-    // Items have whole keys instead of ids, so the end of the previous page needs its key too.
+    // The `id` of an item is a whole key, so convert the cursor's id to a key before comparing them.
     const previous = !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
     for (; listing.next < candidates.length && items.length < maxItems; listing.next++) {
-      if (listing.next % ITEMS_PER_STEP === 0 || this.#isPauseDue()) yield;
-      const end = listing.pageEnds.get(listing.next);
-      if (end !== undefined && (yield* this.#countBefore(end, items)) >= limit) return;
+      if (listing.next % ITEMS_PER_STEP === 0 || this.#consumePauseIfDue()) yield;
+      const checkpoint = listing.checkpoints.get(listing.next);
+      const isPageComplete = checkpoint !== undefined && (yield* this.#countBefore(checkpoint, items)) >= limit;
+      if (isPageComplete) return;
       const document = candidates[listing.next] as number;
       if (dropped.has(document) || !this.#documents.matches(document, filters)) {
-        this.#countSkipped();
+        this.#noteSkipped();
         continue;
       }
       const item = this.#itemOf(document, order);
       const isOnEarlierPage =
         previous !== undefined && order !== undefined && compareSortKeys(order, item, previous) <= 0;
       if (!isOnEarlierPage) items.push(item);
-      if (otherItems + items.length > limit) this.#countSurplus();
+      if (otherItems + items.length > limit) this.#noteSurplusMatch();
     }
   }
 
-  /** Number of items that precede a place. */
-  *#countBefore(place: SortKey, items: readonly Item[]): Steps<number> {
+  /** The number of items that sort before a checkpoint. */
+  *#countBefore(checkpoint: SortKey, items: readonly Item[]): Steps<number> {
     const order = this.#query.order as Order;
     let count = 0;
-    yield* forEachInSteps(items, (item) => (count += compareSortKeys(order, item, place) < 0 ? 1 : 0));
+    yield* forEachInSteps(items, (item) => (count += compareSortKeys(order, item, checkpoint) < 0 ? 1 : 0));
     return count;
   }
 
-  /** @param order undefined if the item needs no value */
+  /** Reads the sort key of a document. @param order undefined if the sort value is not needed */
   #itemOf(document: number, order: Order | undefined): Item {
     const value = order === undefined ? undefined : this.#documents.valueOf(document, order.field);
     const id = this.#query.after === undefined ? '' : this.#documents.keyOf(document);
@@ -347,7 +367,8 @@ export class Search {
     for (let i = 0, confirmed = 0; i < items.length && confirmed < limit; i++) {
       const item = items[i] as Item;
       if (item.stillMatches === undefined) {
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#isPauseDue()) yield;
+        // Pause at the end of a batch instead of at its start, so that a small result is confirmed without a pause.
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#consumePauseIfDue()) yield;
         item.stillMatches = !dropped.has(item.document) && this.#documents.matches(item.document, filters);
       }
       if (item.stillMatches) confirmed++;
@@ -355,11 +376,11 @@ export class Search {
     return withoutLost(items, dropped);
   }
 
-  /** Whether reading large values has used up a step. If so, the count restarts, and the caller must pause. */
-  #isPauseDue(): boolean {
+  /** If reading large values has used up a step, restarts the count and returns true. The caller must then pause. */
+  #consumePauseIfDue(): boolean {
     const { workUnits } = this.#documents;
-    if (workUnits - this.#extraReadsAtPause < ITEMS_PER_STEP) return false;
-    this.#extraReadsAtPause = workUnits;
+    if (workUnits - this.#workUnitsAtPause < ITEMS_PER_STEP) return false;
+    this.#workUnitsAtPause = workUnits;
     return true;
   }
 
@@ -382,16 +403,16 @@ export class Search {
       const page: Item[] = [];
       const accept = (document: number): boolean => {
         const item = this.#itemOf(document, order);
-        const isEarlier = start !== null && compare(item, start) <= 0;
+        const isOnEarlierPage = start !== null && compare(item, start) <= 0;
         const isFull = isOrdered && page.length >= limit;
         if (isFull && compareValues(item.value, page.at(-1)?.value) !== 0) return false;
         // Without the order of an index, all matches are read and sorted, and only `limit` of them are returned.
         const isBeyondLimit = isOrdered ? isFull : found.length + page.length >= limit;
-        if (isEarlier || isBeyondLimit) this.#countSurplus();
-        if (!isEarlier) page.push(item);
+        if (isOnEarlierPage || isBeyondLimit) this.#noteSurplusMatch();
+        if (!isOnEarlierPage) page.push(item);
         return true;
       };
-      this.#visit(lookup, accept, start ?? undefined);
+      this.#forEachMatch(lookup, accept, start ?? undefined);
       for (const item of page) found.push(item);
     }
     return found
@@ -409,7 +430,7 @@ export class Search {
       return lookups.reduce((sum, values) => sum + index.countEqual(values), 0);
     let count = 0;
     for (const lookup of lookups)
-      this.#visit(lookup, () => {
+      this.#forEachMatch(lookup, () => {
         count++;
         return true;
       });
@@ -418,23 +439,23 @@ export class Search {
 
   /** Like `count`, in steps. The query must have no order and no limit. */
   *countInSteps(): Steps<number> {
-    this.#readsLeft = READS_AT_ONCE;
+    this.#readsLeft = FIRST_ATTEMPT_READS;
     const count = this.count();
     // If the budget ran out, `count` is incomplete, so count again with pauses.
     return this.#readsLeft >= 0 ? count : (yield* this.#findWithPauses()).length;
   }
 
   explain(): Explanation {
-    return this.#explain(this.find().length);
+    return this.#toExplanation(this.find().length);
   }
 
   /** Like `explain`, in steps. */
   *explainInSteps(): Steps<Explanation> {
     const { length } = yield* this.findInSteps();
-    return this.#explain(length);
+    return this.#toExplanation(length);
   }
 
-  #explain(returned: number): Explanation {
+  #toExplanation(returned: number): Explanation {
     const { index, isOrdered, rest } = this.#plan;
     return {
       index: index?.fields.map(({ name }) => name),
@@ -449,7 +470,7 @@ export class Search {
    * Passes the documents of one look-up that fulfil all conditions to `accept`, until it returns false.
    * @param start the end of the previous page
    */
-  #visit(lookup: Lookup, accept: (document: number) => boolean, start?: SortKey): void {
+  #forEachMatch(lookup: Lookup, accept: (document: number) => boolean, start?: SortKey): void {
     const { index, lookups, range } = this.#plan;
     // A list index can yield a document twice, but only if the query covers several element values.
     const seen = index?.hasList === true && (lookups.length > 1 || range !== undefined) ? this.#seen : undefined;
@@ -458,8 +479,9 @@ export class Search {
       if (seen?.has(document) === true) return true;
       seen?.add(document);
       const { workUnits } = this.#documents;
+      // The index can list documents that readers do not see, such as expired ones. `isShown` excludes them.
       const isFound = this.#documents.isShown(document) && this.#tests.every((test) => test(document));
-      if (!isFound) this.#countSkipped();
+      if (!isFound) this.#noteSkipped();
       const mayContinue = !isFound || accept(document);
       // Large values cost more than the one read that was charged above.
       this.#readsLeft -= this.#documents.workUnits - workUnits;
@@ -470,7 +492,7 @@ export class Search {
   }
 
   /**
-   * Visits the documents that the index lists for one look-up. Returns whether `visit` never returned false.
+   * Visits the documents that the index lists for one look-up. Returns false if `visit` has stopped the scan.
    * @param start the end of the previous page
    */
   #visitIndex(index: ValueIndex, lookup: Lookup, visit: Visit, start: SortKey | undefined): boolean {
@@ -496,17 +518,25 @@ export class Search {
     return index.testOf(values);
   }
 
-  /** Counts a document that fulfils all conditions, and is beyond the limit or on an earlier page. */
-  #countSurplus(): void {
+  /**
+   * Counts a document that matches, but is beyond the limit or on an earlier page. If a page is read in index order,
+   * the document counts as a tie.
+   */
+  #noteSurplusMatch(): void {
     if (this.#plan.isOrdered && this.#query.after !== undefined) this.#ties++;
-    this.#countSkipped();
+    this.#noteSkipped();
   }
 
   /** Counts a document that was read but is not returned. Errors: MISSING_INDEX after too many. */
-  #countSkipped(): void {
+  #noteSkipped(): void {
     this.#skipped++;
     if (this.#skipped - this.#ties <= MAX_SKIPPED || this.#query.mayScan) return;
-    // Refuse the query. If a suitable index is still being built, the remedy is to wait.
+    this.#refuseQuery();
+  }
+
+  /** Throws MISSING_INDEX, with the remedy for this query. */
+  #refuseQuery(): never {
+    // If a suitable index is still being built, the remedy is to wait.
     const { name: collection, indexes, allIndexes } = this.#collection;
     const { index, benefit } = choosePlan(allIndexes, this.#query);
     if (index !== undefined && benefit > 0 && !indexes.includes(index)) {
@@ -529,7 +559,7 @@ export class Search {
     );
   }
 
-  #sort(found: number[]): void {
+  #sortWithinBudget(found: number[]): void {
     const { order } = this.#query;
     if (order === undefined) return;
     const sign = order.isDescending ? -1 : 1;
@@ -544,6 +574,10 @@ export class Search {
     items.sort((a, b) => sign * compareValues(a.value, b.value));
     items.forEach(({ document }, i) => (found[i] = document));
   }
+}
+
+function isFullyRead({ next, candidates }: Listing): boolean {
+  return next === candidates.length;
 }
 
 /** Omits the items that have failed their second test, and those with a cell that was released during a pause. */

@@ -8,6 +8,9 @@
  * Example: order 5 was open when the snapshot was opened, and has been paid since. A query of the open orders finds the
  * others through the index, and order 5 in the snapshot.
  *
+ * The snapshot's version of a key is read through `accessTo` or `accessInSteps`, which copy it into a private replica.
+ * Methods named `…InSteps` are generators: writes continue at each `yield`. `finish` runs a generator without pauses.
+ *
  * Cost: that of the same query now, and some tens of microseconds for each document that has changed since.
  */
 import { type NoOptions, NO_OPTIONS, refuseOptions } from '../../base/known-options.js';
@@ -85,7 +88,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
    * @param form with `'for a client'`, large values stay encoded, so that the node can copy them into its answer
    */
   *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
-    return yield* this.#find(checkQuery(query), form);
+    return yield* this.#runQuery(checkQuery(query), form);
   }
 
   /** Like `Collection.findUnique`. The current policy must have the index. Can also fail with SNAPSHOT_CLOSED. */
@@ -98,30 +101,32 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   /** Like `findUnique`, in steps. @param query has the values in `where` */
   *findUniqueInSteps(query: object, form: Form = 'for a client'): Steps<Entry<T> | undefined> {
     const policy = catalogOf(this.#view.present).policyOf(this.name);
-    return (yield* this.#find(checkUniqueQuery(this.name, policy, query), form))[0];
+    return (yield* this.#runQuery(checkUniqueQuery(this.name, policy, query), form))[0];
   }
 
-  *#find(checked: CheckedQuery, form: Form): Steps<Entry<T>[]> {
+  *#runQuery(checked: CheckedQuery, form: Form): Steps<Entry<T>[]> {
     const { replica } = this.#view.present;
     // Collect the cells that are released during pauses, because other keys may reuse their numbers.
     const dropped = replica.watchDrops();
     try {
       for (;;) {
         const catalog = catalogOf(this.#view.present);
-        // Bring the live indexes up to date, and then the snapshot's set of changed keys.
+        // The catalog holds the live indexes, and a list of each collection's documents. It builds the list of a large
+        // collection in the background. If the list is complete, apply the pending index updates now, with pauses.
         const isListed = yield* catalog.listIfSmall(this.name);
         if (isListed) yield* catalog.catchUp(this.name);
+        // Update the snapshot's set of changed keys. `changes` is the size of that set.
         yield* this.#view.noteChangesInSteps();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
         const limit = checked.limit + this.#view.changes;
         const search = catalog.search(this.name, { ...checked, limit });
-        const documents = yield* search.findInSteps();
+        const matchingCells = yield* search.findInSteps();
         this.#view.noteChanges();
-        const found = yield* this.#readUnchanged(documents, dropped.cells, form);
+        const found = yield* this.#readUnchanged(matchingCells, dropped.cells, form);
         // If further documents have changed during the search, too few may be left. Retry with a higher limit.
         if (search.hasReachedLimit && found.size < checked.limit) continue;
         yield* this.#addChanged(found, checked, form);
-        return yield* this.#sort([...found], checked);
+        return yield* this.#sortAndLimit([...found], checked);
       }
     } finally {
       dropped.end();
@@ -129,24 +134,26 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   }
 
   /**
-   * Reads those of `documents` that have not changed since the snapshot. Returns their fields by key. After each pause,
-   * `noteChanges` must run again, so that `hasChanged` knows of the writes during the pause.
+   * Reads documents from the live replica, and skips those that have changed since the snapshot. Returns their fields
+   * by key. `noteChanges` must follow each pause, so that `hasChanged` knows of the writes during the pause.
+   * @param cells the cell numbers of the documents
+   * @param dropped the cell numbers that have become invalid since the search began
    */
-  *#readUnchanged(documents: readonly number[], dropped: ReadonlySet<number>, form: Form): Steps<Map<string, Fields>> {
+  *#readUnchanged(cells: readonly number[], dropped: ReadonlySet<number>, form: Form): Steps<Map<string, Fields>> {
     const { present } = this.#view;
     const found = new Map<string, Fields>();
     const reader = catalogOf(present).documents;
-    let extraReadsAtPause = reader.workUnits;
-    for (let i = 0; i < documents.length; i++) {
+    let workAtLastPause = reader.workUnits;
+    for (let i = 0; i < cells.length; i++) {
       // `workUnits` counts the additional work for large values, in reads of small documents.
       const isPauseDue =
-        i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.workUnits - extraReadsAtPause >= ITEMS_PER_STEP;
+        i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.workUnits - workAtLastPause >= ITEMS_PER_STEP;
       if (isPauseDue) {
         yield;
-        extraReadsAtPause = reader.workUnits;
+        workAtLastPause = reader.workUnits;
         this.#view.noteChanges();
       }
-      const document = documents[i] as number;
+      const document = cells[i] as number;
       if (dropped.has(document)) continue;
       const key = present.replica.cells.name(document);
       if (this.#view.hasChanged(key)) continue;
@@ -161,30 +168,34 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
   /** Adds to `found` each document that has changed since the snapshot, if its version in the snapshot matches. */
   *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery, form: Form): Steps<void> {
-    // Wait until pending large frames are merged.
+    // Wait until the `overlay`, a large batch of changes from peers, has been merged in the background.
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
-    for (const [i, key] of (yield* this.#view.changedKeys(this.#prefix)).entries()) {
+    const changedKeys = yield* this.#view.changedKeys(this.#prefix);
+    for (const [i, key] of changedKeys.entries()) {
       if (i % COPIES_PER_STEP === COPIES_PER_STEP - 1) yield;
       // Skip a document that was read before it changed. The bare prefix has no id, so it is not a document.
       if (found.has(key) || key === this.#prefix) continue;
       const access = yield* this.#view.accessInSteps(key);
+      // Documents are maps. In the snapshot, this key may have been missing, or of another type.
       if (access.typeOf(key) !== map.name) continue;
-      const documents = new Documents(access);
-      const document = documents.find(key);
+      const reader = new Documents(access);
+      const document = reader.find(key);
       const fields =
         form === 'for a client' && isWide(access, document)
           ? yield* readCopy(access, key)
-          : documents.read(document, form);
+          : reader.read(document, form);
       if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
-      const isOnEarlierPage = order && after && compareSortKeys(order, this.#placeIn(order, key, fields), after) <= 0;
+      const isOnEarlierPage = order && after && compareSortKeys(order, this.#sortKeyOf(order, key, fields), after) <= 0;
       if (isOnEarlierPage !== true) found.set(key, fields);
     }
   }
 
-  *#sort(found: [key: string, fields: Fields][], { order, after, limit }: CheckedQuery): Steps<Entry<T>[]> {
+  *#sortAndLimit(found: [key: string, fields: Fields][], { order, after, limit }: CheckedQuery): Steps<Entry<T>[]> {
+    // A paginated query (`after` is null on its first page) breaks ties by id, so that each document is on exactly one
+    // page. Other queries compare only the values.
     if (order !== undefined && after !== undefined)
       yield* sortInSteps(found, (a, b) =>
-        compareSortKeys(order, this.#placeIn(order, ...a), this.#placeIn(order, ...b)),
+        compareSortKeys(order, this.#sortKeyOf(order, ...a), this.#sortKeyOf(order, ...b)),
       );
     else if (order !== undefined) {
       const sign = order.isDescending ? -1 : 1;
@@ -198,7 +209,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       .map(([key, fields]) => ({ id: key.slice(this.#prefix.length), doc: fields as Readonly<T> }));
   }
 
-  #placeIn(order: Order, key: string, fields: Fields): SortKey {
+  #sortKeyOf(order: Order, key: string, fields: Fields): SortKey {
     return { id: key.slice(this.#prefix.length), value: valueOf(fields, order.field) };
   }
 
@@ -224,9 +235,9 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   readonly #isDocument = (key: string): boolean => this.#view.accessTo(key).typeOf(key) === map.name;
 
   #read(key: string): Fields | undefined {
-    const documents = new Documents(this.#view.accessTo(key));
-    const document = documents.find(key);
-    return document === NO_CELL ? undefined : documents.read(document);
+    const reader = new Documents(this.#view.accessTo(key));
+    const document = reader.find(key);
+    return document === NO_CELL ? undefined : reader.read(document);
   }
 }
 
@@ -234,6 +245,7 @@ function refuseWrite(): never {
   throw new MerganserError('READ_ONLY', 'a snapshot is read-only');
 }
 
+/** The value of a possibly nested field, such as `caller.name`; undefined if the document lacks it. */
 function valueOf(fields: Fields, field: Field): Fields[string] | undefined {
   const [name] = field.path;
   return valueWithin(field, Object.hasOwn(fields, name) ? fields[name] : undefined);

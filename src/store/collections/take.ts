@@ -3,10 +3,19 @@
  * (homes.ts), so two regions never take the same document. The *candidates* are the documents that match the query.
  * `take` first calls `candidatesInSteps`, which may pause, and then `chooseToTake`, which decides without a pause.
  *
- * Example: calls 17 and 18 are queued, and an agent in `eu` calls `take`. `us` is the home of 17, so `eu` requests 17
- * from `us`, and `take` fails with INSUFFICIENT_RIGHTS. The agent's client retries until `eu` is the home of 17.
- * If the agent cannot wait, if it competes with others (waiters.ts), or if `us` is unreachable, it gets 18 instead,
- * provided that `eu` is the home of 18.
+ * If the best candidate has its home elsewhere, this node *requests* it, and the home passes it on: this node becomes
+ * its home. That takes a round trip, so `take` fails with INSUFFICIENT_RIGHTS, and the caller *waits* by retrying.
+ *
+ * Example: documents 17 and 18 are queued in this order. `us` is the home of 17, and `eu` is the home of 18. The
+ * outcome of a `take` in `eu` depends on the situation:
+ *
+ *   the caller has time to wait           requests 17 and fails; a retry returns 17, which keeps the queue's order
+ *   the caller has no time (left)         returns 18, and requests 17 for a later call
+ *   the caller competes with others       returns 18, because callers that all wait for 17 only delay each other
+ *   `us` is unreachable                   returns 18
+ *
+ * `homes.waiters` remembers each caller across its retries, and decides whether it has time and whether it competes.
+ * Documents are identified by their cell numbers. Generators pause at each `yield`, and other writes can run meanwhile.
  */
 import { MerganserError } from '../../base/error.js';
 import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
@@ -14,6 +23,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import { catalogOf } from './catalog.js';
+import type { Homes } from './homes.js';
 import type { CheckedQuery } from './query.js';
 import type { Waiter } from './waiters.js';
 import { isTooLargeToTake, tooLargeToTake } from './wide-documents.js';
@@ -26,7 +36,7 @@ export interface TakeCall {
   readonly atLeastOnce: boolean;
   /** Identifies the caller across its retries. Undefined if the caller does not retry, and so cannot wait. */
   readonly waiter: Waiter | undefined;
-  /** Whether the caller is a client. Documents too large for a client are skipped, lest they block the queue. */
+  /** Whether the caller is a client. Documents too large for a client are skipped, or they would block the queue. */
   readonly isClient?: boolean;
 }
 
@@ -40,15 +50,15 @@ interface Shortlist {
 
 /** The maximum number of candidates with a reachable home that a caller considers for a request. */
 const MAX_REQUESTABLE = 256;
-/** A refused caller also requests a document further down the queue. Its position doubles at this interval. */
+/** `requestFurtherDown` doubles its position in the queue each time the caller has waited this much longer. */
 const DOUBLING_MS = 100;
 /** The result limits of successive searches. The first is small, because an early candidate is usually available. */
-const LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
+const SEARCH_LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
 
 /**
- * Searches with growing limits until it has enough candidates for `chooseToTake`, and returns them in query order. The
- * caller must not pause before it chooses: only until then are the candidates known to match, and no large frame is
- * partly merged. Errors: VALUE_TOO_LARGE if all matching documents are too large.
+ * Searches with growing limits until it has enough candidates for `chooseToTake`, and returns them in query order.
+ * Call `chooseToTake` in the same step, because the candidates or their homes could change during a pause.
+ * Errors: VALUE_TOO_LARGE if all matching documents are too large.
  * @param search returns the first `limit` matching documents. If it pauses, some may no longer match
  */
 export function* candidatesInSteps(
@@ -59,7 +69,7 @@ export function* candidatesInSteps(
   const { collection, query, waiter } = taking;
   const { waiters, vainSearches } = catalogOf(access).homes;
   for (let round = 0; ; round++) {
-    const limit = LIMITS[round] ?? Number.POSITIVE_INFINITY;
+    const limit = SEARCH_LIMITS[round] ?? Number.POSITIVE_INFINITY;
     // Collect the cells that are released during pauses, because other keys may reuse their numbers.
     const dropped = access.replica.watchDrops();
     try {
@@ -74,10 +84,11 @@ export function* candidatesInSteps(
       // No candidate has its home here. A caller that can wait requests one instead of searching the whole queue.
       if (limit >= MAX_REQUESTABLE && best === 'reachable' && waiters.hasTime(waiter)) return candidates;
       if (hasFoundAll) {
+        // Remember that reading the whole queue has found nothing to take here.
         vainSearches.note(collection, query, found.length);
         return candidates;
       }
-      // Skip the unlimited search if it has recently read the whole queue without success.
+      // The next search would read the whole queue. Skip it if it was recently in vain for the same query.
       if (limit === MAX_REQUESTABLE && vainSearches.isRecent(collection, query)) return candidates;
     } finally {
       dropped.end();
@@ -86,9 +97,13 @@ export function* candidatesInSteps(
 }
 
 /**
- * Reduces `found` to a list that `chooseToTake` can process in one step. The list ends with the first document that the
- * caller may take here. Of the documents before it, the list keeps the first MAX_REQUESTABLE with a reachable home, and
- * one document for each other home, so that a refusal can name all homes.
+ * Reduces `found` to a list that `chooseToTake` can process in one step. The list keeps, in their original order:
+ *
+ *   - the first document that the caller may take here, which ends the list;
+ *   - up to MAX_REQUESTABLE documents with a reachable home, which can be requested;
+ *   - the first document of each other home, so that an error message can name all homes.
+ *
+ * @param dropped the cells that were released since the search began. The set can grow during each pause
  */
 function* shortlistOf(
   access: Access,
@@ -107,7 +122,7 @@ function* shortlistOf(
   // Each iteration is one step. The first covers the whole result of a limited search, so that there is no pause in
   // which other callers could take its candidates.
   for (let next = 0, end = MAX_REQUESTABLE; ; end += ITEMS_PER_STEP) {
-    // Wait until large frames are merged, because an unmerged write may pass a document on to another home.
+    // An `overlay` holds received writes that are not merged yet. Wait for them, because they may change a home.
     while (replica.overlay !== undefined) yield LATER;
     const homeOf = homes.finder();
     for (; next < Math.min(end, found.length) && best !== 'here'; next++) {
@@ -116,8 +131,8 @@ function* shortlistOf(
       const key = replica.cells.name(document);
       // `home` is undefined if the caller may take the document here.
       const home = atLeastOnce || homes.isHere(key) ? undefined : homeOf(key);
-      const isNeeded =
-        home === undefined || !otherHomes.has(home.node) || (home.isReachable && requestable < MAX_REQUESTABLE);
+      const isFirstOfItsHome = home !== undefined && !otherHomes.has(home.node);
+      const isNeeded = home === undefined || isFirstOfItsHome || (home.isReachable && requestable < MAX_REQUESTABLE);
       if (!isNeeded || !stillMatches(document)) continue;
       if (isClient === true && isTooLargeToTake(access, document)) {
         tooLarge ??= key;
@@ -154,6 +169,7 @@ export function chooseToTake(access: Access, taking: TakeCall, candidates: reado
   const hasTime = waiters.hasTime(waiter);
   const homeOf = homes.finder();
   const otherHomes = new Set<string>();
+  /** The keys of the candidates that were passed over and have a reachable home, in query order. */
   const requestable = new Set<string>();
   let chosen = NO_CELL;
   for (const document of candidates) {
@@ -168,33 +184,53 @@ export function chooseToTake(access: Access, taking: TakeCall, candidates: reado
     requestable.add(key);
     // A caller that cannot wait keeps looking for a candidate that has its home here.
     if (!hasTime) continue;
+    // A caller that can wait does not skip more than this many documents.
     if (requestable.size === MAX_REQUESTABLE) break;
-    // To keep the order of the queue, the caller waits for the first document that it can request, unless it competes
-    // with other callers.
-    const isFirstInOrder = requestable.size === 1 && query.order !== undefined;
-    if (!isFirstInOrder) continue;
-    const isWaiting = waiters.waitFor(waiter, collection, key);
-    if (!isWaiting) continue;
-    // On the first attempt, send the request without the usual delay.
-    if (waiters.waitedMs(waiter) === 0) homes.hurry();
-    break;
+    // To keep the order of the queue, wait for the first requestable document instead of looking further.
+    const isHeadOfQueue = requestable.size === 1 && query.order !== undefined;
+    if (isHeadOfQueue && tryToWaitFor(homes, waiter, collection, key)) break;
   }
-  // A caller needs one document, so it requests the first one that is not requested yet.
   const keys = [...requestable];
-  for (const key of keys) if (homes.request(key)) break;
-  if (chosen !== NO_CELL || otherHomes.size === 0) {
+  requestOne(homes, keys);
+  const isRefused = chosen === NO_CELL && otherHomes.size > 0;
+  if (!isRefused) {
     if (waiter !== undefined) waiters.noteServed(waiter);
     return chosen;
   }
   if (waiter !== undefined) {
     waiters.noteRefused(waiter);
-    // Callers at the home may always take the head of the queue before the request arrives. So also request a document
-    // further down, which they reach later: the longer the wait, the further down.
-    const position = 2 ** Math.floor(waiters.waitedMs(waiter) / DOUBLING_MS);
-    const later = keys[Math.min(keys.length, position) - 1];
-    if (later !== undefined) homes.request(later);
+    requestFurtherDown(homes, keys, waiters.waitedMs(waiter));
   }
   throw refusal(access, collection, otherHomes);
+}
+
+/**
+ * Registers the caller as waiting for the document `key`. Returns false if the caller competes with others: another
+ * caller already waits for `key`, or awaited documents of this collection have recently gone to other callers.
+ */
+function tryToWaitFor(homes: Homes, waiter: Waiter, collection: string, key: string): boolean {
+  const isWaiting = homes.waiters.waitFor(waiter, collection, key);
+  // Requests are normally sent at intervals. The caller is blocked, so send the request of its first attempt at once.
+  if (isWaiting && homes.waiters.waitedMs(waiter) === 0) homes.hurry();
+  return isWaiting;
+}
+
+/** Requests the first of `keys` that is not requested yet. One is enough, because a caller takes one document. */
+function requestOne(homes: Homes, keys: readonly string[]): void {
+  for (const key of keys) {
+    const isNewRequest = homes.request(key);
+    if (isNewRequest) return;
+  }
+}
+
+/**
+ * Keeps a waiting caller from starving. Callers at the home may take the head of the queue each time before this node's
+ * request arrives. So also request a document that they reach later: the 2nd after 100 ms, the 4th after 200 ms, etc.
+ */
+function requestFurtherDown(homes: Homes, keys: readonly string[], waitedMs: number): void {
+  const position = 2 ** Math.floor(waitedMs / DOUBLING_MS);
+  const key = keys[Math.min(keys.length, position) - 1];
+  if (key !== undefined) homes.request(key);
 }
 
 /**
@@ -203,15 +239,16 @@ export function chooseToTake(access: Access, taking: TakeCall, candidates: reado
  */
 function refusal(access: Access, collection: string, homes: ReadonlySet<string>): MerganserError {
   const { cluster } = access.replica;
-  // The remedy if members that are still joining cause the refusal; otherwise undefined.
-  const waitForJoin = access.rights.noteWaitForJoin();
-  // `homes` can name this node if its claim to a part of the keys is not confirmed yet. Leave it out of the message.
+  // Homes are first assigned when all members agree, so a member that is still joining can be the cause. In that case
+  // this call records the problem and returns advice for the message; otherwise it returns undefined.
+  const joinAdvice = access.rights.noteWaitForJoin();
+  // `homes` can name this node while its claim to be the home is not confirmed yet. Leave it out of the message.
   const nodes = [...homes].filter((node) => node !== '' && node !== access.replica.node);
   const unreachable = cluster.unreachable().filter((node) => nodes.includes(node));
   const where = nodes.length === 0 ? 'no node may hand them out yet' : `only ${nodes.join(', ')} can hand them out now`;
   let message = `documents of ${collection} fulfil the query, but ${where}`;
   if (!cluster.knowsAllNodes()) message += `. ${MEET_OR_BOOTSTRAP}`;
   else if (unreachable.length > 0) message += `. ${startOrEvict(unreachable)}, or use atLeastOnce`;
-  else if (waitForJoin !== undefined) message += `: ${waitForJoin}`;
+  else if (joinAdvice !== undefined) message += `: ${joinAdvice}`;
   return new MerganserError('INSUFFICIENT_RIGHTS', message);
 }

@@ -1,6 +1,6 @@
 /**
- * Enforces unique indexes: ordinary indexes that the policy also lists under `unique` (policy.ts). A write through
- * the collection looks up its new values there first, and is refused if another document has them.
+ * Enforces unique indexes: ordinary indexes that the collection's settings (its *policy*) also list under `unique`. A
+ * write through the collection first looks up its new values there, and is refused if another document has one.
  *
  * The check sees only this replica. Merged frames and writes to a document as a map are not checked, so duplicates can
  * exist. Two rules cope with them. `findUnique` returns the duplicate with the smallest id, so that all regions agree.
@@ -32,6 +32,7 @@ export type UniqueValues<T> = string extends keyof T
 /** A write that is about to be executed. */
 export interface PlannedWrite {
   readonly collection: string;
+  /** The key of the document in the store. In the rest of this file, a "key" is an `IndexKey`. */
   readonly key: string;
   /** The fields to write. A field with the value `undefined` is removed. */
   readonly fields: object;
@@ -44,6 +45,9 @@ type IndexKey = readonly Value[];
 
 /** The most elements that one write may add to a unique array. It is limited because the check cannot pause. */
 const MAX_ELEMENTS = 1000;
+/** The arguments `range` and `isDescending` of `ValueIndex.visit`, for the look-up of one exact key. */
+const NO_RANGE = undefined;
+const IN_ASCENDING_ORDER = false;
 
 /**
  * Refuses a write that would duplicate a value in one of the `unique` indexes. Must be called before the write.
@@ -52,7 +56,9 @@ const MAX_ELEMENTS = 1000;
 export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], write: PlannedWrite): void {
   const { documents } = catalog;
   const { collection, fields: written, keepsOthers } = write;
+  // The number of the document's cell; NO_CELL for a new document.
   const document = documents.find(write.key);
+  // A replacement writes all fields. An update writes `user.email` if it names the top-level field `user`.
   const isWritten = ({ path: [name] }: Field): boolean => !keepsOthers || Object.hasOwn(written, name);
   // `uniqueLookups` is a running total over all writes, so the limit for this write is relative to it.
   const maxLookups = catalog.uniqueLookups + MAX_UNIQUE_LOOKUPS;
@@ -62,12 +68,14 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
     const before = fields.map((field) => (document === NO_CELL ? undefined : documents.valueOf(document, field)));
     const after = fields.map((field, i) => (isWritten(field) ? valueIn(written, field) : before[i]));
     for (const key of addedKeys(fields, before, after)) {
-      if (++catalog.uniqueLookups > maxLookups)
+      catalog.uniqueLookups++;
+      if (catalog.uniqueLookups > maxLookups)
         throw new MerganserError('BAD_VALUE', `a write can add at most ${MAX_UNIQUE_LOOKUPS} values to unique indexes`);
+      // `completeIndex` first brings the index up to date with all writes.
       const index = catalog.completeIndex(collection, names);
-      // The visit stops, and returns false, at the first other visible document that has this key.
+      // `visit` stops, and returns false, at the first other visible document that has this key.
       const isHarmless = (other: number): boolean => other === document || !documents.isShown(other);
-      const isDuplicate = index?.visit(key, undefined, false, isHarmless) === false;
+      const isDuplicate = index?.visit(key, NO_RANGE, IN_ASCENDING_ORDER, isHarmless) === false;
       if (!isDuplicate) continue;
       // The writer may have no permission to read, so the message has only values that it has sent.
       const values = fields
@@ -90,6 +98,9 @@ function valueIn(fields: object, field: Field): Value | undefined {
 /**
  * Returns the index keys that a write adds for its document. `before` and `after` have one value per field of the
  * index. Keys with a missing value or null are omitted, because many documents may have them. Errors: BAD_VALUE.
+ *
+ * Example: in an index of `team` and the list field `phones[]`, a change from ['a', [1]] to ['a', [1, 2]] adds the key
+ * ['a', 2]. A change to ['b', [1, 2]] adds ['b', 1] and ['b', 2].
  */
 function addedKeys(
   fields: readonly Field[],
@@ -99,11 +110,15 @@ function addedKeys(
   const areScalarsUnchanged = fields.every(({ isList }, i) => isList || isSameInIndex(before[i], after[i]));
   const listAt = fields.findIndex(({ isList }) => isList);
   // Without a list field, a document has one key. With a list field, it has one key per element.
-  if (listAt < 0) return areScalarsUnchanged || !after.every(isPresent) ? [] : [checkKey(fields, after)];
+  if (listAt < 0) {
+    const addsKey = !areScalarsUnchanged && after.every(isPresent);
+    return addsKey ? [checkKey(fields, after)] : [];
+  }
   const value = after[listAt];
   const isNonArray = isPresent(value) && !Array.isArray(value);
   // A value that is not an array is tolerated only if the document already had it.
-  if (isNonArray && (Array.isArray(before[listAt]) || !isSameInIndex(before[listAt], value)))
+  const isNewNonArray = isNonArray && (Array.isArray(before[listAt]) || !isSameInIndex(before[listAt], value));
+  if (isNewNonArray)
     throw new MerganserError('BAD_VALUE', `${fields[listAt]?.name} has a unique index, so it takes an array or null`);
   // If another field of the index changes, the keys of all elements are new.
   const known = new Set(areScalarsUnchanged ? elementsOf(before[listAt]) : []);
@@ -165,6 +180,7 @@ export function checkUniqueQuery(collection: string, { unique = [] }: StoredPoli
     );
   // Remove null from the values, so that it finds nothing. Many documents may have null, so it identifies none.
   const filters = checked.filters.map(({ field, values = [] }) => ({ field, values: values.filter(isPresent) }));
+  // `after: null` requests the first page.
   return { filters, order: { field: first.field, isDescending: false }, after: null, limit: 1, mayScan: false };
 }
 

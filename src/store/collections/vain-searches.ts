@@ -1,6 +1,9 @@
 /**
- * Limits how often `take` reads a long queue without finding a document that this node may hand out. That happens while
- * the region that has filled the queue is down, and all workers of this region repeat their calls.
+ * A backoff for long searches that find nothing. `take` hands a worker the next document of a queue (a collection).
+ * Only one node, the document's *home*, may hand it out. If the home of all queued documents is down, `take` reads the
+ * whole queue in vain, and would do so again at each retry of each worker.
+ *
+ * take.ts calls `note` after a vain search, and checks `isRecent` before it reads the whole queue again.
  *
  * Example: a search has read 100,000 documents in vain. For one second, `take` with the same query reads only the first
  * documents of the queue.
@@ -13,12 +16,13 @@ const MIN_DOCUMENTS = 1000;
 const PAUSE_MS_PER_DOCUMENT = 0.01;
 
 export class VainSearches {
-  /** By `keyOf`: the time from which the search may be repeated. */
+  /** The key of a query (`keyOf`) → the time from which its search may be repeated. */
   readonly #pausedUntil = new Map<string, number>();
+  /** The time of the last `advance`. */
   #now = 0;
 
   /**
-   * Sets the current time, and removes the pauses that have ended.
+   * Sets the current time, and removes the pauses that have ended. Called by the store's background work (homes.ts).
    * @param now milliseconds of a monotonic clock
    */
   advance(now: number): void {

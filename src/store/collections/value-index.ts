@@ -9,17 +9,19 @@
  *         │        └─ 'up'   → documents 17, 42
  *         └─ 'us' ─── 'up'   → document 9
  *
- * A *place* is a node of this tree (value-places.ts). The places below a place are found by hash, for equalities. For
- * ranges, they are also kept in *sorted indexes* (`OrderTree`), one per kind of value: constants, numbers, strings and
- * unordered values.
+ * A *place* is a node of this tree (value-places.ts). Places and documents are both identified by numbers. The places
+ * below a place are found by hash, for equalities. For ranges, they are also the *members* of *sorted indexes*
+ * (`OrderTree`, called `tree` in the code). There is one sorted index per *kind* of value. In ascending order, the
+ * kinds are constants (missing, null, false, true), numbers, strings, and unordered values such as objects.
  *
  * Numbers in the last field, such as times, usually differ in each document, so they get no places of their own.
  * Instead, the place above has a sorted index of the documents themselves, ordered by that number (`#numbers`). If the
  * second field were `age`, a query for `region` = 'eu' and `age` > 3 would find the place 'eu', and read its sorted
  * index from the first document above 3.
  *
- * One field may be a *list*, such as `skills[]`. A document is then listed once per element, and `#numbers` is not
- * used.
+ * One field may be a *list* (an array or a set), such as `skills[]`. A document is then listed once per element, and
+ * `#numbers` is not used. A long list would block the node, so `put` and `remove` only queue it. The caller must then
+ * call `continueArrays` until `isUnfinished` is false.
  *
  * Invariant: a place exists only while a document is listed at it or below it.
  * Cost: 4 bytes per document for its position, plus 0.2 to 4 at its place or about 20 in `#numbers`; about 90 bytes per
@@ -46,6 +48,9 @@ import { ASCENDING, type IndexedValue, NO_PLACE, ValuePlaces } from './value-pla
 
 export const NO_FIELD = -1;
 const NOT_LISTED = 0;
+/** Arguments for counting the members before a value: whether members with exactly that value count too. */
+const WITH_EQUAL = true;
+const WITHOUT_EQUAL = false;
 const DESCENDING: readonly Kind[] = ASCENDING.toReversed();
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all strings with that prefix. */
 const AFTER_ALL_BYTES = 0xff;
@@ -92,16 +97,22 @@ export type Visit = (document: number) => boolean;
 export class ValueIndex {
   readonly fields: readonly Field[];
 
-  /** The first four bytes of the name of each field. */
+  /** The first four bytes of each field's name, as one 32-bit word, for `firstFieldWith`. */
   readonly #nameStarts: readonly number[];
-  readonly #tree = new ValuePlaces();
+  readonly #places = new ValuePlaces();
   /** The posting lists: the documents at each place of the last field. */
   readonly #documents = new DocumentsByPlace();
   /**
    * The documents with a number in the last field, sorted by it. Each place of the preceding field has its own tree.
    */
   readonly #numbers = new OrderTrees();
-  /** Document → its *position*: its place; the negated place above if the document is in `#numbers`; or NOT_LISTED. */
+  /**
+   * Document → its *position*, which tells where to remove the document when it changes:
+   *
+   *   p > 0        in `#documents`, at the place p
+   *   p < 0        in `#numbers`, in the sorted index of the place -p
+   *   NOT_LISTED   not in the index
+   */
   readonly #positions = new CellTable();
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
   readonly #listPlaces: Map<number, number[]> | undefined;
@@ -109,11 +120,11 @@ export class ValueIndex {
    * The queue of `continueArrays`: documents with lists too long for one step, each with true for `put` or false for
    * `remove`. The lists themselves are not queued, because together they may not fit into the heap.
    */
-  readonly #unfinished = new Map<number, boolean>();
-  /** The document of `#unfinished` that is being processed, with its paused work. */
+  readonly #queuedLists = new Map<number, boolean>();
+  /** The document of `#queuedLists` that is being processed, with its paused work. */
   #current: { readonly document: number; readonly steps: Steps<void> } | undefined;
   /** Number of documents in `#positions`. */
-  #positioned = 0;
+  #positionCount = 0;
   /** Number of places in `#listPlaces`. */
   #listedElements = 0;
 
@@ -130,7 +141,7 @@ export class ValueIndex {
 
   /** Number of listed documents. */
   get size(): number {
-    return this.#listPlaces?.size ?? this.#positioned;
+    return this.#listPlaces?.size ?? this.#positionCount;
   }
 
   /** Whether a document can be missing or listed several times, because a field is an array. */
@@ -140,14 +151,14 @@ export class ValueIndex {
 
   /** Lists a document under its present values. */
   put(document: number, source: FieldSource): void {
-    if (this.#listPlaces !== undefined) return this.#changeLists(document, source);
+    if (this.#listPlaces !== undefined) return this.#putOrRemoveList(document, source);
     const last = this.fields.length - 1;
     const before = this.#positions.get(document);
     // Try the old place before a hash look-up, because often the document stays there, or only its number changes.
     const guess = placeOf(before);
-    let above = this.#tree.root;
+    let above = this.#places.root;
     for (let i = 0; i < last; i++)
-      above = this.#tree.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field), guess);
+      above = this.#places.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field), guess);
     this.#putLast(document, before, above, source);
   }
 
@@ -166,9 +177,11 @@ export class ValueIndex {
    * changed, the old position leads to the place above, so the other fields need not be read.
    */
   putFrom(document: number, field: number, source: FieldSource): void {
-    const before = field === this.fields.length - 1 ? this.#positions.get(document) : NOT_LISTED;
+    const isLastField = field === this.fields.length - 1;
+    const before = isLastField ? this.#positions.get(document) : NOT_LISTED;
     if (before === NOT_LISTED) return this.put(document, source);
-    this.#putLast(document, before, isInNumbers(before) ? placeOf(before) : this.#tree.above(before), source);
+    const above = isInNumbers(before) ? placeOf(before) : this.#places.above(before);
+    this.#putLast(document, before, above, source);
   }
 
   /**
@@ -179,7 +192,7 @@ export class ValueIndex {
   #putLast(document: number, before: number, above: number, source: FieldSource): void {
     const value = source.indexedValueOf(document, this.fields[this.fields.length - 1] as Field);
     const isNumber = typeof value === 'number';
-    const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value, placeOf(before));
+    const position = isNumber ? inNumbersOf(above) : this.#places.findOrCreate(above, value, placeOf(before));
     if (position === before) {
       if (isNumber) this.#numbers.update(above, document, value);
       return;
@@ -191,7 +204,7 @@ export class ValueIndex {
     else this.#documents.add(position, document);
     // Leave the old place last. Leaving prunes empty ancestors, and could otherwise prune one that the new position
     // needs.
-    if (before === NOT_LISTED) this.#positioned++;
+    if (before === NOT_LISTED) this.#positionCount++;
     else this.#leave(before, document);
   }
 
@@ -202,11 +215,11 @@ export class ValueIndex {
   }
 
   remove(document: number): void {
-    if (this.#listPlaces !== undefined) return this.#changeLists(document, undefined);
+    if (this.#listPlaces !== undefined) return this.#putOrRemoveList(document, undefined);
     const position = this.#positions.get(document);
     if (position === NOT_LISTED) return;
     this.#positions.set(document, NOT_LISTED);
-    this.#positioned--;
+    this.#positionCount--;
     this.#removeNumber(position, document);
     this.#leave(position, document);
   }
@@ -215,12 +228,11 @@ export class ValueIndex {
   countEqual(values: readonly (Value | undefined)[]): number {
     const number = this.#lastNumber(values);
     if (number === undefined) {
-      const place = this.#tree.find(values);
+      const place = this.#places.find(values);
       return place === NO_PLACE ? 0 : this.#documents.count(place);
     }
-    const tree = this.#numbers.treeOf(this.#tree.find(values.slice(0, -1)));
-    // The documents up to and including the number, minus those strictly below it.
-    return tree === undefined ? 0 : tree.countBelow(number, true) - tree.countBelow(number, false);
+    const tree = this.#numbers.treeOf(this.#places.find(values.slice(0, -1)));
+    return tree === undefined ? 0 : tree.countBelow(number, WITH_EQUAL) - tree.countBelow(number, WITHOUT_EQUAL);
   }
 
   /**
@@ -229,28 +241,32 @@ export class ValueIndex {
    */
   estimate(equal: readonly (Value | undefined)[], range: Range | undefined, samples: number): number {
     if (equal.length === this.fields.length) return this.countEqual(equal);
-    const place = this.#tree.find(equal);
+    const place = this.#places.find(equal);
     return place === NO_PLACE ? 0 : this.#estimateBelow(place, equal.length, range, samples);
   }
 
   /**
-   * Counts the documents below the first `samples` places of each kind, and extrapolates to the other places. The
-   * sampled places share the `samples` for the next level.
+   * Estimates the documents below `place`, which is `depth` levels below the root. Counts the documents below the first
+   * `samples` places of each kind, and extrapolates. Example: if 10 sampled places out of 200 have 30 documents
+   * together, the estimate is 600.
    */
   #estimateBelow(place: number, depth: number, range: Range | undefined, samples: number): number {
     if (depth === this.fields.length) return this.#documents.count(place);
     let sum = 0;
     for (const kind of range === undefined ? ASCENDING : [range.kind]) {
-      const hasDocuments = this.#areMembersDocuments(depth, kind);
-      const tree = hasDocuments ? this.#numbers.treeOf(place) : this.#tree.placesBelow(place, kind);
+      const areMembersDocuments = this.#areMembersDocuments(depth, kind);
+      const tree = areMembersDocuments ? this.#numbers.treeOf(place) : this.#places.placesBelow(place, kind);
       if (tree === undefined) continue;
       const [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
       const members = Math.max(0, to - from);
       const sampled = Math.min(members, samples);
-      if (hasDocuments) sum += members;
+      if (areMembersDocuments) sum += members;
       else
         tree.range(from, from + sampled, (below) => {
-          sum += (this.#estimateBelow(below, depth + 1, undefined, Math.floor(samples / sampled)) * members) / sampled;
+          // The sampled places share the budget of samples. `range` does not apply to deeper levels.
+          const samplesEach = Math.floor(samples / sampled);
+          const documents = this.#estimateBelow(below, depth + 1, undefined, samplesEach);
+          sum += (documents * members) / sampled;
         });
     }
     return sum;
@@ -280,7 +296,7 @@ export class ValueIndex {
       const limit = { value, isIncluded: true };
       return this.visit(equal.slice(0, -1), { kind: NUMBER, low: limit, high: limit }, isDescending, visit);
     }
-    const place = this.#tree.find(equal);
+    const place = this.#places.find(equal);
     return place === NO_PLACE || this.#visitBelow(place, equal.length, range, isDescending, visit, first);
   }
 
@@ -292,8 +308,8 @@ export class ValueIndex {
 
   /** Returns a test whether a document has one of `values`, without reading it. Only for an index of one field. */
   testOf(values: readonly (Value | undefined)[]): (document: number) => boolean {
-    const numbers = this.#numbers.treeOf(this.#tree.root);
-    const places = new Set(values.map((value) => (typeof value === 'number' ? NO_PLACE : this.#tree.find([value]))));
+    const numbers = this.#numbers.treeOf(this.#places.root);
+    const places = new Set(values.map((value) => (typeof value === 'number' ? NO_PLACE : this.#places.find([value]))));
     return (document) => {
       const position = this.#positions.get(document);
       if (position === NOT_LISTED) return false;
@@ -304,12 +320,14 @@ export class ValueIndex {
   /** Approximate memory in the heap that depends on the documents. */
   get heapBytes(): number {
     const lists = (this.#listPlaces?.size ?? 0) * LIST_BYTES + this.#listedElements * ELEMENT_BYTES;
-    return lists + this.#documents.groupCount * GROUP_BYTES + (this.#tree.treeCount + this.#numbers.size) * TREE_BYTES;
+    return (
+      lists + this.#documents.groupCount * GROUP_BYTES + (this.#places.treeCount + this.#numbers.size) * TREE_BYTES
+    );
   }
 
   /** Memory outside the heap in bytes. */
   get bytes(): number {
-    return this.#tree.bytes + this.#numbers.bytes + this.#documents.bytes + this.#positions.bytes;
+    return this.#places.bytes + this.#numbers.bytes + this.#documents.bytes + this.#positions.bytes;
   }
 
   /**
@@ -317,7 +335,7 @@ export class ValueIndex {
    * `continueArrays`. Any unfinished work for the same document is abandoned.
    * @param source undefined to remove the document
    */
-  #changeLists(document: number, source: FieldSource | undefined): void {
+  #putOrRemoveList(document: number, source: FieldSource | undefined): void {
     if (this.#current?.document === document) this.#current = undefined;
     const elements = this.#elementsOf(document, source);
     // A large set arrives as an iterator of unknown length, and is always queued.
@@ -325,10 +343,10 @@ export class ValueIndex {
     if (source !== undefined) source.workUnits += Math.min(count, ELEMENTS_PER_STEP);
     const oldCount = this.#listPlaces?.get(document)?.length ?? 0;
     if (count + oldCount > ELEMENTS_PER_STEP) {
-      this.#unfinished.set(document, source !== undefined);
+      this.#queuedLists.set(document, source !== undefined);
       return;
     }
-    this.#unfinished.delete(document);
+    this.#queuedLists.delete(document);
     finish(this.#listInSteps(document, this.#valuesOf(document, source), elements));
   }
 
@@ -350,7 +368,7 @@ export class ValueIndex {
    * Whether long arrays are only partly listed. The index must not be read until `continueArrays` has completed them.
    */
   get isUnfinished(): boolean {
-    return this.#unfinished.size > 0;
+    return this.#queuedLists.size > 0;
   }
 
   /**
@@ -360,14 +378,14 @@ export class ValueIndex {
    */
   continueArrays(source: FieldSource, mayRead: (document: number) => boolean): void {
     // The loop only fetches the head of the queue: every path returns in the first iteration.
-    for (const [document, isToBeListed] of this.#unfinished) {
+    for (const [document, isToBeListed] of this.#queuedLists) {
       if (this.#current === undefined) {
         const from = isToBeListed && mayRead(document) ? source : undefined;
         const steps = this.#listInSteps(document, this.#valuesOf(document, from), this.#elementsOf(document, from));
         this.#current = { document, steps };
       }
       if (this.#current.steps.next().done !== true) return;
-      this.#unfinished.delete(this.#current.document);
+      this.#queuedLists.delete(this.#current.document);
       this.#current = undefined;
       return;
     }
@@ -392,9 +410,9 @@ export class ValueIndex {
     }
     // 2. Keep or add the place of each element. `present` filters out repeated elements.
     for (const element of elements) {
-      let place = this.#tree.root;
+      let place = this.#places.root;
       for (const [i, { isList }] of this.fields.entries())
-        place = this.#tree.findOrCreate(place, isList ? element : values[i]);
+        place = this.#places.findOrCreate(place, isList ? element : values[i]);
       const wasListed = outdated.delete(place);
       if (!wasListed && !present.has(place)) {
         this.#documents.add(place, document);
@@ -420,6 +438,7 @@ export class ValueIndex {
     else placesByDocument.set(document, places.slice());
   }
 
+  /** Removes a document from `#numbers`, if its position is there. An update to `undefined` is a removal. */
   #removeNumber(position: number, document: number): void {
     if (isInNumbers(position)) this.#numbers.update(placeOf(position), document, undefined);
   }
@@ -429,16 +448,19 @@ export class ValueIndex {
    * must have called `#removeNumber`, and only the pruning is left.
    */
   #leave(position: number, document: number): void {
-    // `delete` returns whether the place has no documents left.
-    const mayBeEmpty = isInNumbers(position) || this.#documents.delete(position, document);
-    if (mayBeEmpty) this.#removeIfEmpty(placeOf(position));
+    if (!isInNumbers(position)) {
+      const wasLastDocument = this.#documents.delete(position, document);
+      if (!wasLastDocument) return;
+    }
+    this.#removeIfEmpty(placeOf(position));
   }
 
   /** Removes `start` and then its ancestors, stopping at the first place that still has anything below it. */
   #removeIfEmpty(start: number): void {
-    for (let place = start; place !== this.#tree.root;) {
-      if (this.#numbers.treeOf(place) !== undefined || this.#tree.hasPlacesBelow(place)) return;
-      place = this.#tree.remove(place);
+    for (let place = start; place !== this.#places.root;) {
+      if (this.#numbers.treeOf(place) !== undefined || this.#places.hasPlacesBelow(place)) return;
+      const parent = this.#places.remove(place);
+      place = parent;
     }
   }
 
@@ -455,18 +477,19 @@ export class ValueIndex {
     const kinds = isDescending ? DESCENDING : ASCENDING;
     // Skip the kinds that come before the kind of `first`.
     for (const kind of first === undefined ? kinds : kinds.slice(kinds.indexOf(kindOf(first.value)))) {
-      const hasDocuments = this.#areMembersDocuments(depth, kind);
-      const tree = hasDocuments ? this.#numbers.treeOf(place) : this.#tree.placesBelow(place, kind);
+      const areMembersDocuments = this.#areMembersDocuments(depth, kind);
+      const tree = areMembersDocuments ? this.#numbers.treeOf(place) : this.#places.placesBelow(place, kind);
       if (tree === undefined || (range !== undefined && range.kind !== kind)) continue;
       let [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
       // Within the kind of `first`, skip the values before it. Unordered values are all equal, so none is skipped.
       const beginsAtFirst = first !== undefined && kind === kindOf(first.value) && kind !== UNORDERED;
       if (beginsAtFirst) {
+        // The sorted index of constants stores each constant as a number.
         const value = kind === CONSTANT ? rankOfConstant(first.value) : (first.value as number | string);
-        if (isDescending) to = Math.min(to, countBefore(tree, value, true));
-        else from = Math.max(from, countBefore(tree, value, false));
+        if (isDescending) to = Math.min(to, countBefore(tree, value, WITH_EQUAL));
+        else from = Math.max(from, countBefore(tree, value, WITHOUT_EQUAL));
       }
-      const visitMember = hasDocuments
+      const visitMember = areMembersDocuments
         ? visit
         : (below: number): boolean => this.#visitBelow(below, depth + 1, undefined, isDescending, visit);
       const mayContinue = isDescending
@@ -509,13 +532,13 @@ function countBefore(tree: OrderTree, value: number | string, orEqual: boolean):
   return tree.countNamesBefore(utf8(orderedPart(value)), orEqual);
 }
 
-/** The ranks of the first value in a range and of the first one after it. */
+/** The ranks (offsets in the sorted index) of the first member in a range, and of the first member after it. */
 function rankRange(tree: OrderTree, { low, high, prefix }: Range): [from: number, to: number] {
   let from = low === undefined ? 0 : countBefore(tree, low.value, !low.isIncluded);
   let to = high === undefined ? tree.size : countBefore(tree, high.value, high.isIncluded);
   if (prefix !== undefined) {
-    from = Math.max(from, countBefore(tree, prefix, false));
-    to = Math.min(to, tree.countNamesBefore(Uint8Array.of(...utf8(prefix), AFTER_ALL_BYTES), false));
+    from = Math.max(from, countBefore(tree, prefix, WITHOUT_EQUAL));
+    to = Math.min(to, tree.countNamesBefore(Uint8Array.of(...utf8(prefix), AFTER_ALL_BYTES), WITHOUT_EQUAL));
   }
   return [from, to];
 }

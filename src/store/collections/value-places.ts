@@ -16,7 +16,7 @@ import { PARENT_BYTES } from '../name-buffer.js';
 import { CONSTANT, type Kind, kindOf, NUMBER, orderedPart, rankOfConstant, STRING, UNORDERED } from './value-order.js';
 
 export const NO_PLACE: number = NO_CELL;
-/** The kinds of values, in their order. */
+/** The kinds of values, in their order. CONSTANT is missing, null, false or true; UNORDERED is objects and the like. */
 export const ASCENDING: readonly Kind[] = [CONSTANT, NUMBER, STRING, UNORDERED];
 const KINDS = 4;
 /** The type tag of a place's cell is FIRST_TAG + the kind of its value. Kinds begin at 0, which is not a valid tag. */
@@ -59,6 +59,7 @@ export class ValuePlaces {
   findOrCreate(above: number, value: IndexedValue, guess: number = NO_PLACE): number {
     const isEncoded = value instanceof EncodedPrimitive;
     const kind = isEncoded ? STRING : kindOf(value);
+    // Write the name into the look-up buffer (see `#encode`). An encoded string is copied without decoding.
     const length = isEncoded
       ? this.#cells.encodePart(value.bytes, value.start, value.end, above)
       : this.#encode(kind, value, above);
@@ -107,6 +108,7 @@ export class ValuePlaces {
    * Returns the length of the name.
    */
   #encode(kind: Kind, value: Value | undefined, above: number): number {
+    // `orderedPart` truncates a long string to the prefix by which it is indexed.
     if (kind === STRING) return this.#cells.encode(orderedPart(value as string), above);
     // Adding 0 turns −0 into 0. All unordered values share one place.
     if (kind === NUMBER) scratch[0] = (value as number) + 0;

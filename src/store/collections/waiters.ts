@@ -1,13 +1,16 @@
 /**
- * Decides whether a caller of `take` waits for the first document of its query, or takes a later one. Only one node,
- * the document's *home*, may hand a document out (homes.ts). If that is another node, it must first pass the document
- * to this one. The caller waits by retrying its call, so this class remembers it from one attempt to the next.
+ * `take` removes and returns the first document that matches a query, as in a work queue. Only one node, the document's
+ * *home*, may hand a document out (homes.ts). If the home is another node, it must first pass the document to this
+ * node. This class decides whether the caller waits for that handover, or takes a later document.
+ *
+ * A caller waits by retrying, so this class remembers it between attempts. In each attempt, take.ts checks `hasTime`,
+ * may call `waitFor`, and reports the outcome with `noteServed` or `noteRefused`.
  *
  * Waiting keeps the order of a queue, but costs a round trip for each document. Callers that compete would only delay
  * each other, so they take any document that is available. A caller competes
  *
  *   - if another caller of this node waits for the same document;
- *   - for CONTESTED_MS after a caller of this node has lost MAX_LOSSES documents of the same collection to others.
+ *   - for COMPETE_MS after a caller of this node has lost MAX_LOSSES documents of the same collection to others.
  *
  * This affects only the order. Homes alone ensure that no two callers get the same document.
  */
@@ -27,7 +30,7 @@ const MAX_WAIT_MS = 1000;
  * the wait began, without this node knowing yet.
  */
 const MAX_LOSSES = 2;
-const CONTESTED_MS = 500;
+const COMPETE_MS = 500;
 /** A caller that has made no attempt for this time is forgotten. */
 const FORGET_MS = 1000;
 
@@ -42,23 +45,26 @@ interface Wait {
 }
 
 export class Waiters {
-  /** The waiter for embedded calls of `take`. `Engine.asWaiter` sets it during each attempt of `node.acquire`. */
+  /**
+   * The caller of the running `node.acquire` attempt, through which an embedding application retries `take`.
+   * `Engine.asWaiter` sets this field, and `Collection.take` reads it.
+   */
   current: Waiter | undefined;
   /** By the id of the waiter. */
   readonly #waits = new Map<unknown, Wait>();
   /** The keys of the documents for which a caller is waiting. */
-  readonly #awaited = new Set<string>();
+  readonly #awaitedKeys = new Set<string>();
   /** The names of collections, with the time until which their callers compete. */
-  readonly #contested = new Map<string, number>();
+  readonly #competingUntil = new Map<string, number>();
   #now = 0;
 
   /**
-   * Sets the current time, and forgets contests that have ended and callers that no longer retry.
+   * Sets the current time, and forgets expired competition and callers that no longer retry.
    * @param now milliseconds of a monotonic clock
    */
   advance(now: number): void {
     this.#now = now;
-    for (const [collection, until] of this.#contested) if (now >= until) this.#contested.delete(collection);
+    for (const [collection, until] of this.#competingUntil) if (now >= until) this.#competingUntil.delete(collection);
     for (const [id, wait] of this.#waits) {
       if (now - wait.attemptedAt < FORGET_MS) continue;
       this.#stopWaiting(wait);
@@ -83,12 +89,12 @@ export class Waiters {
     if (wait?.key !== undefined) {
       // The caller was waiting for another document, which is no longer the first: that counts as a loss.
       wait.losses++;
-      if (wait.losses >= MAX_LOSSES) this.#contested.set(collection, this.#now + CONTESTED_MS);
+      if (wait.losses >= MAX_LOSSES) this.#competingUntil.set(collection, this.#now + COMPETE_MS);
       this.#stopWaiting(wait);
     }
-    if (this.#contested.has(collection) || this.#awaited.has(key)) return false;
+    if (this.#competingUntil.has(collection) || this.#awaitedKeys.has(key)) return false;
     this.#noteAttempt(waiter).key = key;
-    this.#awaited.add(key);
+    this.#awaitedKeys.add(key);
     return true;
   }
 
@@ -114,7 +120,7 @@ export class Waiters {
   }
 
   #stopWaiting(wait: Wait): void {
-    if (wait.key !== undefined) this.#awaited.delete(wait.key);
+    if (wait.key !== undefined) this.#awaitedKeys.delete(wait.key);
     wait.key = undefined;
   }
 }

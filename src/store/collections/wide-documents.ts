@@ -1,12 +1,19 @@
 /**
- * Keeps *wide* documents from delaying other clients. A document is wide if it has more fields than `Collection.set`
- * accepts, or sets with very many elements. It can grow that far through merges, or through writes to it as a map.
+ * Keeps very large documents from delaying other clients. The *width* of a document is the number of its fields plus
+ * the elements of its set fields. A document is *wide* if it exceeds one of two limits:
  *
- * A client reads a wide document in steps. The steps read a copy in a snapshot, so that the client receives exactly the
- * state that its query has tested. Writes and `take` are atomic and cannot pause, so their size is limited instead, as
- * for a transaction. The embedded store has no such limit.
+ *   MAX_DOCUMENT_FIELDS    2,000 fields, the most that `Collection.set` accepts
+ *   MAX_DOCUMENT_CHANGES   a width of 10,000, the most that one write may replace
  *
- * Cost: some microseconds per field, and the memory of the copy.
+ * A document can grow that far through merges, or through writes that access its key as a plain map.
+ *
+ * Reads of a wide document run in steps (`readWide`). They use a snapshot, so that the client receives exactly the
+ * state that matched its query. Writes cannot pause, because they are atomic. Neither can `Collection.take`, which
+ * claims and returns a document. Both are refused if they are too large, unless the caller is the embedded store.
+ *
+ * A parameter `document` is the number of the document's cell. `Access` gives access to the replica or to a snapshot.
+ *
+ * Cost: some microseconds per field, and the memory of the snapshot's copy of the document.
  */
 import { describeValue } from '../../base/argument.js';
 import { itemsOf } from '../../base/encoded-items.js';
@@ -23,9 +30,7 @@ import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
 
-/**
- * The allowance per field or element of an answer, on top of its name and stored bytes. It covers a counter's value.
- */
+/** Estimated bytes per field or element in an answer, besides its name and stored bytes. Covers a counter's value. */
 const ITEM_BYTES = 16;
 
 export function isWide(access: Access, document: number): boolean {
@@ -39,30 +44,35 @@ function widthOf({ replica: { containers } }: Access, document: number): number 
   // `containers.live` counts the existing children of a cell: the fields of a document, or the elements of a set.
   let width = containers.live(document);
   if (width > MAX_DOCUMENT_CHANGES) return width;
+  // `candidates` lists all existing children, and possibly some removed ones.
   for (const field of containers.candidates(document)) width += containers.live(field);
   return width;
 }
 
 /**
- * Errors: VALUE_TOO_LARGE if the write of a client would replace too many fields and elements.
+ * Throws VALUE_TOO_LARGE if a client's write would replace more than MAX_DOCUMENT_CHANGES fields and elements.
+ *
+ * Example: a document has 3 fields, one of them a set of 20,000 elements. An update of the other two fields passes. An
+ * update of the set is refused, and so is a replacement of the whole document.
  * @param document NO_CELL if it does not exist
- * @param keepsOthers whether the fields that the write does not name stay as they are
+ * @param isUpdate true if only `fields` change; false if they replace the whole document
  */
-export function checkWriteSize(access: Access, document: number, fields: object, keepsOthers: boolean): void {
+export function checkWriteSize(access: Access, document: number, fields: object, isUpdate: boolean): void {
   if (document === NO_CELL) return;
   const { cells, containers } = access.replica;
   const width = widthOf(access, document);
-  const hasNoSets = width <= MAX_DOCUMENT_CHANGES && width === containers.live(document);
-  if (hasNoSets) return;
+  const isSmallWithoutSets = width <= MAX_DOCUMENT_CHANGES && width === containers.live(document);
+  if (isSmallWithoutSets) return;
   // Replacing the document touches all its old content. An update touches only the fields that it names.
-  let changes = keepsOthers ? 0 : width;
+  let changes = isUpdate ? 0 : width;
+  // Add the sets that the write overwrites. `liveFields` returns several cells if regions gave a field different types.
   for (const [name, value] of Object.entries(fields))
     for (const field of access.liveFields(document, name)) {
-      const oldSize = containers.live(field);
-      if (oldSize === 0 || changes > MAX_DOCUMENT_CHANGES) continue;
-      // Overwriting a set costs the larger of its old and its new size.
-      const alreadyCounted = keepsOthers ? 0 : oldSize;
-      changes += Math.max(oldSize, countElements(value)) - alreadyCounted;
+      const oldSetSize = containers.live(field);
+      if (oldSetSize === 0 || changes > MAX_DOCUMENT_CHANGES) continue;
+      // Overwriting a set costs the larger of its old and new size. A replacement has already counted the old size.
+      const alreadyCounted = isUpdate ? 0 : oldSetSize;
+      changes += Math.max(oldSetSize, countElements(value)) - alreadyCounted;
     }
   if (changes <= MAX_DOCUMENT_CHANGES) return;
   throw new MerganserError(
@@ -126,15 +136,15 @@ export function* readCopy(copy: Access, key: string): Steps<Fields> {
   const entries = yield* listInSteps(new MapHandle(copy, key).entriesInSteps());
   const names: string[] = [];
   const values: unknown[] = [];
-  // The positions of set fields in `values`. They first hold the steps that read the set, which are run below.
-  const sets: number[] = [];
+  // The value of a set field is a generator that still has to read the elements. Note its position, and run it below.
+  const setPositions: number[] = [];
   const sorted = yield* sortInSteps(entries, ([a], [b]) => (a < b ? -1 : 1));
   yield* forEachInSteps(sorted, ([name, value]) => {
-    if (isSteps(value)) sets.push(values.length);
+    if (isSteps(value)) setPositions.push(values.length);
     names.push(name);
     values.push(value);
   });
-  for (const i of sets) {
+  for (const i of setPositions) {
     values[i] = yield* values[i] as Steps<unknown>;
     yield;
   }

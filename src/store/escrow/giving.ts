@@ -6,6 +6,9 @@
  * Every node sees a request, but not all should answer it. So they take turns, the node with the most unused rights
  * first. Example: `us` requests 10 rights. `eu` has 40 unused ones and gives at once. `ap` has 20 and waits 300 ms. By
  * then it has usually received the gift of `eu`, and gives nothing. rights-policy.ts chooses the amounts and delays.
+ *
+ * A counter has separate rights for each `side`: 'up' for increments, 'down' for decrements. A node appears in the rows
+ * as its *actor*, the identity under which it writes. `slots` and `head` locate the counter's state in the replica.
  */
 import { rowOf, rowsOf } from '../../crdt/bounded.js';
 import { outstandingRights, rightsOf } from '../../crdt/bounded-rights.js';
@@ -18,8 +21,7 @@ import type { RowChange } from './row-change.js';
 /**
  * Adds gifts to `change` for the running nodes that request rights. Returns whether no request is left open.
  * @param change the pending write of this node's row, which the caller commits
- * @param demand this node's own demand, so that it keeps the rights it needs. Also records when requests were first
- *   seen
+ * @param demand this node's own demand, so that it keeps the rights it needs. Also remembers open requests
  * @param now milliseconds of a monotonic clock
  */
 export function answerRequests(replica: Replica, change: RowChange, side: Side, demand: Demand, now: number): boolean {
@@ -27,11 +29,13 @@ export function answerRequests(replica: Replica, change: RowChange, side: Side, 
   const { head } = change;
   let areAllAnswered = true;
   for (const [actor, row] of rowsOf(slots, head)) {
+    // The rights that the actor has requested but not yet received.
     const outstanding = outstandingRights(slots, head, actor, side);
     if (outstanding <= 0 || !isOtherRunningActor(replica, actor, self)) {
       demand.forgetRequest(actor);
       continue;
     }
+    // `requested` is a running total. A changed total counts as a new request, which restarts the wait.
     const firstSeenAt = demand.noteRequest(actor, row[side].requested, now);
     const isOwnTurn = now - firstSeenAt >= givingDelay(self, possibleGivers(replica, head, side, actor));
     const requester = {
@@ -63,5 +67,6 @@ function isOtherRunningActor({ actors }: Replica, actor: number, other: number):
 /** The rights that an actor has not spent, as far as this replica knows. */
 function unusedRightsOf({ slots }: Replica, head: number, actor: number, side: Side): number {
   const totalRights = rightsOf(slots, head, actor, side);
+  // The position is the net amount by which the actor has moved the counter towards the bound of this side.
   return unusedRights({ totalRights, position: position(rowOf(slots, head, actor), side) });
 }

@@ -6,6 +6,10 @@
  * Example: `us` has 30 rights, has spent 10, and has published the limit 15. Before a restart, it lowers the limit to
  * 10, so that it finds all 20 unused rights again. Before it leaves for good, it gives them to another node.
  *
+ * A counter has separate rights for each *side* that has a bound: `down` for decrements, and `up` for increments. Each
+ * actor records its rights in its own *row* of the counter. A `RowChange` collects changes to this node's row until
+ * `commit`. Its `position` is the amount that the node has spent.
+ *
  * Cost: visits every cell.
  */
 import { bounded, boundsOf, rowsOf } from '../../crdt/bounded.js';
@@ -19,6 +23,7 @@ import { RowChange } from './row-change.js';
 export class Handover {
   readonly #replica: Replica;
   readonly #writer: CellWriter;
+  /** Finds the actors under which this node wrote before it restarted. */
   readonly #previousActors: PreviousActors;
 
   constructor(replica: Replica, writer: CellWriter, previousActors: PreviousActors) {
@@ -44,6 +49,8 @@ export class Handover {
     const receivers = lasting.length > 0 ? lasting : replica.cluster.receiversOfRights();
     this.#changeAllCounters((change) => {
       for (const side of change.sides) {
+        // `possibleGivers` lists the counter's other running actors with their unused rights. Here they are the
+        // candidates to receive rights.
         const [richest] = possibleGivers(replica, change.head, side, replica.self)
           .filter(({ actor }) => receivers.includes(actor))
           .sort((a, b) => b.unused - a.unused);
@@ -76,6 +83,7 @@ export class Handover {
    */
   #visitCounters(visit: (change: RowChange) => void): void {
     const { cells, slots, self } = this.#replica;
+    // Merge any pending large frame first, because the scan reads the cells directly.
     this.#replica.finishMerging();
     cells.forEach((cell) => {
       if (cells.tag(cell) !== bounded.tag) return;

@@ -6,17 +6,24 @@
  * the others. So a new counter can be used while members are down. Example: `us`, `eu` and `ap` own ten parts each. A
  * client creates a counter with 90 seats at `us`, which has the rights for 30 of them.
  *
- * Each node regularly reads the list of owners (ownership-register.ts), applies for parts without an owner
- * (part-transitions.ts), and passes parts to members that have too few (part-distribution.ts). Only the owner passes a
- * part on, because the next owner must know in which counters the part is already taken. Replicas see writes in causal
- * order, so the next owner has those counters before it has the part. A node that is about to stop or leave passes on
- * all its parts, also those that arrive later, as soon as another member serves.
+ * The replicated *list of owners* (ownership-register.ts) has the state of each part:
  *
- * Usually a node spends rights only up to a limit that another node has received. So that a new counter is usable at
- * once, an owner may spend a quarter of its rights, the *reserve*, before another node knows that the counter exists.
- * If the owner crashes then, the counter is forgotten, and clients may create it again. Example: `us` sells 8 of its 30
- * seats and crashes. A client creates the counter again at `eu`, with 90 seats. For ten minutes after the crash, the
- * next owner of the parts of `us` therefore gets only 22 seats from these parts, and counts the other 8 as lost.
+ *   free          the part has no owner
+ *   applied for   a node has claimed the part. The earliest claim wins, once all members have seen it
+ *   owned         the owner may *take* the part in a counter, which adds the part's rights to its own rights there
+ *
+ * Each node regularly runs a *check* (`update`): it applies for free parts, and passes parts to members that have too
+ * few. A node that is *ending* (about to stop or leave) passes on all its parts as soon as another member serves.
+ *
+ * A part must be taken only once per counter, so only its owner may pass it on. Replicas see writes in causal order, so
+ * by the time the next owner receives the part, it knows every counter in which the part is already taken.
+ *
+ * Usually a node announces how many rights it may spend, and waits until another node has the announcement. To make a
+ * new counter usable at once, an owner may spend a quarter of its rights, the *reserve*, before another node knows that
+ * the counter exists. If the owner crashes then, the counter is forgotten, and clients may create it again. Example:
+ * `us` sells 8 of its 30 seats and crashes. A client creates the counter again at `eu`, with 90 seats. For ten minutes
+ * after the crash, the next owner of the parts of `us` therefore gets only 22 seats from these parts, and counts the
+ * other 8 as lost.
  *
  * Invariant: two running members never own the same part, unless their clusters were declared new separately.
  * Cost: a few writes for each member that joins, leaves or crashes; one look at the list each CHECK_MS.
@@ -62,8 +69,9 @@ export class InitialRights {
   /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
   #needsOwners = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
-  /** The state of each part, after the last check. */
+  /** The state of each part, after the last check. UNASSIGNED until any node writes the list of owners. */
   #ownerships: readonly Ownership[] = UNASSIGNED;
+  /** A `PartSet` is a bit mask with one bit per part, so `&` intersects two sets. */
   #ownedAtLastCheck: PartSet = NO_PARTS;
   /** Whether `#recordRestart` has run. It must run only once per process. */
   #isRestartHandled = false;
@@ -72,8 +80,9 @@ export class InitialRights {
   /** Whether that write would survive a crash of this node, as of the last check. */
   #isLastWriteBackedUp = false;
   /**
-   * For each `crashedAt` in the list of owners: when this process first saw it. The age of a crash is measured from
-   * this monotonic time, because `crashedAt` comes from a wall clock, which can jump.
+   * A part's `crashedAt` is the time at which its previous owner was found to have crashed. This map has, for each such
+   * time, the monotonic time at which this process first saw it. The age of a crash is measured from the monotonic
+   * time, because `crashedAt` comes from a wall clock, which can jump.
    */
   #crashesSeenAt = new Map<number, number>();
 
@@ -91,8 +100,8 @@ export class InitialRights {
   get ownParts(): PartSet {
     if (this.#neverHadCluster) return ALL_PARTS;
     if (this.#ownedAtLastCheck === NO_PARTS) return NO_PARTS;
-    // The list is read again, because an application of another node may have arrived since the last check, and that
-    // node may own the part now.
+    // Read the list again, because another node's claim may have arrived since the last check, and that node may own
+    // the part now.
     return this.#ownedAtLastCheck & this.#ownPartsIn(readOwnerships(this.#replica));
   }
 
@@ -101,7 +110,10 @@ export class InitialRights {
     return this.#neverHadCluster ? ALL_PARTS : this.#ownedAtLastCheck;
   }
 
-  /** The joining members that delay the assignment of parts without an owner, which needs the agreement of all. */
+  /**
+   * The members that are still joining while a part lacks an owner. They delay its assignment, because all members must
+   * agree to it.
+   */
   get awaitedJoiners(): readonly string[] {
     const { cluster } = this.#replica;
     const lacksOwners = this.#ownerships.some((part) => isFree(part) || isAppliedFor(part));
@@ -158,6 +170,7 @@ export class InitialRights {
     const current = readOwnerships(this.#replica);
     this.#ownerships = current;
     const isEnding = cluster.isEnding();
+    // Leave the list alone until this node has joined a cluster and knows all its nodes.
     const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && (cluster.isServing() || isEnding);
     if (!isInCluster) return false;
     const next = this.#nextStates(current, now);
@@ -172,9 +185,12 @@ export class InitialRights {
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
   }
 
-  /** Gives all parts to another member, preferably a reachable one, because this node stops. With none, frees them. */
+  /**
+   * Called when this node stops. Gives all its parts to another running member (`servers`), preferably a reachable one.
+   * If no other member runs, the parts become free.
+   */
   handOver(): void {
-    const receiver = this.#reachableServer() ?? this.#replica.cluster.servers()[0] ?? NO_HOLDER;
+    const receiver = this.#reachableMember() ?? this.#replica.cluster.servers()[0] ?? NO_HOLDER;
     const current = readOwnerships(this.#replica);
     const next = this.#recordRestart(current).map((part) => stateAfterHandover(part, this.#self, receiver));
     this.#writeIfChanged(current, next);
@@ -182,8 +198,9 @@ export class InitialRights {
   }
 
   /**
-   * On the first call, records a crash in the parts that this node's actor already holds. An earlier process must have
-   * left them, and an orderly stop would have passed them on. Must run before this process changes any part.
+   * Detects a crash of this node's previous process, and returns the list with that crash recorded. An orderly stop
+   * passes all parts on, so any part that this node holds at startup was left by a crash. Must run before this process
+   * changes any part. Later calls return the list unchanged.
    */
   #recordRestart(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
     if (this.#isRestartHandled) return current;
@@ -191,35 +208,40 @@ export class InitialRights {
     return current.map((part) => stateAfterRestart(part, this.#self, time));
   }
 
-  /** Updates `#crashesSeenAt`. Returns the crashes that are too old to matter: known here for RECENT_CRASH_MS or more. */
-  #findOldCrashes(current: readonly Ownership[], now: number): number[] {
+  /** Adds new crashes to `#crashesSeenAt`, and removes crashes that the list of owners no longer mentions. */
+  #noteCrashes(current: readonly Ownership[], now: number): void {
     const seenAt = new Map<number, number>();
     for (const { crashedAt } of current)
       if (crashedAt !== undefined) seenAt.set(crashedAt, this.#crashesSeenAt.get(crashedAt) ?? now);
     this.#crashesSeenAt = seenAt;
-    return [...seenAt].flatMap(([crashedAt, at]) => (now - at >= RECENT_CRASH_MS ? [crashedAt] : []));
+  }
+
+  /** The `crashedAt` of the crashes that are too old to matter: known here for RECENT_CRASH_MS or more. */
+  #oldCrashes(now: number): number[] {
+    return [...this.#crashesSeenAt].flatMap(([crashedAt, at]) => (now - at >= RECENT_CRASH_MS ? [crashedAt] : []));
   }
 
   /** Advances each part by part-transitions.ts. Then passes on surplus parts, or all parts if this node is ending. */
   #nextStates(current: readonly Ownership[], now: number): readonly Ownership[] {
     const replica = this.#replica;
     const isEnding = replica.cluster.isEnding();
+    this.#noteCrashes(current, now);
     const check: PartCheck = {
       replica,
       self: this.#self,
       time: replica.clock.next(),
-      oldCrashes: this.#findOldCrashes(current, now),
+      oldCrashes: this.#oldCrashes(now),
       needsOwners: this.#needsOwners && !isEnding,
       lastWriteDot: this.#lastWriteDot,
     };
     const advanced = this.#recordRestart(current, check.time).map((part) => nextState(part, check));
     if (!isEnding) return distributeParts(advanced, check.self, replica.cluster.servers());
-    const receiver = this.#reachableServer();
+    const receiver = this.#reachableMember();
     return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));
   }
 
   /** Another running member that can be reached and is not about to stop; undefined if there is none. */
-  #reachableServer(): Actor | undefined {
+  #reachableMember(): Actor | undefined {
     const { cluster } = this.#replica;
     const unreachable = cluster.unreachable();
     return cluster.servers().find(({ node }) => !unreachable.includes(node));

@@ -1,11 +1,19 @@
 /**
- * Tells the handle of a bounded counter (handles/bounded.ts) how many rights this node can spend, and how many it has
- * lost in crashes. A right is the permission to change the counter by one. `side` selects the rights to decrement or to
- * increment, and `head` identifies the state of the counter.
+ * Computes how many rights of a bounded counter this node can spend, and how many it has lost in crashes. The counter's
+ * API (handles/bounded.ts) uses these numbers. The terms:
  *
- * In a cluster, a node cannot spend all its rights at once, but only up to a limit that it has published and that
- * another node has received (crdt/escrow.ts). Example: `us` has 30 rights, has spent 10, and has published the limit
- * 15. It can spend 5 now. If it crashes instead, these 5 are lost until an operator recovers them.
+ *   right      the permission to change the counter by one
+ *   side       `down` for the rights to decrement, `up` for the rights to increment
+ *   part       one thirtieth of the rights with which a counter begins. Each part has one node as its owner
+ *   actor      the identity under which a node writes (`self`). It can change when the node restarts
+ *   row        the record in which one actor accounts for its rights
+ *   position   the net number of rights that an actor has spent on a side
+ *   head       locates the state of the counter in `replica.slots`
+ *
+ * In a cluster, a node cannot spend all its rights at once. It first publishes a *limit* for its position, which takes
+ * effect once it is *backed up*: received by another node. Example: `us` has 30 rights, has spent 10, and has published
+ * the limit 15. It can spend 5 now. If it crashes, the other nodes cannot know whether it has spent these 5, so they
+ * count as *lost* until an operator recovers them.
  */
 import { boundsOf, publishedLimits, rowOf, rowsOf, safeLimit, value } from '../../crdt/bounded.js';
 import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
@@ -34,8 +42,9 @@ export class OwnRights {
     const row = rowsOf(slots, head).get(self);
     if (row === undefined) return 0;
     // An older, lower limit binds this node until a newer one is backed up. Drop the limits that no longer bind it.
+    // `ensureBackedUp` checks the write (`dot`) that published a limit, and requests a flush to disk if one is needed.
     publishedLimits(slots, head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
-    // `position` is the net amount that this node has already spent.
+    // `safeLimit` is the lowest of the remaining limits.
     const belowLimit = safeLimit(slots, head, self, side) - escrow.position(row, side);
     return Math.min(belowLimit, this.#distanceToBound(head, bounds, side));
   }
@@ -55,11 +64,12 @@ export class OwnRights {
     const partsToTake = total === 0 ? NO_PARTS : initialRights.partsToTake(key, takenParts(slots, head));
     if (isOnlyNode(cluster)) {
       // A single node need not wait for a new limit to be backed up, so all its unused rights become spendable.
+      // `lostIn` counts the rights that an earlier owner of the parts may have spent before it crashed.
       const gained = rightsIn(partsToTake, total) - initialRights.lostIn(key, partsToTake, total);
       return rightsOf(slots, head, self, side) + gained - escrow.position(rowOf(slots, head, self), side);
     }
-    // In a cluster, a higher limit must first reach another node. Only with its first write to the counter may a node
-    // spend some rights at once, the reserve.
+    // In a cluster, a higher limit must first reach another node, so a rebalance gains nothing at once. The exception
+    // is the node's first write to the counter: a fraction of its parts, the *reserve*, is spendable immediately.
     const isFirstWrite = !rowsOf(slots, head).has(self);
     return isFirstWrite ? initialRights.reserveIn(key, partsToTake, total) : 0;
   }

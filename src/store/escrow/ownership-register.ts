@@ -1,7 +1,11 @@
 /**
- * Stores the list of owners for initial-rights.ts. The rights with which a bounded counter begins are divided into
- * PARTS *parts*, and the list records which node owns each part. It is the value of a register under a reserved name,
- * so it is replicated like any other key.
+ * Stores which nodes own the initial rights of bounded counters. A *right* is the permission to change a counter by one
+ * without consulting other nodes. The rights with which each counter begins are divided into 30 (PARTS) *parts*, and
+ * one list records the owner of each part. The list is the value of a register under a reserved name, so it is
+ * replicated like any other key.
+ *
+ * A part is free, applied for, or owned. A node *applies* for a free part by writing its name and the time into the
+ * list. It becomes the owner once all members have seen the application, and no earlier one has turned up.
  *
  * If nodes write the register concurrently, it has several values, and they are combined part by part. Example: `us`
  * passes part 3 to `eu`, while `ap` applies for part 7. Part 3 has the higher version in the value of `us`, and part 7
@@ -30,7 +34,10 @@ export interface Ownership extends Actor {
   readonly appliedAt: number | undefined;
   /** Whether the owner may spend some rights of a new counter, the *reserve*, before another node knows the counter. */
   readonly usesReserve: boolean;
-  /** When a node noticed the crash of an earlier owner that used reserves. Never set together with `usesReserve`. */
+  /**
+   * When a node noticed the crash of an earlier owner that used reserves. That owner may have spent them unnoticed, so
+   * for a while the next owner counts them as lost. Never set together with `usesReserve`.
+   */
   readonly crashedAt: number | undefined;
 }
 
@@ -93,6 +100,7 @@ export function readOwnerships({ cells, slots, overlay }: Replica): readonly Own
 
 /** Replaces the content of the register by the states of all parts, in order. */
 export function writeOwnerships(replica: Replica, writer: CellWriter, states: readonly Ownership[]): void {
+  // Group the parts by state: parts with the same state share one entry.
   const entriesByState = new Map<string, Entry>();
   states.map(encodeState).forEach((stored, i) => {
     const key = JSON.stringify(stored);

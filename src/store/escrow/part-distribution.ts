@@ -1,7 +1,7 @@
 /**
- * The rights with which a bounded counter begins are divided into PARTS parts, each owned by one node
- * (initial-rights.ts). This file evens out the parts among the running members. Only the node with the most parts gives
- * any away, so that several nodes do not fill the same gap.
+ * A *right* is the permission to change a bounded counter by one. The rights with which a counter begins are divided
+ * into PARTS (30) parts, each owned by one node (initial-rights.ts). This file evens out the parts among the running
+ * members. Only the node with the most parts gives any away, so that several nodes do not fill the same gap.
  *
  * Example: `us` owns 16 parts and `eu` 14 when `ap` joins, so an equal share is 10. `us` passes 6 parts to `ap`. Then
  * `eu` has the most, and passes 4.
@@ -30,7 +30,8 @@ export function distributeParts(
   const next = ownerships.slice();
   for (let i = PARTS - 1; i >= 0 && receivers.length > 0; i--) {
     const part = ownerships[i] as Ownership;
-    // Keep the parts that came from a crashed owner together, so that its possibly spent rights are counted only once.
+    // `crashedAt` marks a part from a crashed owner, and the new owner writes off rights that the crashed one may have
+    // spent. Keep these parts together, so that the rights are written off only once.
     if (isOwnedBy(part, self) && part.crashedAt === undefined) next[i] = passOn(part, receivers.shift() as Actor);
   }
   return next;

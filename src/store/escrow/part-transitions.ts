@@ -1,6 +1,7 @@
 /**
- * Decides how this node becomes the owner of a part of the rights of new bounded counters (initial-rights.ts). A part
- * must never have two owners, because both would spend the same rights.
+ * The state machine by which this node becomes the owner of a part of the initial rights (initial-rights.ts). A *right*
+ * is the permission to change a bounded counter by one. The rights with which every counter begins are divided into 30
+ * *parts*. A part must never have two owners, because both would spend the same rights.
  *
  *   state                      this node                                                    next state
  *   free, or its holder ended  applies, if it is linked to all members                      applied for
@@ -8,13 +9,18 @@
  *                              wins, once all members have agreed                           owned
  *   owned by this node         begins to use reserves, unless a recent crash forbids that   owned
  *
- * A node *applies* by writing its name and the time into the list of owners; of concurrent applications, the earliest
- * wins. The *holder* of a part is its applicant or its owner.
+ * A node *applies* by writing its name and the time (`appliedAt`) into the replicated list of owners; of concurrent
+ * applications, the earliest wins. The *holder* of a part is its applicant or its owner. An `Ownership` is the state of
+ * one part: it names the holder, and its `version` rises with each change. `passOn` returns the next version with
+ * another holder, and clears `appliedAt` and `usesReserve`.
  *
- * All members have agreed once every member has the application, and everything that the members had by then has
- * arrived here without an earlier application. Two nodes cannot both win, even if they do not know each other yet.
- * Example: A and B apply at the same time, and C is a member that both know. C receives A's application first. B waits
- * for everything that C had when B's application reached C. So B learns of A, and then waits for A as well.
+ * *All members have agreed* once every member has the application, and all writes that the members had by then have
+ * arrived here. Two nodes cannot both win, even if they do not know each other yet. Example, with a member C that both
+ * A and B know:
+ *
+ *   1. A and B apply at the same time. C receives A's application first, and then B's.
+ *   2. B waits for all writes that C had at that moment, so B learns of A and its application.
+ *   3. If A applied earlier, B has lost. Otherwise B must now wait for A's agreement as well.
  *
  * The *reserve* is the amount of rights that an owner may spend in a new counter before another node knows the counter.
  * If the owner crashes, such counters are forgotten, and clients may create them again. So the part records the crash
@@ -68,9 +74,10 @@ export function stateAfterHandover(part: Ownership, self: Actor, receiver: Actor
   return passOn(part, isAppliedFor(part) ? NO_HOLDER : receiver);
 }
 
+/** Whether this node may apply for a part that it does not hold. May query other nodes (`tryToConfirmEnd`). */
 function mayApplyFor(part: Ownership, { replica, needsOwners }: PartCheck): boolean {
   if (!needsOwners || !replica.cluster.isLinkedToAll()) return false;
-  return isFree(part) || confirmEnd(replica, part);
+  return isFree(part) || tryToConfirmEnd(replica, part);
 }
 
 /** The state after this node has applied for a part that is free, or has a holder that has ended. */
@@ -108,11 +115,12 @@ function crashTime({ usesReserve, crashedAt }: Ownership, time: number): number 
  * Returns whether a holder has ended, and everything that it wrote is here. If that is unknown, asks the other nodes
  * and returns false; a later call can then return true.
  */
-function confirmEnd({ actors, cluster }: Replica, { node, incarnation }: Actor): boolean {
+function tryToConfirmEnd({ actors, cluster }: Replica, { node, incarnation }: Actor): boolean {
   const actor = actors.actorNamed({ node, incarnation });
   // After a restart, a later process may have continued to write as the same actor. It must have ended too.
   const lastIncarnation = actor === undefined ? incarnation : actors.newestIssuer(actor).incarnation;
   if (lastIncarnation > actors.nodes.endedUpTo(node)) return false;
+  // The writes of a process are *final* if all of them are here, and no other replica can have more.
   if (cluster.isFinal(node, lastIncarnation)) return true;
   cluster.requestFinality();
   return false;

@@ -1,6 +1,6 @@
 /**
  * Decides when a restarted node may take over the rights that it had in bounded counters before the restart
- * (rights.ts).
+ * (rights.ts). A *right* is the permission to change such a counter by one without asking other nodes.
  *
  * Rights belong to an actor, the identity under which a node writes. After a restart, a node cannot always continue as
  * the same actor (sync/replication/actor-reuse.ts). It may take over the rights of its earlier actors once their writes
@@ -22,12 +22,12 @@ const CHECK_MS = 50;
 export class PreviousActors {
   readonly #replica: Replica;
   /** The actors of this node, except the present one. */
-  readonly #actors = new Set<number>();
+  readonly #earlierActors = new Set<number>();
   /** Actors are numbered in the order in which the replica learns of them. Those below this number were examined. */
   #nextToExamine = 0;
   /** The actor of this node at the last update. */
   #self: number;
-  /** Whether the writes of `#actors` are known to be final. */
+  /** Whether the writes of `#earlierActors` are known to be final. */
   #areFinal = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
@@ -38,7 +38,7 @@ export class PreviousActors {
 
   /** Whether there are earlier actors with writes that are not known to be final. */
   get isPending(): boolean {
-    return this.#actors.size > 0 && !this.#areFinal;
+    return this.#earlierActors.size > 0 && !this.#areFinal;
   }
 
   /**
@@ -49,11 +49,13 @@ export class PreviousActors {
   inCounter(head: number): ReadonlySet<number> {
     const found = new Set<number>();
     if (!this.#areFinal) return found;
+    // Each actor that has written to the counter has a row. For each side (decrements and increments), the row lists
+    // the rights that the actor has `given` to others.
     for (const [actor, row] of rowsOf(this.#replica.slots, head)) {
-      if (this.#actors.has(actor)) found.add(actor);
+      if (this.#earlierActors.has(actor)) found.add(actor);
       // An actor can have received rights without having written anything.
       for (const side of SIDES)
-        for (const receiver of row[side].given.keys()) if (this.#actors.has(receiver)) found.add(receiver);
+        for (const receiver of row[side].given.keys()) if (this.#earlierActors.has(receiver)) found.add(receiver);
     }
     return found;
   }
@@ -67,6 +69,7 @@ export class PreviousActors {
     this.#findActors();
     if (!this.isPending || now - this.#checkedAt < CHECK_MS) return false;
     this.#checkedAt = now;
+    // If the answer is not known yet, this queries the other members, so that a later check can succeed.
     this.#areFinal = this.#replica.cluster.confirmEarlierWrites();
     return this.#areFinal;
   }
@@ -76,13 +79,13 @@ export class PreviousActors {
     if (this.#self !== self) {
       // The node now continues as one of its earlier actors, so the list must be built again.
       this.#self = self;
-      this.#actors.clear();
+      this.#earlierActors.clear();
       this.#nextToExamine = 0;
       this.#areFinal = false;
     }
     while (this.#nextToExamine < actors.size) {
       const actor = this.#nextToExamine++;
-      if (actor !== self && actors.get(actor).node === node) this.#actors.add(actor);
+      if (actor !== self && actors.get(actor).node === node) this.#earlierActors.add(actor);
     }
   }
 }

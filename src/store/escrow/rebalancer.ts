@@ -8,6 +8,8 @@
  *   position         how far an actor has moved the value towards the bound of a side
  *   published limit  the position that an actor promises not to pass. After its crash, the other nodes need to count
  *                    only the rights up to this limit as lost, and not all of its rights
+ *   part             one thirtieth of the rights with which a counter begins. Each part has one node as its owner
+ *   demand           the recent need for the rights of a side, from operations and requests. It decays (demand.ts)
  *
  * Each node calls `rebalance` for the counter, and does five things in one write of its row (row-change.ts). Usually
  * one node requests (step 5) and another gives (step 4). Steps 1 to 3 concern restarts, new counters and crashes.
@@ -49,6 +51,7 @@ export interface RebalanceOutcome {
   readonly isSettled: boolean;
 }
 
+/** The outcome if this node has no reason to write a row (`#isInvolved`). */
 const NOT_INVOLVED: RebalanceOutcome = { hasWritten: false, isSettled: true };
 /**
  * The outcome for a counter that was never written and begins without rights, such as an empty stock. It stays
@@ -87,21 +90,22 @@ export class Rebalancer {
     return this.#runSteps(new RowChange(this.#replica, cell, bounds), bounds, demands, now);
   }
 
+  /** @param change collects the edits of this node's row until `commit`. Its `head` refers to the counter's state */
   #runSteps(change: RowChange, bounds: Bounds, demands: Demands, now: number): RebalanceOutcome {
-    // Step 1.
+    // Step 1: take over the rights of this node's earlier actors.
     change.takeOver(this.#previousActors.inCounter(change.head));
-    // Step 2.
+    // Step 2: take this node's parts. `requireOwners` makes the node apply for parts that have no owner yet.
     if (hasInitialRights(bounds)) {
       this.#initialRights.requireOwners();
       change.takeParts(this.#initialRights);
     }
-    // Step 3.
+    // Step 3: begin to use a higher limit.
     this.#releaseOldLimits(change.head);
     let hasOpenWork = false;
     for (const side of change.sides) {
-      // Step 4.
+      // Step 4: give rights to other nodes.
       const areRequestsAnswered = answerRequests(this.#replica, change, side, demands[side], now);
-      // Step 5.
+      // Step 5: publish a limit, and request rights.
       const account = this.#accountView(change, side, demands[side]);
       change.publishLimit(side, limitToPublish(account));
       change.request(side, totalToRequest(account));
@@ -156,6 +160,7 @@ export class Rebalancer {
     return lacksRights || hasReceived || mayProvideParts || this.#hasRightsToTakeOver(head);
   }
 
+  /** Whether any actor has requested rights that it has not received yet. */
   #hasOpenRequest(head: number): boolean {
     const { slots } = this.#replica;
     for (const actor of rowsOf(slots, head).keys())

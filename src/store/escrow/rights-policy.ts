@@ -2,8 +2,10 @@
  * Decides how many rights of a bounded counter a node publishes, requests and gives away. These are heuristics: a bad
  * choice makes operations wait for rights more often, but cannot violate a bound, because only unused rights move.
  *
- * A right is the permission to change the counter by one. The *position* of a node is how far it has moved the value
- * towards the bound. Its *published limit* is the position that it promises not to pass (crdt/escrow.ts).
+ * A bounded counter, such as a stock of seats, never passes its bounds, because the distance to each bound is divided
+ * among the nodes as *rights*. A right is the permission to change the counter by one. Each bound (*side*) has its own
+ * rights. The *position* of a node is how far it has moved the value towards the bound. Its *published limit* is the
+ * position that it promises not to pass (crdt/escrow.ts).
  *
  *   - Publish: the limit is ahead of the position by a quarter of the unused rights, and by up to half of them under
  *     heavy use. The node can spend this amount while it is disconnected; after a crash, the amount counts as lost.
@@ -81,6 +83,7 @@ function shortfall({ recentUse, refusedAmount }: Need, unused: number): number {
 /** The limit to publish. Each change is a write, so the present limit stays unless it is far from the best one. */
 export function limitToPublish(account: AccountView): number {
   const { position, publishedLimit, isLimitPending, refusedAmount } = account;
+  // Publish no further limit until another node has the previous one.
   if (isLimitPending) return publishedLimit;
   // The *lead* is the amount that the node can still spend under its present limit.
   const lead = publishedLimit - position;
@@ -149,8 +152,9 @@ export interface Giver {
 }
 
 /**
- * How long a request must be unanswered before this node gives rights, in milliseconds. Nodes with more unused rights
- * come first, and of nodes with equal rights the one that is listed first.
+ * How long a request must be unanswered before this node gives rights, in milliseconds. The givers take turns, starting
+ * with the node that has the most unused rights. The order of `givers` breaks ties.
+ * @param self this node's `actor`
  * @param givers all running nodes except the requesting one
  */
 export function givingDelay(self: number, givers: readonly Giver[]): number {

@@ -22,7 +22,14 @@
  * next step writes a request for rights into the counter. When `eu` merges that write, its next step gives some of its
  * rights to `us`. Until they arrive, `us` checks the counter again after 50 ms, 100 ms, 200 ms and so on.
  *
- * Each counter has two sides with separate rights: `down` for `min`, and `up` for `max`.
+ * Each counter has two sides with separate rights: `down` for decrements towards `min`, and `up` for increments towards
+ * `max`.
+ *
+ * The *initial rights*, with which a new counter begins, consist of 30 equal *parts*. The cluster assigns each part to
+ * one node in advance, and that owner takes the part in every new counter without coordination.
+ *
+ * Besides scheduling, this class is the node's entry point for the ownership of parts, for handing over rights before a
+ * stop, and for the status message about missing rights (`problem`).
  *
  * The rights of a node that never returns stay unavailable until the counter is deleted.
  * Cost: nothing for counters that are not in use.
@@ -55,10 +62,11 @@ const JOIN_PROBLEM_MS = 60_000;
 
 /** A counter that needs attention: this node has used it recently, or a request for its rights is open. */
 interface ActiveCounter {
+  /** For each side, the recent spending and refusals at this node, from which the rebalancer estimates its need. */
   readonly demands: Demands;
   /** The generation of the counter to which the demand belongs. Each delete of the counter begins a new generation. */
   readonly generation: number;
-  /** The bounds that a refused operation declared. They apply if the counter was never written. */
+  /** The `min` and `max` of the last refused operation. Needed if the counter was never written, and so stores none. */
   declaredBounds: Bounds | undefined;
   nextCheckAt: number;
   /** The interval after the next check, in milliseconds. */
@@ -70,7 +78,12 @@ export class Rights {
   readonly own: OwnRights;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
+  /**
+   * Rights belong to an *actor*, the identity under which a node writes. This decides when a restarted node may take
+   * over the rights of its earlier actors.
+   */
   readonly #previousActors: PreviousActors;
+  /** Tracks which node owns each part of the initial rights. */
   readonly #initialRights: InitialRights;
   readonly #rebalancer: Rebalancer;
   readonly #handover: Handover;
@@ -79,9 +92,9 @@ export class Rights {
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
   /** When `#active` was last searched for counters whose check is due. */
-  #searchedAt = Number.NEGATIVE_INFINITY;
+  #lastSearchAt = Number.NEGATIVE_INFINITY;
   /** The actor of this node at the last call of `run`. */
-  #self: number;
+  #lastActor: number;
   /** The next cell in the scan that queues all counters after a restart; undefined if no scan is running. */
   #nextToScan: number | undefined;
   /** When an operation was last refused because of a joining member. */
@@ -90,12 +103,13 @@ export class Rights {
   constructor(replica: Replica, writer: CellWriter) {
     this.#replica = replica;
     this.#writer = writer;
-    this.#self = replica.self;
+    this.#lastActor = replica.self;
     this.#previousActors = new PreviousActors(replica);
     this.#initialRights = new InitialRights(replica, writer);
     this.#rebalancer = new Rebalancer(replica, writer, this.#previousActors, this.#initialRights);
     this.#handover = new Handover(replica, writer, this.#previousActors);
     this.own = new OwnRights(replica, this.#previousActors, this.#initialRights);
+    // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
       for (const cell of dropped) {
         this.#active.delete(cell);
@@ -108,14 +122,14 @@ export class Rights {
 
   /** Records a completed operation. */
   noteSpent(cell: number, side: Side, n: number): void {
-    const counter = this.#active.get(cell) ?? this.#activate(cell);
+    const counter = this.#active.get(cell) ?? this.#ensureActive(cell);
     counter.demands[side].noteSpent(n, this.#now);
     this.rebalanceSoon(cell);
   }
 
   /** Records an operation that was refused for lack of rights, so that this node requests more. */
   noteRefused(cell: number, bounds: Bounds, side: Side, n: number): void {
-    const counter = this.#activate(cell);
+    const counter = this.#ensureActive(cell);
     counter.declaredBounds = bounds;
     counter.intervalMs = MIN_CHECK_MS;
     counter.demands[side].noteRefused(n, this.#now);
@@ -141,7 +155,7 @@ export class Rights {
 
   /** Rebalances a counter at once. Used if an operation lacks rights that this node can get without another node. */
   rebalanceNow(cell: number): void {
-    this.#rebalance(cell, this.#activate(cell));
+    this.#rebalance(cell, this.#ensureActive(cell));
   }
 
   /** Rebalances a counter in the next step. */
@@ -167,15 +181,14 @@ export class Rights {
    */
   #queueCountersWithNewRights(): void {
     // `replica.self` changes when a restarted node reuses an earlier actor. The node then has that actor's rights.
-    const continuesAsEarlierActor = this.#self !== this.#replica.self;
+    const continuesAsEarlierActor = this.#lastActor !== this.#replica.self;
     if (continuesAsEarlierActor) {
-      this.#self = this.#replica.self;
+      this.#lastActor = this.#replica.self;
       this.#active.clear();
     }
     const mayTakeOverOldRights = this.#previousActors.update(this.#now);
     if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextToScan = FIRST_CELL;
     this.#continueScan();
-    // The rights with which a counter begins are divided into 30 *parts*, each with an owner (initial-rights.ts).
     const hasGainedParts = this.#initialRights.update(this.#now);
     if (hasGainedParts) for (const cell of this.#active.keys()) this.rebalanceSoon(cell);
   }
@@ -198,8 +211,8 @@ export class Rights {
   }
 
   #queueDueCounters(): void {
-    if (this.#active.size === 0 || this.#now - this.#searchedAt < MIN_CHECK_MS) return;
-    this.#searchedAt = this.#now;
+    if (this.#active.size === 0 || this.#now - this.#lastSearchAt < MIN_CHECK_MS) return;
+    this.#lastSearchAt = this.#now;
     for (const [cell, { nextCheckAt }] of this.#active) if (nextCheckAt <= this.#now) this.rebalanceSoon(cell);
   }
 
@@ -209,7 +222,7 @@ export class Rights {
     for (const cell of queue) {
       if (++count > COUNTERS_PER_STEP) return;
       queue.delete(cell);
-      const counter = this.#activate(cell);
+      const counter = this.#ensureActive(cell);
       const { isSettled } = this.#rebalance(cell, counter);
       if (isSettled) this.#active.delete(cell);
       else {
@@ -226,7 +239,7 @@ export class Rights {
   }
 
   /** Returns the entry of a counter in `#active`. Creates it if there is none, or if the counter was deleted since. */
-  #activate(cell: number): ActiveCounter {
+  #ensureActive(cell: number): ActiveCounter {
     const { cells, slots } = this.#replica;
     const generation = generationOf(slots, cells.head(cell));
     const known = this.#active.get(cell);
@@ -255,8 +268,8 @@ export class Rights {
   }
 
   /**
-   * Whether this node owns the part of the initial rights with this number. Collections use the same owners to decide
-   * which node hands out a document (collections/homes.ts).
+   * Whether this node owns the given part of the initial rights. Collections reuse the parts: each document hashes to a
+   * part, and initially only that part's owner may hand the document out through `take` (collections/homes.ts).
    */
   owns(part: number): boolean {
     // Test the cached `recentParts` first, because `ownParts` reads the list of owners.
@@ -264,8 +277,8 @@ export class Rights {
   }
 
   /**
-   * The parts to which the ids of new documents should hash, so that this node may hand the documents out
-   * (collections/key-parts.ts). NO_PARTS means that any id will do, because this node owns all parts or none.
+   * The parts to which the ids of new documents should hash, so that this node can hand the documents out without
+   * asking another node (see `owns`). NO_PARTS means that any id will do, because this node owns all parts or none.
    */
   get partsForNewIds(): PartSet {
     const parts = this.#initialRights.recentParts;
@@ -277,10 +290,15 @@ export class Rights {
     return this.#previousActors.isPending && this.#replica.cluster.isLinkedToAll();
   }
 
-  /** Prepares a stop after which this node returns: it keeps its rights, and none count as lost (handover.ts). */
+  /**
+   * Prepares a stop after which this node returns. The node passes on its parts of the initial rights, but keeps its
+   * rights in existing counters.
+   */
   prepareForStop(): void {
     if (this.#writer.isFenced) return;
     this.#initialRights.handOver();
+    // A node publishes a limit up to which it may spend, and after a restart all rights up to that limit count as lost.
+    // Lower each limit to the amount really spent, so that nothing is lost.
     this.#handover.lowerAllLimits();
   }
 
@@ -307,7 +325,8 @@ export class Rights {
     for (const [cell, { declaredBounds, demands }] of this.#active) {
       const lacksRights = demands.down.hasRefused || demands.up.hasRefused;
       if (!lacksRights || declaredBounds === undefined) continue;
-      // This node has already taken its own parts of the initial rights, so any untaken part is not its own.
+      // Count the counter if some of its initial rights are still untaken. This node has already taken its own parts,
+      // so it cannot get the remaining parts without another member.
       if (hasFreeParts(slots, cells.head(cell), declaredBounds)) count++;
     }
     if (count === 0) return undefined;

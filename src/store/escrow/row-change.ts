@@ -3,9 +3,12 @@
  * rebalancer.ts decides on the changes. The terms, from crdt/escrow.ts:
  *
  *   right      the permission to change the counter by one
+ *   part       one thirtieth of the rights with which a counter begins. Each part has one node as its owner
+ *   actor      the identity under which a node writes. It can change when the node restarts
  *   row        the record in which one actor accounts for its rights
  *   side       `down` for the minimum and decrements, `up` for the maximum and increments
  *   position   how far the actor has moved the value towards the bound of a side
+ *   limit      the position that the actor promises not to pass. It bounds the rights that a crash can lose
  *
  * Example: this node has 30 rights at the position 10. After `give('down', eu, 8)`, `unused('down')` is 12 instead of
  * 20, but the counter is unchanged until `commit`.
@@ -28,14 +31,16 @@ export class RowChange {
   /** The rights of this node on each side, after the change. */
   readonly #rights: Record<Side, number>;
   /**
-   * How much this node may spend before any peer has received its row: the *reserve* of initial-rights.ts. `takeParts`
-   * sets it. It applies only if this change writes the node's first row in the counter.
+   * How much this node may spend before any peer has received its row, so that a new counter is usable at once.
+   * `takeParts` sets it to a fraction of the rights taken, the *reserve*. It applies only if this change writes the
+   * node's first row in the counter.
    */
   readonly #firstLimits: Record<Side, number> = { down: 0, up: 0 };
   #row: Row;
 
   /**
-   * @param cell the cell of the counter. The caller must have merged a waiting large frame into it (`Overlay.resolve`)
+   * @param cell the cell of the counter. Large frames from peers are merged lazily, so the caller must first bring the
+   *   cell up to date with `Overlay.resolve`
    */
   constructor(replica: Replica, cell: number, bounds: Bounds) {
     this.#replica = replica;

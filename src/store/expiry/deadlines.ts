@@ -1,16 +1,17 @@
 /**
- * A timing wheel for cells: `take` returns each cell around its scheduled time. Times share buckets, which are wider
- * the farther away they are, up to an eighth of the distance. A million cells therefore need a few hundred buckets. The
- * wheel returns a distant cell too early, and the caller schedules it again.
+ * A timing wheel for cells: `take` returns each cell around its scheduled time. Cells with similar times share a
+ * bucket. The farther in the future a bucket is, the wider it is: up to an eighth of the remaining time. A million
+ * cells therefore need only a few hundred buckets. In exchange, the wheel may return a cell too early, and the caller
+ * must then schedule it again.
  *
  * Example: a cell is due in eight minutes. Its bucket is at most one minute wide, so the wheel returns the cell up to a
  * minute early. The caller schedules it again, and its next bucket is narrower.
  *
  * Time is counted in *units* of UNIT_MS. A bucket is identified by the unit at which it is due.
  *
- * Rescheduling a cell leaves its entry in the old bucket. `#units` names the one bucket in which the cell is really
- * scheduled; entries elsewhere are *stale*, and are skipped. A bucket may be due only in a year, and would hold their
- * memory until then. So a bucket with mostly stale entries is *dissolved*: it is emptied a few entries at a time.
+ * Rescheduling a cell leaves its entry in the old bucket. `#unitOfCell` names the one bucket in which the cell is
+ * really scheduled; entries elsewhere are *stale*, and are skipped. Stale entries take memory until their bucket is
+ * due, which may be in a year. So a bucket with mostly stale entries is *dissolved*: emptied a few entries at a time.
  *
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
@@ -20,7 +21,7 @@ import { NO_CELL } from '../cells.js';
 const UNIT_MS = 64;
 /** The width of a bucket, relative to its distance. */
 const PRECISION = 1 / 8;
-/** `#units` is split into segments. The high bits of a cell number select the segment, and MASK the entry in it. */
+/** `#unitOfCell` is split into segments. A cell number's high bits select the segment, and MASK the entry in it. */
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
 /** A `CellStack` grows in chunks, each twice as long as the one before, within these limits. */
@@ -81,7 +82,7 @@ export class Deadlines {
   /** By the unit in which they are due. */
   readonly #buckets = new Map<number, Bucket>();
   /** Cell → the unit for which it is scheduled, or NO_UNIT. */
-  readonly #units: (Uint32Array | undefined)[] = [];
+  readonly #unitOfCell: (Uint32Array | undefined)[] = [];
   /** The units of the buckets that are being dissolved. */
   readonly #dissolving = new Set<number>();
   /** The unit of the *open* bucket, which `take` is emptying; NO_UNIT if there is none. */
@@ -89,11 +90,11 @@ export class Deadlines {
   /** No bucket is due before this unit. */
   #earliestUnit = LAST_UNIT;
   /** The time from which units are counted, in milliseconds. The bucket of unit n is due n × UNIT_MS later. */
-  #start: number;
+  #originMs: number;
 
   /** @param start no time is before this one, in milliseconds */
   constructor(start: number) {
-    this.#start = start;
+    this.#originMs = start;
   }
 
   /** Schedules a cell, unless it is already scheduled for an earlier time. */
@@ -102,10 +103,10 @@ export class Deadlines {
     const distance = (time - now) / UNIT_MS;
     const width = 2 ** Math.floor(Math.log2(Math.max(1, distance * PRECISION)));
     // Round the time down to a multiple of the width, so that nearby times share a bucket.
-    const start = Math.floor((time - this.#start) / UNIT_MS / width) * width;
-    // Schedule for the next unit at the earliest. The bucket of the present unit may be open, and must not grow while
-    // the caller empties it.
-    const unit = Math.min(LAST_UNIT, Math.max(start, this.#unitAt(now)) + 1);
+    const roundedUnit = Math.floor((time - this.#originMs) / UNIT_MS / width) * width;
+    // Add 1, so that the bucket is due when the rounded unit has ended. A time in the past also goes to the next unit,
+    // because `take` may be emptying the bucket of the present unit, which must not grow meanwhile.
+    const unit = Math.min(LAST_UNIT, Math.max(roundedUnit, this.#unitAt(now)) + 1);
     const segment = this.#segmentOf(cell);
     const scheduledUnit = segment[cell & MASK] as number;
     if (scheduledUnit !== NO_UNIT && scheduledUnit <= unit) return;
@@ -121,7 +122,8 @@ export class Deadlines {
 
   /** Takes one cell that is due; NO_CELL if there is none. */
   take(now: number): number {
-    while (this.#openUnit !== NO_UNIT || this.#openNext(now)) {
+    // Continue with the open bucket, or else open the next bucket that is due.
+    while (this.#openUnit !== NO_UNIT || this.#tryOpenNext(now)) {
       const cell = this.#takeFrom(this.#buckets.get(this.#openUnit) as Bucket, this.#openUnit);
       if (cell !== NO_CELL) return cell;
       this.#buckets.delete(this.#openUnit);
@@ -135,8 +137,8 @@ export class Deadlines {
    * @param now the new time of the clock, in milliseconds
    */
   restart(now: number): void {
-    // All cells move into one bucket for FIRST_UNIT, and the units are shifted so that this bucket is due.
-    // All cells are taken first. Otherwise a stale entry for FIRST_UNIT would look valid once its cell has moved.
+    // Empty all buckets before adding any cell to the bucket of FIRST_UNIT. Otherwise an old, stale entry in that
+    // bucket would look valid again once its cell has been added.
     const cells = new CellStack();
     for (const [unit, bucket] of this.#buckets)
       for (let cell = this.#takeFrom(bucket, unit); cell !== NO_CELL; cell = this.#takeFrom(bucket, unit))
@@ -144,7 +146,8 @@ export class Deadlines {
     this.#buckets.clear();
     this.#dissolving.clear();
     for (let cell = cells.pop(); cell !== undefined; cell = cells.pop()) this.#add(FIRST_UNIT, cell);
-    this.#start = now - UNIT_MS;
+    // Shift the origin, so that FIRST_UNIT is due now.
+    this.#originMs = now - UNIT_MS;
     this.#earliestUnit = FIRST_UNIT;
     this.#openUnit = NO_UNIT;
   }
@@ -155,13 +158,13 @@ export class Deadlines {
 
   /** A lower bound for all scheduled times, in milliseconds. It is 0 while a bucket is open, because cells are due. */
   get earliest(): number {
-    return this.#openUnit === NO_UNIT ? this.#start + (this.#earliestUnit - FIRST_UNIT) * UNIT_MS : 0;
+    return this.#openUnit === NO_UNIT ? this.#originMs + (this.#earliestUnit - FIRST_UNIT) * UNIT_MS : 0;
   }
 
   get bytes(): number {
     let bytes = 0;
     for (const bucket of this.#buckets.values()) bytes += bucket.bytes;
-    for (const segment of this.#units) bytes += segment?.byteLength ?? 0;
+    for (const segment of this.#unitOfCell) bytes += segment?.byteLength ?? 0;
     return bytes;
   }
 
@@ -220,7 +223,7 @@ export class Deadlines {
   }
 
   /** Opens the earliest bucket if it is due. Returns whether it has opened one. */
-  #openNext(now: number): boolean {
+  #tryOpenNext(now: number): boolean {
     const currentUnit = this.#unitAt(now);
     if (currentUnit < this.#earliestUnit) return false;
     // `#earliestUnit` is only a lower bound, because deleting a bucket does not update it. Recompute it.
@@ -232,12 +235,12 @@ export class Deadlines {
   }
 
   #unitAt(time: number): number {
-    return Math.max(0, Math.floor((time - this.#start) / UNIT_MS));
+    return Math.max(0, Math.floor((time - this.#originMs) / UNIT_MS));
   }
 
   #segmentOf(cell: number): Uint32Array {
     const at = cell >>> SEGMENT_BITS;
-    while (this.#units.length <= at) this.#units.push(undefined);
-    return (this.#units[at] ??= new Uint32Array(MASK + 1));
+    while (this.#unitOfCell.length <= at) this.#unitOfCell.push(undefined);
+    return (this.#unitOfCell[at] ??= new Uint32Array(MASK + 1));
   }
 }

@@ -9,7 +9,7 @@
  * and all their earlier writes have arrived here. Until then another member may have extended the expiry, and a single
  * wrong clock must not delete data.
  *
- * Example: just before a map ends, `eu` extends its expiry by an hour. `us` has not received that yet and hides the
+ * Example: just before a map expires, `eu` extends its expiry by an hour. `us` has not received that yet and hides the
  * map, but does not remove it before it has everything that `eu` wrote until then. So it learns of the extension, and
  * the map stays.
  *
@@ -67,9 +67,9 @@ const FIRST_RETRY_MS = 250;
 const RETRY_SHARE_OF_AGE = 1 / 8;
 const MAX_RETRY_MS = 5000;
 /** A key whose removal was refused is examined again after this time. */
-const REFUSED_MS = 600_000;
+const REFUSED_RETRY_MS = 600_000;
 /** A node that is not responsible removes a key if the responsible one has not done so within this time. */
-const OTHERS_AFTER_MS = 10_000;
+const TAKEOVER_MS = 10_000;
 /** The horizon usually lags by a heartbeat or two. If a key has waited longer than this, a member is unreachable. */
 const UNREACHABLE_AFTER_MS = 5000;
 
@@ -80,22 +80,23 @@ export class ExpiryCleanup {
    */
   hasBacklog = false;
   readonly #replica: Replica;
+  /** The write path of the store. It refuses all writes while `isFenced`: the node was evicted, or is stopping. */
   readonly #access: Access;
   /** The monotonic time of the current call of `removeDueKeys`. */
   #now = 0;
   /**
-   * When this node last found a key that was blocked by an unreachable member. For OTHERS_AFTER_MS after that, it
+   * When this node last found a key that was blocked by an unreachable member. For TAKEOVER_MS after that, it
    * leaves all keys to their responsible nodes (`#isResponsible`).
    */
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
   /** Number of keys in the current call that wait for an unreachable member. */
   #blockedCount = 0;
   /** When the background work last removed something. */
-  #removedAt = Number.NEGATIVE_INFINITY;
+  #lastProgressAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
-  #removal: { readonly key: string; readonly steps: Steps<void> } | undefined;
+  #backgroundRemoval: { readonly key: string; readonly steps: Steps<void> } | undefined;
   /**
-   * Up to CELLS_PER_CALL expiry cells that became due while `#removal` was in progress. They are examined as soon as it
+   * Up to CELLS_PER_CALL expiry cells that became due during `#backgroundRemoval`. They are examined as soon as it
    * ends. If they waited for their regular retry, only one large key would be removed per FIRST_RETRY_MS.
    */
   readonly #postponed = new Set<number>();
@@ -117,13 +118,17 @@ export class ExpiryCleanup {
     this.#blockedCount = 0;
     const { changes, expiryIndex, overlay } = this.#replica;
     expiryIndex.updateClock(now);
-    // Wait until large frames are merged. Expired keys stay invisible meanwhile, because each read checks the time.
+    // Wait while a large frame from a peer is only partly merged (`overlay`). Expired keys stay invisible meanwhile,
+    // because each read checks the time.
     if (overlay !== undefined) return;
-    if (this.#removal !== undefined) this.#continueInBackground();
+    if (this.#backgroundRemoval !== undefined) this.#continueInBackground();
     const hasMoreKeys = this.#examineDueKeys();
     if (hasMoreKeys) changes.requestStep();
-    const makesProgress = now - this.#removedAt < PROGRESS_MS && this.#blockedCount < CELLS_PER_CALL / 2;
-    this.hasBacklog = (hasMoreKeys || this.#removal !== undefined) && makesProgress;
+    // A backlog takes time from the application. So report none if most keys only wait for an unreachable member, even
+    // if a register is removed now and then.
+    const isMostlyBlocked = this.#blockedCount >= CELLS_PER_CALL / 2;
+    const makesProgress = now - this.#lastProgressAt < PROGRESS_MS && !isMostlyBlocked;
+    this.hasBacklog = (hasMoreKeys || this.#backgroundRemoval !== undefined) && makesProgress;
   }
 
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
@@ -132,17 +137,19 @@ export class ExpiryCleanup {
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
     // Each removed cell advances this node's entry in the version vector by one, so that entry measures the work.
-    const lastDot = vv.get(self) + CELLS_PER_CALL;
-    for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < lastDot; left--) {
+    const dotLimit = vv.get(self) + CELLS_PER_CALL;
+    for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < dotLimit; left--) {
       const expiryCell = this.#takeDue();
       if (expiryCell === NO_CELL) return false;
-      if (!this.#hideKeyIfDue(expiryCell)) {
-        this.#removeIfKeyIsGone(expiryCell);
+      const isExpired = this.#hideKeyIfDue(expiryCell);
+      if (!isExpired) {
+        // The index also schedules the expiry cells of permanent keys, which may have lost their last element.
+        this.#clearOrphanedExpiry(expiryCell);
         continue;
       }
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
       // While a large key is being removed, other keys are only hidden.
-      if (this.#removal !== undefined) this.#postpone(expiryCell);
+      if (this.#backgroundRemoval !== undefined) this.#postpone(expiryCell);
       else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
     }
     return true;
@@ -153,7 +160,7 @@ export class ExpiryCleanup {
    * may have been dropped or reused since it was scheduled, so the caller must check it.
    */
   #takeDue(): number {
-    if (this.#removal !== undefined || this.#postponed.size === 0) return this.#replica.expiryIndex.takeDue();
+    if (this.#backgroundRemoval !== undefined || this.#postponed.size === 0) return this.#replica.expiryIndex.takeDue();
     const expiryCell = this.#postponed.values().next().value as number;
     this.#postponed.delete(expiryCell);
     return expiryCell;
@@ -183,7 +190,7 @@ export class ExpiryCleanup {
    * Clears the leftover expiry cell of a permanent key that no longer exists (see the header). This needs no horizon.
    * Side effect: if another region has set an expiry concurrently, that expiry now applies instead of NEVER.
    */
-  #removeIfKeyIsGone(expiryCell: number): void {
+  #clearOrphanedExpiry(expiryCell: number): void {
     const { cells, slots } = this.#replica;
     if (!cells.exists(expiryCell) || this.#isRegister(expiryCell) || this.#access.isFenced) return;
     if (!isPermanent(slots, cells.head(expiryCell))) return;
@@ -208,42 +215,43 @@ export class ExpiryCleanup {
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
     const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
-    this.#removedAt = this.#now;
+    this.#lastProgressAt = this.#now;
     if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
     const key = cells.name(expiryCell);
-    this.#removal = { key, steps: this.#deletionSteps(key) };
+    this.#backgroundRemoval = { key, steps: this.#deletionSteps(key) };
     return this.#continueInBackground();
   }
 
   /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
   #isPastEverywhere(time: number, horizon: Horizon | undefined): boolean {
     if (horizon === undefined) return false;
-    // The members' clocks alone are not enough: they may be ahead, or unknown for a member without a direct link.
+    // `wall` is the horizon by the members' clocks, and `monotonic` by this node's clock. The members' clocks alone are
+    // not enough: they may be ahead, or unknown for a member without a direct link.
     return horizon.wall >= time && horizon.monotonic >= this.#replica.expiryIndex.clock.monotonicAt(time);
   }
 
   /** Whether this node must remove a key that expired `ageMs` ago. */
   #isResponsible(expiryCell: number, ageMs: number): boolean {
     const { actors, cluster, expiryIndex, slots } = this.#replica;
-    // When an unreachable member returns, the node that set the expiry gets OTHERS_AFTER_MS again to remove the key.
-    const isOverdue = ageMs >= OTHERS_AFTER_MS && this.#now - this.#lastUnreachableAt >= OTHERS_AFTER_MS;
+    // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
+    const isOverdue = ageMs >= TAKEOVER_MS && this.#now - this.#lastUnreachableAt >= TAKEOVER_MS;
     const setter = slots.actor(expiryIndex.expirySlotOf(expiryCell));
     const isSetterOrHeir = cluster.isSelfOrHeirOf(actors.get(setter).node);
     return isSetterOrHeir || isOverdue;
   }
 
-  /** Runs the next steps of `#removal`, about CELLS_PER_CALL cells, and clears `#removal` when it has ended. */
+  /** Advances `#backgroundRemoval` by about CELLS_PER_CALL cells, and clears the field when the removal has ended. */
   #continueInBackground(): void {
-    const { key, steps } = this.#removal as { key: string; steps: Steps<void> };
-    this.#removedAt = this.#now;
+    const { key, steps } = this.#backgroundRemoval as { key: string; steps: Steps<void> };
+    this.#lastProgressAt = this.#now;
     this.#withExpiredVisible(() => {
       for (let left = CELLS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
         const hasMoreSteps = this.#runOneStep(key, steps);
         if (hasMoreSteps) continue;
-        this.#removal = undefined;
+        this.#backgroundRemoval = undefined;
         return;
       }
     });
@@ -263,19 +271,20 @@ export class ExpiryCleanup {
     let count = unvisited.length;
     for (let cell = unvisited.pop(); cell !== undefined; cell = unvisited.pop()) {
       count += containers.size(cell);
-      if (count > CELLS_AT_ONCE) return this.#removeEach(expired);
+      if (count > CELLS_AT_ONCE) return this.#removeAllForWriter(expired);
       unvisited.push(...containers.children(cell));
     }
     return undefined;
   }
 
-  *#removeEach(keys: readonly string[]): Steps<void> {
+  *#removeAllForWriter(keys: readonly string[]): Steps<void> {
     for (const key of keys) {
       yield* this.#removeForWriter(key);
       yield;
     }
   }
 
+  /** Removes an expired key in steps that the waiting writer drives. Ignores the horizon. */
   *#removeForWriter(key: string): Steps<void> {
     const steps = this.#deletionSteps(key);
     try {
@@ -300,7 +309,7 @@ export class ExpiryCleanup {
       return false;
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
-      this.#replica.expiryIndex.retryAfter(expiryCell, REFUSED_MS);
+      this.#replica.expiryIndex.retryAfter(expiryCell, REFUSED_RETRY_MS);
       return false;
     }
   }

@@ -62,7 +62,10 @@ interface ReplicaParts {
 
 /** The flags of a key that does not expire. */
 const NO_EXPIRY = 0;
-/** The expiry cell of a permanent key is due at this interval, so that it is removed once the key is gone. */
+/**
+ * A key is *permanent* if `persist` has set its expiry time to NEVER. It still has an expiry cell, which is examined at
+ * this interval, so that the cell is removed once the key is gone.
+ */
 const PERMANENT_CHECK_MS = 600_000;
 
 /** A new time of the wall clock that the steady clock has not adopted. */
@@ -77,6 +80,7 @@ export interface UnadoptedTime {
 }
 
 export class ExpiryIndex {
+  /** The steady clock. Its `offset` is the new time minus the old time while a jump is not adopted, and otherwise 0. */
   readonly clock: SteadyClock;
   /** Number of visible keys that expire. */
   count = 0;
@@ -85,10 +89,11 @@ export class ExpiryIndex {
   /** Called with the name of each key that has just expired. It must not use the store. */
   onExpired: ((key: string) => void) | undefined;
   /** Number of hidden keys with a separate expiry cell. */
-  #hidden = 0;
+  #hiddenCount = 0;
   readonly #replica: ReplicaParts;
+  /** A queue of the expiry cells, by the time of the steady clock at which each must be examined. */
   readonly #deadlines: Deadlines;
-  /** Set once this node has written an expiry by the new time. */
+  /** Set when this node first writes an expiry by the new time. `updateClock` clears it once both clocks agree. */
   unadoptedTime: UnadoptedTime | undefined;
 
   /** @param wall milliseconds since 1970 */
@@ -102,10 +107,10 @@ export class ExpiryIndex {
     return this.#deadlines.bytes;
   }
 
-  /** Whether a key may have expired without being removed yet. Expired registers may be missed. */
+  /** Whether a key may have expired without being removed yet. Registers that are already hidden do not count. */
   get mayHideKeys(): boolean {
     // Read the clock last. Every client write checks this, and a clock reading costs more than a counter increment.
-    return this.#hidden > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
+    return this.#hiddenCount > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
   }
 
   /**
@@ -124,17 +129,16 @@ export class ExpiryIndex {
     }
     const now = this.clock.now();
     const ttl = time - this.timeToCompareWith(expiryCell, now);
-    // `#deadlines` runs on the steady clock, so convert the time. This matters only if it follows the new time.
+    // `#deadlines` runs on the steady clock. `now + ttl` equals `time`, unless the expiry follows the new time.
     this.#deadlines.schedule(expiryCell, now + ttl, now);
     this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
   }
 
-  /**
-   * Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell was just created.
-   */
+  /** Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell is created. */
   link(cell: number, expiryCell: number): void {
     const { cells } = this.#replica;
-    if (usesExpiryCell(this.#replica.type(cell))) this.#setFlags(cell, EXPIRES | (cells.flags(expiryCell) & EXPIRED));
+    if (usesExpiryCell(this.#replica.type(cell)))
+      this.#setFlagsOfCell(cell, EXPIRES | (cells.flags(expiryCell) & EXPIRED));
   }
 
   /**
@@ -189,9 +193,9 @@ export class ExpiryIndex {
   }
 
   /**
-   * Whether an expiry time has passed by the new time but not by the old one, so that the key is still valid if the
-   * jump proves wrong. Times from `unadoptedTime.since` on are not in doubt: this node may have set them by the new
-   * time, and then they do expire by it.
+   * Whether an expiry time has passed by the new time but not by the old time, so that the key is still valid if the
+   * jump proves wrong. In the header's example, 12:10 is in doubt. Times from `unadoptedTime.since` on, such as 13:01,
+   * are never in doubt, because this node may have computed them from the new time.
    */
   isInDoubt(time: number): boolean {
     const { offset } = this.clock;
@@ -202,10 +206,13 @@ export class ExpiryIndex {
   /**
    * Advances the steady clock, and reschedules all keys when a jump is adopted or reverted. Must be called several
    * times per second.
-   * @param now milliseconds of a monotonic clock
    */
-  updateClock(now: number): void {
-    let mustReschedule = this.clock.update(now, (time, since) => this.#replica.cluster.confirmsTime(time, since));
+  updateClock(monotonicMs: number): void {
+    // The callback tells the clock whether another node's clock shows about `time`.
+    const hasAdoptedJump = this.clock.update(monotonicMs, (time, since) =>
+      this.#replica.cluster.confirmsTime(time, since),
+    );
+    let mustReschedule = hasAdoptedJump;
     if (this.unadoptedTime !== undefined) {
       this.unadoptedTime.offset = this.clock.offset;
       // The two clocks agree again.
@@ -271,19 +278,19 @@ export class ExpiryIndex {
       this.expired++;
       this.onExpired?.(cells.name(expiryCell));
     }
-    this.#setFlags(expiryCell, flags);
+    this.#setFlagsOfCell(expiryCell, flags);
     // A register is its own expiry cell. Otherwise the flags are copied to the key's other cells.
     if (cells.tag(expiryCell) !== expiry.tag) return;
-    if ((previousFlags & EXPIRED) !== 0) this.#hidden--;
-    if ((flags & EXPIRED) !== 0) this.#hidden++;
+    if ((previousFlags & EXPIRED) !== 0) this.#hiddenCount--;
+    if ((flags & EXPIRED) !== 0) this.#hiddenCount++;
     for (const cell of cells.cellsWithNameOf(expiryCell)) {
       if (!usesExpiryCell(this.#replica.type(cell))) continue;
-      this.#setFlags(cell, flags);
+      this.#setFlagsOfCell(cell, flags);
       this.#replica.reindex(cell);
     }
   }
 
-  #setFlags(cell: number, flags: number): void {
+  #setFlagsOfCell(cell: number, flags: number): void {
     const { cells, changes } = this.#replica;
     const previousFlags = cells.flags(cell);
     cells.setFlag(cell, EXPIRES, (flags & EXPIRES) !== 0);

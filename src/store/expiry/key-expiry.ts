@@ -2,6 +2,9 @@
  * Sets and reads the expiry of keys, for the store and the handles. The options `ttl` and `expireAt` take effect
  * atomically with their write. A register contains its expiry; any other key has a separate *expiry cell* of the same
  * name.
+ *
+ * Expiry does not follow a jump of the wall clock at once. So the present time comes from the expiry index:
+ * `nowForWrite` for computing a new expiry, and `timeToCompareWith` for testing an existing one.
  */
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER, expiryTimeOf } from '../../base/expiry-time.js';
@@ -78,8 +81,8 @@ export function checkMemoryForExpiry(access: Access, key: string, tag: number): 
   const type = typeOfTag(tag);
   if (type === undefined || !usesExpiryCell(type)) return;
   const { guard } = access;
-  // The guard admits a batch of writes after each measurement. Within the batch, `checkMemory` only counts the write
-  // and cannot fail. Otherwise, check only if the key needs a new expiry cell.
+  // While `mayLackMemory` is false, `checkMemory` cannot fail, and only counts the write. Otherwise, check only if the
+  // key needs a new expiry cell, and use the higher memory limit that applies to replication.
   if (!guard.mayLackMemory) guard.checkMemory();
   else if (access.expiryCell(key) === NO_CELL) guard.withReplicationMemoryLimit(() => guard.checkMemory());
 }
@@ -121,10 +124,10 @@ export function timeLeft(access: Access, key: string): number | undefined {
   const type = access.typeOf(key);
   if (type === undefined) return undefined;
   const { expiryIndex: index } = access.replica;
-  const expiryCell = expiryCellOf(access, type, key);
-  const time = expiryCell === NO_CELL ? NEVER : index.timeOf(expiryCell);
+  const cell = cellHoldingExpiry(access, type, key);
+  const time = cell === NO_CELL ? NEVER : index.timeOf(cell);
   // The key was visible just above, so report at least 1 ms even if its time has passed since.
-  return time === NEVER ? Number.POSITIVE_INFINITY : Math.max(1, time - index.timeToCompareWith(expiryCell));
+  return time === NEVER ? Number.POSITIVE_INFINITY : Math.max(1, time - index.timeToCompareWith(cell));
 }
 
 /** Whether a key has expired, but is not removed yet. Not for registers. */
@@ -136,12 +139,12 @@ export function isPastExpiry(access: Access, key: string): boolean {
 
 /** When an existing key expires, in milliseconds since 1970, or NEVER. */
 export function expiryTime(access: Access, type: TypeName, key: string): number {
-  const expiryCell = expiryCellOf(access, type, key);
-  return expiryCell === NO_CELL ? NEVER : access.replica.expiryIndex.timeOf(expiryCell);
+  const cell = cellHoldingExpiry(access, type, key);
+  return cell === NO_CELL ? NEVER : access.replica.expiryIndex.timeOf(cell);
 }
 
 /** The cell that determines when a key expires; NO_CELL if there is none. */
-function expiryCellOf(access: Access, type: TypeName, key: string): number {
+function cellHoldingExpiry(access: Access, type: TypeName, key: string): number {
   if (type === registers.register.name) return access.readableCell(registers.register.tag, key);
   return access.expiryCell(key);
 }

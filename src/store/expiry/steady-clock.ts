@@ -1,8 +1,15 @@
 /**
  * The clock by which keys expire. It follows the wall clock, but not its jumps: if an operator or a wrong time server
- * sets the wall clock, keys must not end early, and expired ones must not return. After a jump this clock continues by
- * the monotonic clock. It adopts the new time as soon as another node shows that time, or after ten minutes in which
- * no other node showed the earlier time. Expiries that are set in the meantime follow the wall clock (expiry-index.ts).
+ * sets the wall clock, keys must not expire early, and expired keys must not return.
+ *
+ * After a jump, this clock keeps the *old time*, and advances it by the monotonic clock. Each `update` then decides
+ * whether to adopt the *new time* of the wall clock:
+ *
+ *   another node shows the new time   adopt it at once
+ *   another node shows the old time   the jump is *contradicted*; restart the wait
+ *   neither, for ten minutes          adopt the new time
+ *
+ * Expiries that are set during the wait follow the wall clock (expiry-index.ts).
  *
  * Example: at 12:00, the wall clock is set to 13:00 by mistake. For this clock it is still 12:00, so a key that expires
  * at 12:30 stays for half an hour. If the clock of another node also shows 13:00, this clock adopts 13:00.
@@ -23,14 +30,14 @@ const ADOPTED_AFTER_MS = 600_000;
 export class SteadyClock {
   readonly #wall: () => number;
   /** The time of this clock at the last update; undefined before the first one. */
-  #time: number | undefined;
+  #timeAtUpdate: number | undefined;
   /** The monotonic clock at the last update. */
-  #monotonic = 0;
+  #monotonicAtUpdate = 0;
   /**
    * The monotonic time from which ADOPTED_AFTER_MS counts: when the jump was noticed, or when another node last
    * contradicted the new time. Undefined while the wall clock runs normally.
    */
-  #jumpedAt: number | undefined;
+  #waitingSince: number | undefined;
   /** Whether another node has reported the old time since the jump, which suggests that the jump is a mistake. */
   isContradicted = false;
   /** The last result of `now`, which keeps this clock from running backwards. */
@@ -48,7 +55,7 @@ export class SteadyClock {
   now(): number {
     const wall = this.#wall();
     // After a jump of the wall clock, this clock advances only with each `update`.
-    const time = this.#time === undefined || isNear(wall, this.#time) ? wall : this.#time;
+    const time = this.#timeAtUpdate === undefined || isNear(wall, this.#timeAtUpdate) ? wall : this.#timeAtUpdate;
     if (time > this.#latest) this.#latest = time;
     return this.#latest;
   }
@@ -61,47 +68,51 @@ export class SteadyClock {
   /** How far the wall clock is ahead, in milliseconds, while its new time is not adopted; otherwise 0. */
   get offset(): number {
     const wall = this.#wall();
-    return this.#time === undefined || isNear(wall, this.#time) ? 0 : wall - this.now();
+    return this.#timeAtUpdate === undefined || isNear(wall, this.#timeAtUpdate) ? 0 : wall - this.now();
   }
 
   /** Converts an earlier time of this clock into the time that the monotonic clock showed then. */
   monotonicAt(time: number): number {
-    return this.#monotonic - ((this.#time ?? this.now()) - time);
+    return this.#monotonicAtUpdate - ((this.#timeAtUpdate ?? this.now()) - time);
   }
 
   /**
    * Detects jumps, by comparing the progress of the wall clock with that of the monotonic clock. Must be called several
    * times per second. Returns whether a new time was adopted, so that the caller must reschedule its keys.
-   * @param now milliseconds of a monotonic clock
-   * @param isConfirmed tests whether another node's clock shows about `time`, in milliseconds since 1970. It ignores
+   * @param monotonic milliseconds of a monotonic clock
+   * @param isShownByPeer tests whether another node's clock shows about `time`, in milliseconds since 1970. It ignores
    *   reports from before the monotonic time `since`
    */
-  update(now: number, isConfirmed: (time: number, since?: number) => boolean): boolean {
+  update(monotonic: number, isShownByPeer: (time: number, since?: number) => boolean): boolean {
     const wall = this.#wall();
-    const expected = this.#time === undefined ? undefined : this.#time + now - this.#monotonic;
-    this.#monotonic = now;
-    this.#time = wall;
+    // The time that the wall clock should show if it has not jumped since the last update.
+    const expected =
+      this.#timeAtUpdate === undefined ? undefined : this.#timeAtUpdate + monotonic - this.#monotonicAtUpdate;
+    this.#monotonicAtUpdate = monotonic;
+    this.#timeAtUpdate = wall;
     if (expected === undefined) {
-      // This is the first update. A slow start looks like a jump too, but that only causes needless rescheduling.
+      // This is the first update. Suspect a jump if the wall clock is far from the creation time, or far behind an
+      // earlier result of `now`. A slow start looks like a jump too, but that only causes needless rescheduling.
       const mayHaveJumped = !isNear(wall, this.createdAt) || this.#latest > wall + JUMP_MS;
       if (mayHaveJumped) this.#latest = wall;
       return mayHaveJumped;
     }
     if (isNear(wall, expected)) {
-      this.#jumpedAt = undefined;
+      this.#waitingSince = undefined;
       this.isContradicted = false;
       return false;
     }
-    this.#jumpedAt ??= now;
-    // If another node still shows the old time, restart the wait. Only reports since the jump count: the monotonic
-    // clock stands still while a machine sleeps, so after waking up, an older report would contradict the correct time.
-    if (isConfirmed(expected, this.#jumpedAt)) {
-      this.#jumpedAt = now;
+    this.#waitingSince ??= monotonic;
+    // If another node still shows the old time, restart the wait. Ignore reports from before the wait, because of
+    // machines that sleep: the monotonic clock stands still during sleep, so the correct time looks like a jump on
+    // waking, and a report from before the sleep would contradict it.
+    if (isShownByPeer(expected, this.#waitingSince)) {
+      this.#waitingSince = monotonic;
       this.isContradicted = true;
     }
-    const adoptsNewTime = now - this.#jumpedAt >= ADOPTED_AFTER_MS || isConfirmed(wall);
+    const adoptsNewTime = monotonic - this.#waitingSince >= ADOPTED_AFTER_MS || isShownByPeer(wall);
     if (!adoptsNewTime) {
-      this.#time = expected;
+      this.#timeAtUpdate = expected;
       return false;
     }
     this.#latest = wall;

@@ -22,8 +22,10 @@ import type { ElementCheck } from './key-format.js';
 export function ascendingIds(key: string): ElementCheck {
   let [lastEntry, lastOfHistory] = [FIRST_ID, FIRST_ID];
   return (element) => {
-    // An entry is a pair `[id, value]`. The element `{ last, … }` is the stream's history, with the largest identifier
-    // ever used. An entry must exceed both that identifier and the previous entry.
+    // A stream has three kinds of elements:
+    //   [id, value]    an entry. Its id must exceed both the previous entry's id and `last`
+    //   { last, … }    the stream's history: `last` is the largest id ever used
+    //   { group, … }   data of a consumer group, which is ignored here
     if (isPlainObject(element) && element['group'] === undefined && 'last' in element)
       lastOfHistory = checkId(element['last'] as string);
     if (!Array.isArray(element)) return;
@@ -43,7 +45,7 @@ export function safeBuckets(): ElementCheck {
 }
 
 /**
- * Checks the fields of a map, which can occur several times. The check throws TYPE_CONFLICT if a field occurs with two
+ * Checks a map, whose import may repeat a field. The check throws TYPE_CONFLICT if a field occurs with two
  * types, and COUNTER_OVERFLOW if the amounts for a counter field do not add up to a safe integer.
  * @param ownSumOf the total that this node has ever added to a counter field. The imported amounts come on top of it,
  *   because deleting the field does not reset that total
@@ -52,8 +54,9 @@ export function compatibleFields(ownSumOf: (field: string) => number): ElementCh
   const types = new Map<string, string>();
   const sums = new Map<unknown, number>();
   return (element) => {
-    const [name, typed] = element as readonly [string, Readonly<Record<string, unknown>>];
-    for (const [type, content] of Object.entries(typed)) {
+    // Example: `['visits', { counter: 5 }]`.
+    const [name, contentByType] = element as readonly [string, Readonly<Record<string, unknown>>];
+    for (const [type, content] of Object.entries(contentByType)) {
       const earlier = types.get(name) ?? type;
       if (earlier !== type)
         throw new MerganserError('TYPE_CONFLICT', `the field ${describeValue(name)} is a ${earlier}, not a ${type}`);
@@ -65,6 +68,7 @@ export function compatibleFields(ownSumOf: (field: string) => number): ElementCh
   };
 }
 
+/** Adds `n` to the sum under `name`, unless `n` is malformed. Errors: COUNTER_OVERFLOW. */
 function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
   if (!Number.isSafeInteger(n)) return;
   const sum = (sums.get(name) ?? 0) + (n as number);

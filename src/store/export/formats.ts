@@ -2,6 +2,20 @@
  * The formats in which the keys of built-in types are exported and imported (key-format.ts). Most types use the value
  * that their handle returns. Estimates (`unique`, `quantiles`) export their whole sketch instead.
  *
+ * A format can have these members. They receive the key's *handle* (the API of its type), or `access` (its raw cells):
+ *
+ *   `read`              returns the value to export. A long list comes as `Batches`: a generator that yields arrays of
+ *                       elements, and anything else to pause
+ *   `write`             imports a value, or one *part* of a large value. Other writers can run between two parts
+ *   `elements`          splits a large value into parts: `parse` turns the value into elements, `show` is the inverse,
+ *                       and `writesFor` gives the cost of an element
+ *   … `newCheck`        validates elements across parts. Some checks run only if the import replaces a key
+ *                       (`isReplacement`), because errors must then be found before the old content is deleted
+ *   `setting`           the name of a field that is exported besides the value, such as the `cap` of a log
+ *   `hasOtherSetting`   detects an import that would change the setting, which is not allowed
+ *   `presentSetting`    the stored setting, which a replacement inherits if it has none
+ *   `optionsFor`        the options with which the handle for `write` is opened
+ *
  * Gauges, presences and bounded counters are exported, but cannot be imported: their content belongs to running nodes
  * and clients, or consists of rights that a copy must not multiply.
  */
@@ -73,7 +87,7 @@ export function wholeValue<Handle>(
 const LIST: ElementFormat = { parse: listOf, show: (elements) => elements, writesFor: () => 1 };
 
 /** Like `headOf`, but also for a key that was deleted, has expired or has another type by now. */
-function anyHeadOf({ replica: { cells } }: Access, tag: number, key: string): number {
+function rawHeadOf({ replica: { cells } }: Access, tag: number, key: string): number {
   return cells.head(cells.findKey(tag, key));
 }
 
@@ -113,14 +127,15 @@ class ImportedTop extends Top {
 }
 
 /** Whether an imported setting conflicts with the stored one. An absent setting conflicts with nothing. */
-function differ(given: number | undefined, stored: number | undefined): boolean {
+function settingsConflict(given: number | undefined, stored: number | undefined): boolean {
   return given !== undefined && stored !== undefined && given !== stored;
 }
 
 /** A decimal number. The counter stores whole units; a separate register (`scaleName`) has its decimal places. */
 export const counterFormat: KeyFormat<Counter> = {
   setting: 'scale',
-  hasOtherSetting: ({ key, scale = 0 }, access) => differ(scale, new Register<number>(access, scaleName(key)).get()),
+  hasOtherSetting: ({ key, scale = 0 }, access) =>
+    settingsConflict(scale, new Register<number>(access, scaleName(key)).get()),
   optionsFor: ({ scale }) => ({ scale }),
   read(counter, access) {
     const scale = new Register<number>(access, scaleName(counter.key)).get();
@@ -183,11 +198,12 @@ function* streamElements(stream: Stream): Batches<unknown> {
   if (!isImplied || stream.size() + stream.groups().length === 0) yield [{ last, deleted, removed }];
   for (const name of stream.groups()) {
     const group = stream.group(name);
+    // The largest identifier up to which the group has delivered all entries.
     const after = yield* group.settledInSteps();
     const progress = group.progress() as Progress;
     // If the group has delivered nothing yet, keep the count that it was created with. Otherwise count the entries up
     // to and including `after`, plus the removed ones.
-    const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
+    const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, /* orEqual */ true);
     yield [{ group: name, after, ...(read !== undefined && { read }) }];
     yield* convertBatches(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
       group: name,
@@ -231,17 +247,18 @@ function writeStreamMetadata(stream: Stream, element: unknown): void {
 
 /** The cap of a log, also of an expired one that is not removed yet. */
 function storedCap(key: string, access: Access): number | undefined {
-  return logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key));
+  return logs.capOf(access.replica.slots, rawHeadOf(access, logs.log.tag, key));
 }
 
 /** A list of pairs: the time of an entry, and its value. */
 export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
-  hasOtherSetting: ({ key, cap }, access) => differ(cap, storedCap(key, access)),
+  hasOtherSetting: ({ key, cap }, access) => settingsConflict(cap, storedCap(key, access)),
   presentSetting: storedCap,
   elements: {
     ...LIST,
     newCheck({ key, cap }, isReplacement, access) {
+      // Without an explicit cap, refuse surplus entries, which the log would drop silently.
       const checkCount = cap === undefined ? withinCap(key, storedCap(key, access)) : undefined;
       if (!isReplacement) return checkCount;
       const checkSize = withinSize(key, cap ?? Number.POSITIVE_INFINITY, importLimit(access));
@@ -261,13 +278,14 @@ export const logFormat: KeyFormat<Log> = {
   },
 };
 
-/** A list of pairs: the start of a bucket, and its sum. */
+/** A list of pairs: the start time of a bucket, and its sum. `keep` is how long sums are kept, in milliseconds. */
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
-  hasOtherSetting: ({ key, keep }, access) => differ(keep, presentKeep(key, access)),
+  hasOtherSetting: ({ key, keep }, access) => settingsConflict(keep, presentKeep(key, access)),
   presentSetting: presentKeep,
   // `write` uses only the handle's key, but the handle needs valid options. A bucket as wide as `keep` is always valid.
   optionsFor: ({ keep }) => ({ keep, bucket: keep }),
+  // `safeBuckets` checks that the sum of each bucket stays a safe integer.
   elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
   *read({ key }, access) {
     const { slots } = access.replica;
@@ -315,9 +333,9 @@ export const sortedFormat: KeyFormat<Sorted> = {
   }),
   write(sorted, { value }, access) {
     const pairs = pairsIn<string, number>(value);
-    // Other writers may have created members during the import. A score that they have set wins. If they have only
-    // incremented, the imported score is added. Collect these members first, so that a member which is repeated within
-    // this part is simply overwritten.
+    // Other writers may have created members during the import. If a writer has set the score, that score wins. If it
+    // has only incremented, the imported score is added. Collect these members before writing, so that a member that
+    // occurs twice in this part is not mistaken for another writer's.
     const existing = new Set(pairs.map(([member]) => member).filter((member) => sorted.has(member)));
     for (const [member, score] of pairs) {
       if (!existing.has(member)) sorted.set(member, score);
@@ -399,7 +417,7 @@ export const quantilesFormat: KeyFormat<Quantiles> = {
   },
 };
 
-/** A list of pairs: an item, and its count. */
+/** A *top* tracks the most frequent items. Its value is a list of pairs: an item, and its count. */
 export const topFormat: KeyFormat<Top> = {
   read: (top) => ({ value: top.largest(MAX_TOP_ITEMS).map(({ item, count }) => [item, count]) }),
   write({ key }, { value }, access) {
@@ -411,9 +429,10 @@ export const topFormat: KeyFormat<Top> = {
 /** A field of a map, with its type: `["name", { "register": "Ann" }]`. */
 type Field = readonly [name: string, typed: Readonly<Record<string, unknown>>];
 
+/** An object with a typed value for each field: `{ "name": { "register": "Ann" }, "calls": { "counter": 3 } }`. */
 export const mapFormat: KeyFormat<MapHandle> = {
   elements: {
-    parse: (value) => withSmallSets(fieldsIn(value)),
+    parse: (value) => splitLargeSets(fieldsIn(value)),
     // An object is easier to read than a list of fields.
     show: (fields) => Object.fromEntries(fields as readonly Field[]),
     writesFor: (field) => writesForField(field as Field),
@@ -427,7 +446,10 @@ export const mapFormat: KeyFormat<MapHandle> = {
   },
 };
 
-/** The sum that this node has added to a counter field, including increments that were reset. */
+/**
+ * The total that this node has ever added to a counter field. Deleting the field does not reset this total, so
+ * `compatibleFields` needs it to check that the imported amount will not overflow.
+ */
 function ownSumOf(access: Access, key: string, field: string): number {
   const { cells, slots, self } = access.replica;
   const mapCell = cells.findKey(maps.map.tag, key);
@@ -436,6 +458,7 @@ function ownSumOf(access: Access, key: string, field: string): number {
   return slot === NO_SLOT ? 0 : slots.value(slot);
 }
 
+/** Yields the fields of a map for an export, in the order of their names. */
 function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
   const mapCell = access.readableCell(maps.map.tag, map.key);
   for (const names of sortedNames(access.replica, mapCell)) {
@@ -445,7 +468,7 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
       for (const name of names) {
         const type = map.type(name) as string;
         if (type === 'set')
-          yield* setField(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
+          yield* setFieldInParts(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
         else {
           const value = map.getInSteps(name);
           access.replica.listedBytes += listedBytesOf([name, value]);
@@ -455,12 +478,14 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
   }
 }
 
-/** Yields a set field in pieces of at most MAX_TRANSACTION_WRITES elements, each under the same name. */
-function* setField(name: string, elements: Batches<string>): Batches<Field> {
+/** Yields a set field in parts of at most MAX_TRANSACTION_WRITES elements, each under the same name. */
+function* setFieldInParts(name: string, elements: Batches<string>): Batches<Field> {
   const set: string[] = [];
   for (const batch of elements) {
     if (typeof batch === 'object') set.push(...batch);
-    yield set.length > MAX_TRANSACTION_WRITES ? [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES) }]] : undefined;
+    // Yield a part if one is full. Otherwise only pause.
+    if (set.length > MAX_TRANSACTION_WRITES) yield [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES) }]];
+    else yield undefined;
   }
   yield [[name, { set }]];
 }
@@ -477,7 +502,7 @@ function fieldsIn(value: unknown): readonly Field[] {
 }
 
 /** Divides sets with too many elements for one step. The same field can then occur several times. */
-function withSmallSets(fields: readonly Field[]): readonly Field[] {
+function splitLargeSets(fields: readonly Field[]): readonly Field[] {
   return fields.flatMap((field) => {
     if (writesForField(field) <= MAX_TRANSACTION_WRITES) return [field];
     const [name, { set }] = field;
@@ -501,8 +526,11 @@ function writeField(map: MapHandle, name: string, type: string, content: unknown
   if (existing === 'counter' && type === 'register') {
     // Exception: an imported register that holds an integer is added to the other writer's counter.
     if (isInteger(content as Value) && Number.isSafeInteger(Number(content))) map.increment(name, Number(content));
-  } else if (existing === 'register' || (existing !== undefined && existing !== type)) return;
-  else if (type === 'register') map.set(name, fromJson(content));
+    return;
+  }
+  const hasOtherType = existing !== undefined && existing !== type;
+  if (existing === 'register' || hasOtherType) return;
+  if (type === 'register') map.set(name, fromJson(content));
   else if (type === 'counter') map.increment(name, content as number);
   else if (type === 'flag') {
     if (checkBoolean('a flag', content)) map.enable(name);

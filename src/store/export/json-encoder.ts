@@ -1,6 +1,9 @@
 /**
  * Translates a JSON text to the encoding of stored values (base/encoded-value.ts), in steps and without creating its
- * arrays and objects. So a text of megabytes delays no other client. Bytes have the form that json-value.ts describes.
+ * arrays and objects. So a text of megabytes delays no other client.
+ *
+ * Two objects have a special meaning (json-value.ts). {"$bytes": "AQI"} stands for bytes, in base64url.
+ * {"$object": {…}} escapes an object that would otherwise be mistaken for one of these two forms.
  *
  * The encoding of an array begins with the number of its items. A first pass therefore counts the commas of each array
  * and object; the second one checks the syntax and writes the encoding.
@@ -58,7 +61,7 @@ class JsonEncoder {
   /** The commas of each array and object, in the order in which they begin. */
   #commas: readonly number[] = [];
   /** The number of arrays and objects opened so far, and so the index of the next one in `#commas`. */
-  #begun = 0;
+  #openedCount = 0;
   /** Position in the text. */
   #at = 0;
 
@@ -88,15 +91,16 @@ class JsonEncoder {
   #encodeNext(): void {
     const code = this.#peek();
     if (code === OPENING_BRACKET) this.#writer.array(this.#openContainer(CLOSING_BRACKET));
-    else if (code === OPENING_BRACE) this.#encodeObject();
-    else this.#writer.any(code === QUOTE ? this.#string() : this.#scalar());
+    else if (code === OPENING_BRACE) this.#beginObject();
+    else this.#writer.any(code === QUOTE ? this.#readString() : this.#readScalar());
   }
 
   /** Begins an object. The special forms {"$bytes": …} and {"$object": …} are replaced by their content. */
-  #encodeObject(): void {
+  #beginObject(): void {
     const count = this.#openContainer(CLOSING_BRACE);
     const start = this.#at;
-    const name = count === 1 && this.#peek() === QUOTE ? this.#string() : undefined;
+    // Only an object with exactly one field can be a special form. Read ahead to see the name of that field.
+    const name = count === 1 && this.#peek() === QUOTE ? this.#readString() : undefined;
     if (name !== BYTES && name !== OBJECT) {
       // An ordinary object. Rewind, so that `#beginItem` reads its first name again.
       this.#at = start;
@@ -106,7 +110,7 @@ class JsonEncoder {
     (this.#open.at(-1) as Container).left = 0;
     this.#expect(COLON);
     const code = this.#peek();
-    if (name === BYTES) this.#writer.any(bytesIn(code === QUOTE ? this.#string() : undefined));
+    if (name === BYTES) this.#writer.any(bytesIn(code === QUOTE ? this.#readString() : undefined));
     else if (code === OPENING_BRACE) this.#writer.object(this.#openContainer(CLOSING_BRACE));
     else throw new MerganserError('BAD_ARGUMENT', '$object must be an object');
   }
@@ -114,8 +118,9 @@ class JsonEncoder {
   /** Begins an array or object. Returns the number of its items. */
   #openContainer(end: number): number {
     this.#at++;
-    const commas = this.#commas[this.#begun++] as number;
-    const left = commas === 0 && this.#peek() === end ? 0 : commas + 1;
+    const commas = this.#commas[this.#openedCount++] as number;
+    const isEmpty = commas === 0 && this.#peek() === end;
+    const left = isEmpty ? 0 : commas + 1;
     this.#open.push({ end, left, isFirst: true });
     return left;
   }
@@ -127,13 +132,13 @@ class JsonEncoder {
     container.left--;
     if (container.end === CLOSING_BRACKET) return;
     if (this.#peek() !== QUOTE) throw this.#syntaxError();
-    const name = this.#string();
+    const name = this.#readString();
     if (name === PROTO) throw new MerganserError('BAD_VALUE', 'a field called __proto__ cannot be stored');
     this.#writer.string(name);
     this.#expect(COLON);
   }
 
-  #string(): string {
+  #readString(): string {
     const end = endOfString(this.#text, this.#at);
     let string: string;
     try {
@@ -148,7 +153,7 @@ class JsonEncoder {
     return string;
   }
 
-  #scalar(): boolean | number | null {
+  #readScalar(): boolean | number | null {
     SCALAR.lastIndex = this.#at;
     if (!SCALAR.test(this.#text)) throw this.#syntaxError();
     const scalar = this.#text.slice(this.#at, SCALAR.lastIndex);

@@ -1,7 +1,12 @@
 /**
  * Translates an encoded value (base/encoded-value.ts) to JSON, piece by piece and without creating its arrays and
- * objects: the reverse of json-encoder.ts. Bytes get the form that json-value.ts describes. Fields keep the order in
- * which they were written. `stringify` writes plain data, which can contain such values.
+ * objects: the reverse of json-encoder.ts. Fields keep the order in which they were written.
+ *
+ * In the encoding, a string, byte array, array or object consists of a type byte, a length, and the content. The JSON
+ * has two special forms (json-value.ts):
+ *
+ *   {"$bytes": "AQI"}            bytes in base64url
+ *   {"$object": {"$bytes": 1}}   an escaped object, which would otherwise be mistaken for a special form
  *
  * Cost: 5 to 30 ms per megabyte; fractional numbers are the slowest. Decoding to objects would take up to 300 ms.
  */
@@ -27,7 +32,10 @@ export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, vo
   while (!text.isDone) yield text.nextPiece();
 }
 
-/** Writes a result of `toJson` or `toLazyJson` as text. Unlike `JSON.stringify`, it keeps the sign of −0. */
+/**
+ * Like `JSON.stringify`, but keeps the sign of −0. The data may contain `EncodedJson`, the wrapper for a value that is
+ * still encoded.
+ */
 export function stringify(json: unknown): string {
   // Translate a nested value without decoding it: as objects, it can take a hundred times the memory of its text.
   if (json instanceof EncodedJson)
@@ -75,25 +83,25 @@ class JsonText {
 
   nextPiece(): Uint8Array {
     const pauseAt = this.#reader.position + STEP_BYTES;
-    while (this.#open.length > 0 && this.#reader.position < pauseAt) this.#continue(this.#open.at(-1) as Open);
+    while (this.#open.length > 0 && this.#reader.position < pauseAt) this.#writeNextPart(this.#open.at(-1) as Open);
     const piece = this.#writer.finish();
     this.#writer.restart();
     return piece;
   }
 
   /** Writes the next item, field or some bytes of a value, or its end. */
-  #continue(open: Open): void {
+  #writeNextPart(open: Open): void {
     const reader = this.#reader;
     if (open.left === 0) {
       this.#open.pop();
-      return this.#ascii(open.end);
+      return this.#writeAscii(open.end);
     }
     if (open.kind === ANY_STRING || open.kind === ANY_BYTES) {
       const start = reader.position;
       reader.position += Math.min(open.left, STEP_BYTES);
       open.left -= reader.position - start;
-      if (open.kind === ANY_STRING) return this.#escaped(start, reader.position);
-      return this.#ascii(toBase64url(reader.source.subarray(start, reader.position)));
+      if (open.kind === ANY_STRING) return this.#writeEscaped(start, reader.position);
+      return this.#writeAscii(toBase64url(reader.source.subarray(start, reader.position)));
     }
     open.left--;
     // In an object, a name precedes each value. After `skipBytes`, the name lies between `nameStart` and the position.
@@ -104,8 +112,8 @@ class JsonText {
     open.isFirst = false;
     if (nameStart !== undefined) {
       this.#writer.byte(QUOTE);
-      this.#escaped(nameStart, reader.position);
-      this.#ascii('":');
+      this.#writeEscaped(nameStart, reader.position);
+      this.#writeAscii('":');
     }
     return this.#beginValue();
   }
@@ -113,17 +121,17 @@ class JsonText {
   /** Writes a scalar, or the beginning of any other value. */
   #beginValue(): void {
     const kind = this.#reader.source[this.#reader.position] as number;
-    if (kind === ANY_STRING) this.#begin('"', '"');
-    else if (kind === ANY_ARRAY) this.#begin('[', ']');
-    else if (kind === ANY_BYTES) this.#begin(`{"${BYTES}":"`, '"}');
-    else if (kind !== ANY_OBJECT) this.#ascii(scalarText(this.#reader.any()));
-    else if (this.#isAmbiguous()) this.#begin(`{"${OBJECT}":{`, '}}');
-    else this.#begin('{', '}');
+    if (kind === ANY_STRING) this.#pushOpen('"', '"');
+    else if (kind === ANY_ARRAY) this.#pushOpen('[', ']');
+    else if (kind === ANY_BYTES) this.#pushOpen(`{"${BYTES}":"`, '"}');
+    else if (kind !== ANY_OBJECT) this.#writeAscii(scalarText(this.#reader.any()));
+    else if (this.#isAmbiguous()) this.#pushOpen(`{"${OBJECT}":{`, '}}');
+    else this.#pushOpen('{', '}');
   }
 
   /** Writes the opening characters of a value, and consumes its header: the type byte and the length. */
-  #begin(start: string, end: string): void {
-    this.#ascii(start);
+  #pushOpen(start: string, end: string): void {
+    this.#writeAscii(start);
     this.#open.push({ kind: this.#reader.byte(), left: this.#reader.uint(), isFirst: true, end });
   }
 
@@ -139,16 +147,16 @@ class JsonText {
   }
 
   /** Writes a part of the encoded value as the content of a JSON string. */
-  #escaped(start: number, end: number): void {
+  #writeEscaped(start: number, end: number): void {
     const { source } = this.#reader;
     for (let at = start; at < end; at++) {
       const byte = source[at] as number;
-      if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) this.#ascii(ESCAPES[byte] as string);
+      if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) this.#writeAscii(ESCAPES[byte] as string);
       else this.#writer.byte(byte);
     }
   }
 
-  #ascii(text: string): void {
+  #writeAscii(text: string): void {
     const start = this.#writer.extend(text.length);
     const { buffer } = this.#writer;
     for (let i = 0; i < text.length; i++) buffer[start + i] = charCodeAt.call(text, i);

@@ -17,9 +17,11 @@ export const OBJECT = '$object';
 /** Converts a stored value to data that JSON can represent, using the special forms. The result is not yet text. */
 export function toJson(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
+  // The store may return a value that is still in its binary encoding.
   if (EncodedValue.is(value)) return toJson(value.decode());
   if (isBytes(value)) return { [BYTES]: toBase64url(value) };
   if (Array.isArray(value)) return value.map(toJson);
+  // `objectWith` works like `Object.fromEntries`.
   const copy = objectWith(Object.entries(value).map(([name, field]) => [name, toJson(field)]));
   return isAmbiguous(Object.keys(copy)) ? { [OBJECT]: copy } : copy;
 }
@@ -57,6 +59,7 @@ export function fromJson(value: unknown, depth = 0): unknown {
   if (value instanceof EncodedJson) return value.value;
   if (Array.isArray(value)) return value.map((item) => fromJson(item, depth + 1));
   const fields = Object.entries(value);
+  // Only an object with exactly one field can be a special form.
   const [name, content] = fields.length === 1 ? (fields[0] as [string, unknown]) : [];
   if (name === BYTES) return bytesIn(content);
   if (name === OBJECT && !isPlainObject(content)) throw wrongArgument('$object must be an object', content);

@@ -1,6 +1,7 @@
 /**
- * Creates keys from plain data (plain-key.ts), one object after another. A key with many elements consists of several
- * objects, all but the last with `more`. How they are written depends on the key:
+ * Imports keys from the JSON *objects* of an export, such as `{ key: 'calls', type: 'counter', value: 3 }`. A key with
+ * many elements consists of several objects, all but the last with `more`. `plainWrites` turns each object into
+ * *writes*: functions that each fit into one transaction. When they run depends on the key:
  *
  *   a new key         each object is written when it arrives, so readers see the key grow. If the rest does not arrive,
  *                     `abandon` removes the key
@@ -14,7 +15,18 @@
  * other regions) have written to the new content, so that deleting it would lose their writes. Or a replacement has
  * failed, and restoring the old content has failed too.
  *
- * Call `add` for each object, and `finish` at the end. After an error, call `abandon`.
+ * Call `add` for each object, and `finish` at the end. After an error, call `abandon`. The main calls of `add` are:
+ *
+ *   #beginKey                for the first object: decides whether the key is skipped, new or replaced
+ *   #writeOrBuffer
+ *     #writeToNewKey         for each object of a new key
+ *     #replace               after the last object of an existing key; one transaction if the key is small
+ *       #replaceInSteps      otherwise: suspends replication and disk writes until the key is whole again
+ *         #overwrite         deletes the old content, and writes the new content
+ *         #restore           if that fails: writes the old content again, from a snapshot
+ *
+ * An `OtherWrites` object (`others`) watches one key. `wereDetected` tells whether others have written to the key. The
+ * import makes its own writes inside `runUnwatched`, so that they do not count.
  */
 import { asMerganserError, MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
@@ -64,29 +76,29 @@ export class KeyImport {
   readonly summary: Record<Outcome, number> = { imported: 0, existing: 0, expired: 0, omitted: 0 };
   readonly #store: StoreWithSteps;
   readonly #access: Access;
-  readonly #replaces: boolean;
-  readonly #isTrial: boolean;
+  readonly #mayReplace: boolean;
+  readonly #isDryRun: boolean;
   /** The current key, if its last object had `more`; undefined between keys. */
   #continued: { readonly key: string; readonly type: string; readonly outcome: Outcome } | undefined;
   /** The buffered objects of the current key, if it replaces an existing one. */
-  #replacement: PlainKey[] | undefined;
+  #bufferedObjects: PlainKey[] | undefined;
   /** Checks that an object of the current key is consistent with its earlier objects. */
-  #checkPart: ReturnType<typeof newCheckOfParts> | undefined;
+  #checkConsistency: ReturnType<typeof newCheckOfParts> | undefined;
   /** Set while a new key is partly written. It detects writes of others to the key, which `abandon` must not delete. */
-  #incomplete: OtherWrites | undefined;
+  #newKeyWatch: OtherWrites | undefined;
   /** The keys that any import at this node is writing. It acts as a lock: another import of such a key waits. */
   readonly #keysInImport: Set<string>;
 
   /**
    * @param replaces whether existing keys are replaced
-   * @param isTrial checks everything, but changes nothing
+   * @param isDryRun checks everything, but changes nothing
    */
-  constructor(store: StoreWithSteps, access: Access, replaces: boolean, isTrial: boolean) {
+  constructor(store: StoreWithSteps, access: Access, replaces: boolean, isDryRun: boolean) {
     this.#store = store;
     this.#access = access;
     this.#keysInImport = access.replica.keysInImport;
-    this.#replaces = replaces;
-    this.#isTrial = isTrial;
+    this.#mayReplace = replaces;
+    this.#isDryRun = isDryRun;
   }
 
   /**
@@ -99,16 +111,19 @@ export class KeyImport {
     const isFirstObject = continued === undefined;
     // `finish` throws here, because the rest of the previous key is missing.
     if (!isFirstObject && (continued.key !== key || continued.type !== type)) this.finish();
-    const outcome = continued?.outcome ?? (yield* this.#begin(plain));
-    if (outcome === 'imported' && !isFirstObject) yield* this.#check(plain);
-    if (outcome === 'imported') yield* this.#write(plain);
+    const outcome = continued?.outcome ?? (yield* this.#beginKey(plain));
+    if (outcome === 'imported') {
+      // `#beginKey` has already checked the first object.
+      if (!isFirstObject) yield* this.#checkObject(plain);
+      yield* this.#writeOrBuffer(plain);
+    }
     this.#continued = more === true ? { key, type, outcome } : undefined;
     if (more !== true) this.summary[outcome]++;
   }
 
   /** Whether the objects of a replacement are being buffered in memory until its last one arrives. */
   get isBuffering(): boolean {
-    return this.#replacement !== undefined;
+    return this.#bufferedObjects !== undefined;
   }
 
   /** Must be called at the end. Errors: BAD_ARGUMENT if the last key is incomplete. */
@@ -120,7 +135,7 @@ export class KeyImport {
 
   /** Deletes a partly written new key. If others have written to the key, it stays, marked as incomplete. */
   *abandon(): Steps<void> {
-    const others = this.#incomplete;
+    const others = this.#newKeyWatch;
     if (others === undefined) return;
     try {
       yield* deleteUnlessWritten(this.#store.deleteInSteps(others.key), others);
@@ -141,33 +156,33 @@ export class KeyImport {
     if (others.haveTakenName()) return;
     const { key } = others;
     const type = this.#store.type(key);
-    const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
-    if (hasParts && !isIncomplete(this.#access, key)) markIncomplete(this.#access, key);
+    const hasElements = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
+    if (hasElements && !isIncomplete(this.#access, key)) markIncomplete(this.#access, key);
   }
 
   /**
    * Decides the outcome for a key, and checks its first object. If the key is new, its name is still free on return.
    */
-  *#begin(plain: PlainKey): Steps<Outcome> {
+  *#beginKey(plain: PlainKey): Steps<Outcome> {
     const { key } = plain;
     for (;;) {
-      yield* this.#waitForOthers(key);
+      yield* this.#waitForOtherImports(key);
       const outcome = this.#outcomeOf(plain);
       if (outcome !== 'imported') return outcome;
       const isTaken = (): boolean => this.#store.type(key) !== undefined || this.#keysInImport.has(key);
       const isReplacement = isTaken();
       // An existing key is replaced only after all of the new one has arrived and was checked.
-      this.#replacement = isReplacement ? [] : undefined;
-      this.#checkPart = newCheckOfParts(this.#access, plain, isReplacement);
-      yield* this.#check(plain);
-      if (!isReplacement && !this.#isTrial) yield* this.#store.removeBeforeCreation([key]) ?? [];
+      this.#bufferedObjects = isReplacement ? [] : undefined;
+      this.#checkConsistency = newCheckOfParts(this.#access, plain, isReplacement);
+      yield* this.#checkObject(plain);
+      if (!isReplacement && !this.#isDryRun) yield* this.#store.removeBeforeCreation([key]) ?? [];
       // If a client or another import has created the key during a pause, decide again.
       if (isReplacement || !isTaken()) return outcome;
     }
   }
 
   /** Waits until no other import is writing the key. */
-  *#waitForOthers(key: string): Steps<void> {
+  *#waitForOtherImports(key: string): Steps<void> {
     while (this.#keysInImport.has(key)) yield LATER;
   }
 
@@ -176,27 +191,28 @@ export class KeyImport {
     if (expireAt !== undefined && checkExpiryTime(expireAt) <= this.#access.replica.expiryIndex.nowForWrite())
       return 'expired';
     const isMissing = this.#store.type(key) === undefined || isIncomplete(this.#access, key);
-    return isMissing || this.#replaces ? 'imported' : 'existing';
+    return isMissing || this.#mayReplace ? 'imported' : 'existing';
   }
 
-  *#check(plain: PlainKey): Steps<void> {
+  /** Checks the object's setting, such as a log's `cap`, and its consistency with the key's earlier objects. */
+  *#checkObject(plain: PlainKey): Steps<void> {
     checkSetting(this.#access, plain);
-    yield* this.#checkPart?.(plain) ?? [];
+    yield* this.#checkConsistency?.(plain) ?? [];
   }
 
   /** Writes an object of a new key at once. Validates and buffers those of a replacement until the last one arrives. */
-  *#write(plain: PlainKey): Steps<void> {
-    const replacement = this.#replacement;
-    if (this.#isTrial || replacement !== undefined) yield* this.#tryWriting(plain);
+  *#writeOrBuffer(plain: PlainKey): Steps<void> {
+    const replacement = this.#bufferedObjects;
+    if (this.#isDryRun || replacement !== undefined) yield* this.#validateByTrial(plain);
     replacement?.push(plain);
-    if (plain.more !== true) this.#replacement = this.#checkPart = undefined;
-    if (this.#isTrial) return;
-    if (replacement === undefined) yield* this.#create(plain);
+    if (plain.more !== true) this.#bufferedObjects = this.#checkConsistency = undefined;
+    if (this.#isDryRun) return;
+    if (replacement === undefined) yield* this.#writeToNewKey(plain);
     else if (plain.more !== true) yield* this.#replace(replacement);
   }
 
   /** Validates an object by writing it under an unused name, in transactions that are rolled back. */
-  *#tryWriting(plain: PlainKey): Steps<void> {
+  *#validateByTrial(plain: PlainKey): Steps<void> {
     let key = 'trial';
     while (this.#isUsed(key)) key += '.';
     for (const write of plainWrites(this.#store, this.#access, { ...plain, key })) {
@@ -217,11 +233,12 @@ export class KeyImport {
     const { cells } = this.#access.replica;
     // Test for state and not just for cells, because earlier trials leave empty cells behind.
     const hasState = (name: string): boolean => cells.cellsOfKey(name).some((cell) => cells.head(cell) !== NO_SLOT);
+    // A counter keeps its scale (decimal places) under a second name, `scaleName`.
     return this.#store.type(key) !== undefined || hasState(key) || hasState(scaleName(key));
   }
 
-  /** Creates a key, or adds a part to it. */
-  *#create(plain: PlainKey): Steps<void> {
+  /** Writes one object of a new key. The key stays marked as incomplete until the last write of its last object. */
+  *#writeToNewKey(plain: PlainKey): Steps<void> {
     const { key, type, more } = plain;
     const writes = plainWrites(this.#store, this.#access, plain);
     for (let current = writes.next(); current.done !== true;) {
@@ -229,18 +246,19 @@ export class KeyImport {
       // Look ahead, because the last write must complete the key in the same transaction.
       const next = writes.next();
       const isLast = next.done === true && more !== true;
-      const writePart = (): void =>
+      const commit = (): void =>
         this.#store.transaction(() => {
           write();
-          if (isLast) this.#complete(plain);
+          if (isLast) this.#markAsComplete(plain);
           else markIncomplete(this.#access, key);
         });
-      // `runUnwatched` suspends the watch during this import's own write, so that it does not count as a foreign one.
-      if (this.#incomplete === undefined) writePart();
-      else this.#incomplete.runUnwatched(writePart);
-      if (isLast) this.#noteComplete(key);
-      else this.#noteIncomplete(key);
-      if (dataTypeOf(type).format?.elements !== undefined) yield;
+      // There is no watch yet during the first write.
+      if (this.#newKeyWatch === undefined) commit();
+      else this.#newKeyWatch.runUnwatched(commit);
+      if (isLast) this.#unlockNewKey(key);
+      else this.#lockNewKey(key);
+      const hasElements = dataTypeOf(type).format?.elements !== undefined;
+      if (hasElements) yield;
       current = next;
     }
   }
@@ -250,18 +268,18 @@ export class KeyImport {
     const last = objects.at(-1) as PlainKey;
     // The old key may have expired while the objects arrived. If it is large, remove it in steps first.
     yield* this.#store.removeBeforeCreation([last.key]) ?? [];
-    yield* this.#waitForOthers(last.key);
+    yield* this.#waitForOtherImports(last.key);
     // Objects that omit a setting, such as a log's `cap`, inherit it from the old key.
     const writes = this.#writesOf(objects.map((plain) => withPresentSetting(this.#access, plain)));
     if (writes.length > 1 || this.#isLarge(last.key)) yield* this.#replaceInSteps(last, writes);
-    else this.#writePart(last, writes, 0);
+    else this.#commitReplacementWrite(last, writes, 0);
   }
 
   #writesOf(objects: readonly PlainKey[]): (() => void)[] {
     return objects.flatMap((plain) => [...plainWrites(this.#store, this.#access, plain)]);
   }
 
-  /** Replaces a key in several transactions, because its old or new content is large. The content is validated. */
+  /** Replaces a key in several transactions, because its old or new content is large. Expects validated `writes`. */
   *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
     const { guard, replica } = this.#access;
     // Check the resources before anything is deleted. The writes themselves then skip the memory check.
@@ -269,10 +287,11 @@ export class KeyImport {
     guard.checkWritable();
     guard.checkMemory();
     this.#keysInImport.add(last.key);
-    // While the steps are in `replica.replacements`, no frame is encoded, and `Replica.finishReplacements` may run them
-    // to their end. So they collect their error instead of throwing it, and it is thrown below to the right caller.
+    // Registering the steps in `replica.replacements` suspends replication and disk writes. Other code may then run the
+    // steps to their end (`Replica.finishReplacements`), and must not receive this import's error. So the steps store
+    // their error in `errors`, and it is thrown below.
     const errors: unknown[] = [];
-    const steps = this.#rewriteOrRestore(last, writes, errors);
+    const steps = this.#overwriteOrRestore(last, writes, errors);
     replica.replacements.add(steps);
     try {
       do yield;
@@ -291,20 +310,20 @@ export class KeyImport {
    * Writes the new content, and restores the old content from a snapshot if that fails. Validation cannot foresee every
    * error, because other writers continue. Adds the error to `errors` instead of throwing it.
    */
-  *#rewriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
+  *#overwriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
     const before = new SnapshotView(this.#access);
     // Keep the snapshot open even if memory runs short, because it will have the only local copy of the old content.
     before.pin();
     const others = new OtherWrites(this.#store, last.key);
     let hasChanged = false;
     try {
-      for (const step of this.#rewrite(last, writes, others)) {
+      for (const step of this.#overwrite(last, writes, others)) {
         hasChanged = true;
         yield step;
       }
     } catch (error) {
       // An error before the first pause needs no restore: only the first transaction has run, and it was rolled back.
-      errors.push(hasChanged ? yield* this.#restoreAfter(error, before, others) : error);
+      errors.push(hasChanged ? yield* this.#recoverFrom(error, before, others) : error);
     } finally {
       others.end();
       before.close();
@@ -314,10 +333,11 @@ export class KeyImport {
   /**
    * Tries to restore the old content. Returns the error to report: `error`, with a warning if the restore has failed.
    */
-  *#restoreAfter(error: unknown, before: SnapshotView, others: OtherWrites): Steps<unknown> {
+  *#recoverFrom(error: unknown, before: SnapshotView, others: OtherWrites): Steps<unknown> {
     let cause = 'others have already written to the new content';
     try {
-      if (yield* this.#restore(before, others)) return error;
+      const isRestored = yield* this.#restore(before, others);
+      if (isRestored) return error;
     } catch (restoreError) {
       cause = `the old content could not be written again either (${asMerganserError(restoreError).code})`;
     }
@@ -336,14 +356,15 @@ export class KeyImport {
     try {
       const snapshot = yield* before.accessInSteps(key);
       const old = yield* this.#contentIn(snapshot, key);
-      const isDeleted = yield* deleteUnlessWritten(this.#delete(key), others);
+      const isDeleted = yield* deleteUnlessWritten(this.#deleteAllTypes(key), others);
       if (!isDeleted) return false;
       if (old !== undefined) {
         const { last, writes } = old;
-        yield* this.#rewrite(last, writes, others);
+        yield* this.#overwrite(last, writes, others);
         // The old key had no expiry, so remove the default expiry that recreating it may have applied.
         if (last.expireAt === undefined) guard.withoutMemoryCheck(() => this.#store.persist(key));
       }
+      // If an earlier import had left the old content incomplete, the restored key must be marked again.
       isComplete = !isIncomplete(snapshot, key);
       return true;
     } finally {
@@ -351,7 +372,7 @@ export class KeyImport {
     }
   }
 
-  /** The arguments of `#rewrite` that recreate a key from a snapshot. Undefined if it is missing or not importable. */
+  /** Returns the writes that recreate a key from a snapshot; undefined if the key is missing or not importable. */
   *#contentIn(snapshot: Access, key: string): Steps<{ last: PlainKey; writes: (() => void)[] } | undefined> {
     const type = snapshot.typeOf(key);
     if (type === undefined || !isImportable(type)) return undefined;
@@ -366,11 +387,13 @@ export class KeyImport {
   }
 
   /** Deletes a key and runs the `writes`, one per step. `last` is the key's last object, which provides its expiry. */
-  *#rewrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {
-    if (this.#isLarge(last.key)) yield* this.#delete(last.key);
+  *#overwrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {
+    if (this.#isLarge(last.key)) yield* this.#deleteAllTypes(last.key);
     for (let i = 0; i < writes.length; i++) {
       if (i > 0) yield;
-      others.runUnwatched(() => this.#access.guard.withoutMemoryCheck(() => this.#writePart(last, writes, i)));
+      others.runUnwatched(() =>
+        this.#access.guard.withoutMemoryCheck(() => this.#commitReplacementWrite(last, writes, i)),
+      );
     }
   }
 
@@ -379,11 +402,12 @@ export class KeyImport {
    * was already deleted in steps, it deletes anything that others have written meanwhile. Later transactions delete
    * only a key of another type that has appeared under the same name.
    */
-  #writePart(last: PlainKey, writes: readonly (() => void)[], i: number): void {
+  #commitReplacementWrite(last: PlainKey, writes: readonly (() => void)[], i: number): void {
     this.#store.transaction(() => {
-      finish(this.#delete(last.key, i === 0 ? undefined : last.type));
+      const sparedType = i === 0 ? undefined : last.type;
+      finish(this.#deleteAllTypes(last.key, sparedType));
       writes[i]?.();
-      if (i === writes.length - 1) this.#complete(last);
+      if (i === writes.length - 1) this.#markAsComplete(last);
     });
   }
 
@@ -391,7 +415,7 @@ export class KeyImport {
    * Deletes a key. If regions have created it as several types at the same time, deletes all of them.
    * @param spared a type to keep: the deletion stops as soon as this is the visible type of the key
    */
-  *#delete(key: string, spared?: string): Steps<void> {
+  *#deleteAllTypes(key: string, spared?: string): Steps<void> {
     const store = this.#store;
     let previous: TypeName | undefined;
     // Each deletion uncovers the next type. Stop if a type survives, as a gauge with shares of other nodes does.
@@ -402,19 +426,17 @@ export class KeyImport {
     }
   }
 
-  /**
-   * After the first part of a new key: starts to watch for writes of others, and locks the key against other imports.
-   */
-  #noteIncomplete(key: string): void {
-    if (this.#incomplete !== undefined) return;
-    this.#incomplete = new OtherWrites(this.#store, key);
-    this.#incomplete.watch();
+  /** After the first write of a new key: locks it against other imports, and starts to watch for writes of others. */
+  #lockNewKey(key: string): void {
+    if (this.#newKeyWatch !== undefined) return;
+    this.#newKeyWatch = new OtherWrites(this.#store, key);
+    this.#newKeyWatch.watch();
     this.#keysInImport.add(key);
   }
 
-  #noteComplete(key: string): void {
-    this.#incomplete?.end();
-    this.#incomplete = undefined;
+  #unlockNewKey(key: string): void {
+    this.#newKeyWatch?.end();
+    this.#newKeyWatch = undefined;
     this.#keysInImport.delete(key);
   }
 
@@ -422,7 +444,7 @@ export class KeyImport {
    * Removes the incomplete mark, and sets the imported expiry. The mark has taken the place of the key's default
    * expiry, so without an imported expiry, the default is applied again.
    */
-  #complete({ key, expireAt }: PlainKey): void {
+  #markAsComplete({ key, expireAt }: PlainKey): void {
     const access = this.#access;
     const time = expireAt ?? (isIncomplete(access, key) ? access.defaultTime(key) : undefined);
     if (time === undefined) return;

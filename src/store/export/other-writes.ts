@@ -29,12 +29,17 @@ export class OtherWrites {
 
   /** Whether others have written the key while it was watched. */
   wereDetected(): boolean {
-    if (this.#wasWrittenByOthers || this.#watch === undefined) return this.#wasWrittenByOthers;
+    this.#pollWatch();
+    return this.#wasWrittenByOthers;
+  }
+
+  /** Saves the result of the current watch in `#wasWrittenByOthers`. */
+  #pollWatch(): void {
+    if (this.#wasWrittenByOthers || this.#watch === undefined) return;
     // A large frame from a peer is merged lazily, and the watch sees its writes only after the merge. Reading the type
     // forces the merge for this key.
     this.#store.type(this.key);
     this.#wasWrittenByOthers = this.#watch.hasChanged();
-    return this.#wasWrittenByOthers;
   }
 
   /** Whether others have deleted the partly imported key, or replaced it with a key of another type. */
@@ -42,7 +47,9 @@ export class OtherWrites {
     return this.wereDetected() && this.#store.type(this.key) !== this.#ownType;
   }
 
-  /** Must be called after a successful step of the import. Watches the key until the next step, or until `end`. */
+  /**
+   * Watches the key until the next step, or until `end`. Must follow each successful step; `runUnwatched` does that.
+   */
   watch(): void {
     this.#ownType = this.#store.type(this.key);
     this.#watch ??= this.#store.keyWatches.add(this.key);
@@ -51,8 +58,7 @@ export class OtherWrites {
   /** Runs a step of the import with the watch suspended, so that the import's own writes do not count. */
   runUnwatched<T>(step: () => T): T {
     const wasWatching = this.#watch !== undefined;
-    // Save the result of the current watch before ending it.
-    this.wereDetected();
+    this.#pollWatch();
     this.end();
     try {
       const result = step();

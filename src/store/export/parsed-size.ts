@@ -14,7 +14,7 @@ import { endOfString } from './json-encoder.js';
 const UNCHECKED_BYTES = 1 << 20;
 /** A text up to this length cannot need more than UNCHECKED_BYTES, so it is not scanned. */
 const SHORT_CHARACTERS = 4096;
-/** `fromJson` copies each value before it is written, so a text needs up to twice the memory of its parsed form. */
+/** Each parsed value is copied before it is stored, so a text needs up to twice the memory of its parsed form. */
 const COPIES = 2;
 
 // Measured with Node.js 20, including the memory that the parser needs only while it runs.
@@ -33,7 +33,7 @@ const MAX_DEPTH = 128;
 const [QUOTE, COMMA, COLON, ZERO, NINE, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x30, 0x39, 0x5c];
 /** `code | BRACE_BIT` turns `[` into `{` and `]` into `}`, so one comparison matches arrays and objects. */
 const [OPENING_BRACE, CLOSING_BRACE, BRACE_BIT] = [0x7b, 0x7d, 0x20];
-/** A string with such a character takes two bytes for each of its characters. */
+/** A character beyond Latin-1, literal or escaped. V8 stores a string that has one with two bytes per character. */
 const WIDE_CHARACTER = /[\u0100-\uffff]|\\u(?!00)/;
 /** The multiplier of the FNV-1a hash. */
 const FNV_PRIME = 0x01000193;
@@ -67,6 +67,7 @@ export function parsedBytesOf(text: string): number {
       const isShared = end > start && shapes.addField(text, start, end);
       if (isShared) bytes -= STRING_BYTES + characterBytes * (end - start);
       else bytes += FIELD_BYTES;
+      // Consume the name, so that a second colon in invalid JSON cannot subtract it again.
       start = end;
     } else if ((code | BRACE_BIT) === OPENING_BRACE) {
       const isTooDeep = !shapes.open();

@@ -3,8 +3,10 @@
  *
  *   {"key":"calls","type":"counter","value":5}
  *
- * Settings such as a log's `cap`, and the time at which the key expires, stand beside the value. key-format.ts explains
- * how each type defines the form of its value.
+ * Each object is one line of an export file. Beside the value, it can have `expireAt` and one *setting* of the key,
+ * such as a log's `cap`. Each data type has a `format` (key-format.ts) that reads and writes its value.
+ * `format.setting` names the field of the setting. For types with elements, `format.elements` converts a JSON value
+ * into a list of elements (`parse`) and back (`show`).
  *
  * A key with many elements takes several objects, each of which is encoded or written in one step of some milliseconds.
  * These objects are the *parts* of the key. All parts but the last have `more: true`.
@@ -37,7 +39,8 @@ export function* readPlainKey(access: Access, key: string): Batches<PlainKey> {
   const { format } = dataType;
   if (format === undefined) return yield [];
   const time = expiryTime(access, type, key);
-  const read = format.read(dataType.open(access, key, {}), access);
+  const read = format.read(dataType.open(access, key, /* options */ {}), access);
+  // A format returns its content either directly, or as steps that compute it.
   const content = isSteps(read) ? yield* read : read;
   const plain = { key, type, ...content, ...(time !== NEVER && { expireAt: time }) };
   const { elements } = format;
@@ -58,7 +61,7 @@ export function isImportable(type: string): boolean {
   return dataTypeOf(type).format?.write !== undefined;
 }
 
-/** Errors: CONFIG_CONFLICT if the key has, or had, another setting than `plain`, such as another `cap`. */
+/** Throws CONFIG_CONFLICT if the imported setting, such as `cap`, differs from the one that the key has or had. */
 export function checkSetting(access: Access, plain: PlainKey): void {
   const { format } = dataTypeOf(plain.type);
   if (format?.hasOtherSetting?.(plain, access) !== true) return;
@@ -121,8 +124,8 @@ function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Genera
 }
 
 /**
- * An element counts as at least one write per this many characters. That limits a part to about a megabyte of JSON,
- * unless a single value is larger.
+ * The size of a part is measured in writes, and limited by MAX_TRANSACTION_WRITES. A long element counts as one write
+ * per this many characters. That limits a part to about a megabyte of JSON, unless a single value is larger.
  */
 const CHARACTERS_PER_WRITE = 1024;
 /** The assumed length of a number, a boolean or null in JSON. */

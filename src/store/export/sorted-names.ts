@@ -18,25 +18,28 @@ const RUN_BYTES = 1 << 20;
 /** A list of cells, sorted by name. */
 interface Run {
   readonly cells: Int32Array;
-  /** The index of the next cell to merge; −1 before the first `advance`. */
+  /** The index of the next cell to merge; −1 before the first `advanceAndEnqueue`. */
   at: number;
   /** The name of `cells[at]`. */
   name: string;
 }
 
 /**
- * Yields the names of a container's live children in order, without duplicates. The replica must not change during the
- * pauses, so it should belong to a snapshot.
+ * Yields the names of the elements or fields in sorted batches, without tombstones and duplicates. The replica must not
+ * change between the batches, so it should belong to a snapshot.
+ * @param container the cell of the set or map
  */
 export function* sortedNames({ cells, containers }: Replica, container: number): Batches<string> {
   const children = containers.children(container);
   // Phase 1: sort the children run by run. `runs` is a priority queue: the run with the smallest next name is last.
   const runs: Run[] = [];
   for (let from = 0, to = 0; from < children.length; from = to) {
+    // Extend the run [from, to) until it reaches RUN_CELLS or RUN_BYTES.
     const end = Math.min(from + RUN_CELLS, children.length);
-    for (let length = 0; to < end && length < RUN_BYTES; to++) length += cells.keyLength(children[to] as number);
+    for (let nameBytes = 0; to < end && nameBytes < RUN_BYTES; to++)
+      nameBytes += cells.keyLength(children[to] as number);
     const sorted = yield* sortedLiveCells(cells, children.slice(from, to));
-    advance(cells, { cells: sorted, at: -1, name: '' }, runs);
+    advanceAndEnqueue(cells, { cells: sorted, at: -1, name: '' }, runs);
   }
   // Phase 2: merge the runs, by repeatedly taking the smallest name.
   let batch: string[] = [];
@@ -45,7 +48,7 @@ export function* sortedNames({ cells, containers }: Replica, container: number):
     // Skip duplicates. If regions have created a field with different types, it has one cell per type.
     if (run.name !== previous) batch.push(run.name);
     previous = run.name;
-    advance(cells, run, runs);
+    advanceAndEnqueue(cells, run, runs);
     if (batch.length < ITEMS_PER_STEP) continue;
     yield batch;
     batch = [];
@@ -63,10 +66,12 @@ function* sortedLiveCells(cells: Cells, unsorted: CellNumbers): Steps<Int32Array
 }
 
 /** Moves `run` to its next cell and inserts it into the queue `runs`. An exhausted run is not inserted. */
-function advance(cells: Cells, run: Run, runs: Run[]): void {
-  const cell = run.cells[++run.at];
+function advanceAndEnqueue(cells: Cells, run: Run, runs: Run[]): void {
+  run.at++;
+  const cell = run.cells[run.at];
   if (cell === undefined) return;
   run.name = cells.name(cell);
+  // Binary search in `runs`, which is sorted by descending name.
   let [low, high] = [0, runs.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -1,6 +1,10 @@
 /**
  * Merges frames, the changed cells that other replicas send, into this replica.
  *
+ * A *cell* is a key, or one of its elements or fields. Its state is a linked list of *slots*, and the first slot is its
+ * *head*. A *dot* such as us:3 identifies a write: the third write of `us`. A small frame lists its `cells`, and the
+ * `heads` of their received states. A large frame arrives in chunks, which are collected in a *staging area* (`area`).
+ *
  * Usually there is one small frame. Each of its cells is merged with the replica's version vector as the *context*, and
  * then the version vector rises to `top`, the vector of the sender. *Causal* types, such as sets and registers, need
  * the context to interpret a write that the local state lacks: if the context covers the write, it was seen and
@@ -10,14 +14,15 @@
  * element is new. If it is at us:5, it has had the element and removed it, so the element stays removed.
  *
  * A *full frame* has all cells of its sender. If the sender has dropped the ghosts (tombstones) of removals that this
- * replica has not seen, the frame also removes content from the cells that it omits (`removesOmitted`).
+ * replica has not seen, the frame also removes content from the cells that it omits (`removesOmitted`). The sender's
+ * *ghost floor*, a version vector that covers all its dropped ghosts, determines which writes are removed.
  *
  * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. `apply` takes
- * one of three paths. They lead to `#mergeCell`, except for new cells of a large frame (`adoptHomeSlot`):
+ * one of three paths:
  *
  *   one small frame                   `#applyOne`
  *   frames that wait for each other   `#applyJointly`
- *   a large frame                     `#applyLater` applies it at once, and keeps it in an *overlay* (overlay.ts). Each
+ *   a large frame                     `#applyLarge` applies it at once, and keeps it in an *overlay* (overlay.ts). Each
  *                                     cell is merged ("resolved") before its next use, or in the background
  */
 import { NEVER } from '../../base/expiry-time.js';
@@ -46,11 +51,13 @@ interface ReplicaParts {
   readonly ghostFloor: VersionVector;
   /** The feed of changed cells, for peers, watchers and the journal. `touch` adds a cell to it. */
   readonly changes: Changes;
+  /** The child cells of each set, map or other container. */
   readonly containers: Containers;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
   /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
   readonly countersToRebalance: Set<number>;
+  /** The place on disk to which values can move when memory is short; undefined without a data folder. */
   readonly disk: SpilledBytes | undefined;
   type(cell: number): Crdt;
   isContainer(cell: number): boolean;
@@ -65,6 +72,7 @@ export class FrameMerger implements MergeTarget {
   readonly #replica: ReplicaParts;
   /** The staging areas of large frames that are still arriving. Their cells must not be dropped. */
   readonly #openAreas = new Set<StagingArea>();
+  /** The staging areas of frames that will never be applied. `advance` cleans them up in the background. */
   readonly #abandoned = new AbandonedAreas(
     (cell) => this.#replica.reindex(cell),
     (area) => this.#openAreas.delete(area),
@@ -79,7 +87,7 @@ export class FrameMerger implements MergeTarget {
    * @param isLarge whether to merge the cells lazily. If so, the caller must not reuse the `slots` of the frames
    */
   apply(frames: readonly DecodedFrame[], isLarge: boolean = frames.some(({ area }) => area !== undefined)): void {
-    if (isLarge) return this.#applyLater(frames);
+    if (isLarge) return this.#applyLarge(frames);
     // A frame with `removesOmitted` changes cells that it does not list, so no cell may still wait in the overlay.
     if (frames.some(({ removesOmitted }) => removesOmitted)) this.finish();
     if (frames.length === 1) this.#applyOne(frames[0] as DecodedFrame);
@@ -101,12 +109,13 @@ export class FrameMerger implements MergeTarget {
     const { vv, beforeImages } = this.#replica;
     for (let i = 0; i < frame.cells.length; i++) {
       const cell = frame.cells[i] as number;
+      // An earlier large frame may still hold a state for this cell, which must be merged first.
       this.overlay?.resolve(cell);
       // Open snapshots keep the state from before the merge.
       beforeImages.save(cell);
       this.#mergeCell(cell, vv, frame, frame.heads[i] as number);
     }
-    if (frame.removesOmitted) this.#removeFromAllOmitted(frame);
+    if (frame.removesOmitted) this.#sweepOmittedCells(frame);
     vv.join(frame.top);
   }
 
@@ -138,7 +147,7 @@ export class FrameMerger implements MergeTarget {
         this.#mergeCell(cell, context, frame, frame.heads[i] as number);
         if (hasSuccessor && this.isCausal(cell)) contexts.set(cell, raised.raise(context));
       }
-      if (frame.removesOmitted) this.#removeFromAllOmitted(frame);
+      if (frame.removesOmitted) this.#sweepOmittedCells(frame);
       if (frame.removesOmitted && hasSuccessor) {
         // The frame has determined the state of the omitted cells too, so it raises the context of every cell.
         for (const [cell, context] of contexts) contexts.set(cell, raised.raise(context));
@@ -149,18 +158,21 @@ export class FrameMerger implements MergeTarget {
   }
 
   /** Advances the version vector at once and merges each cell on first use. */
-  #applyLater(frames: readonly DecodedFrame[]): void {
+  #applyLarge(frames: readonly DecodedFrame[]): void {
     const { vv, cells, ghostFloor: ownFloor } = this.#replica;
     // There is at most one overlay.
     this.finish();
-    this.overlay = new Overlay(++this.#lastOverlayId, this, frames, vv.clone(), cells.end);
+    this.#lastOverlayId++;
+    // The cells are merged after `vv` has risen, so keep the present vector as their context.
+    const contextBefore = vv.clone();
+    this.overlay = new Overlay(this.#lastOverlayId, this, frames, contextBefore, cells.end);
     for (const { area, top, removesOmitted, ghostFloor } of frames) {
       if (area !== undefined) this.#openAreas.delete(area);
       if (removesOmitted) ownFloor.join(ghostFloor);
       vv.join(top);
     }
-    // A handle caches the number of its cell, and would read the unmerged state. Invalidate these caches: the next
-    // lookup merges the overlay into the cell.
+    // A handle (the API object of a key) caches the number of its cell, and would read the unmerged state. Invalidate
+    // these caches: the next lookup merges the overlay into the cell.
     cells.lookupVersion++;
   }
 
@@ -263,6 +275,7 @@ export class FrameMerger implements MergeTarget {
     const { slots, cells, beforeImages } = this.#replica;
     const slot = homeOf(cell);
     const isNewWrite = slots.dot(slot) > context.get(slots.actor(slot));
+    // A real merge is needed if the cell has a local state by now, or if this replica has seen the write before.
     if (cells.head(cell) !== NO_SLOT || !isNewWrite) return false;
     beforeImages.mergedOverlay = this.overlay?.id;
     beforeImages.save(cell);
@@ -276,7 +289,7 @@ export class FrameMerger implements MergeTarget {
   removeOmitted(cell: number, frame: DecodedFrame): void {
     const { beforeImages } = this.#replica;
     beforeImages.mergedOverlay = this.overlay?.id;
-    this.#removeFromOmittedCell(cell, frame);
+    this.#forgetCoveredWrites(cell, frame);
     beforeImages.mergedOverlay = undefined;
   }
 
@@ -290,9 +303,9 @@ export class FrameMerger implements MergeTarget {
     const { slots, cells } = this.#replica;
     // Compaction moves stored values, so it is safe only between changes of cells, as here.
     slots.compact();
-    // `hasNewDots` is a second result of `type.merge`, kept in `slots` so that no object is allocated for each cell.
-    // `home` is the preferred place for a new slot, which `slots` uses if the type allocates one.
+    // `type.merge` sets this flag if it adds writes. Returning it with the new head would allocate an object per cell.
     slots.hasNewDots = false;
+    // If the merge needs a new slot, it prefers the home slot, which lies within the cell's own record.
     slots.home = homeOf(cell);
     const type = this.#replica.type(cell);
     const head = cells.head(cell);
@@ -318,10 +331,10 @@ export class FrameMerger implements MergeTarget {
   }
 
   /** Removes content from all cells that a full frame omits. */
-  #removeFromAllOmitted(frame: DecodedFrame): void {
+  #sweepOmittedCells(frame: DecodedFrame): void {
     const listed = new Set(frame.cells);
     this.#replica.cells.forEach((cell) => {
-      if (!listed.has(cell)) this.#removeFromOmittedCell(cell, frame);
+      if (!listed.has(cell)) this.#forgetCoveredWrites(cell, frame);
     });
     this.#replica.ghostFloor.join(frame.ghostFloor);
   }
@@ -330,7 +343,7 @@ export class FrameMerger implements MergeTarget {
    * For a cell that a full frame omits: removes the writes that the sender's ghost floor covers. The sender has seen
    * and removed these writes, and has dropped the ghost of the cell since.
    */
-  #removeFromOmittedCell(cell: number, { ghostFloor }: DecodedFrame): void {
+  #forgetCoveredWrites(cell: number, { ghostFloor }: DecodedFrame): void {
     const { slots, cells, changes, beforeImages } = this.#replica;
     if (!cells.exists(cell)) return;
     const head = cells.head(cell);

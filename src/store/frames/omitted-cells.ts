@@ -1,8 +1,16 @@
 /**
- * A dry run for a *full* frame, which has all cells of its sender. From each local cell that it omits, such a frame
- * removes the writes that the sender's *ghost floor* covers: the version vector of the ghosts (tombstones) that the
- * sender has dropped. This file predicts whether any content would really be lost. Comparing vectors is not enough,
- * because the floor also covers writes that were removed here long ago, and writes that the sender still has.
+ * Predicts whether a *full* frame would remove local data. Replication uses this dry run to refuse such a frame from a
+ * new member that it does not trust yet.
+ *
+ * A full frame has all cells (keys and their elements) of its sender. If it omits a local cell, the sender may have
+ * removed that cell and dropped its *ghost* (tombstone). The sender's *ghost floor* is a version vector that covers all
+ * its dropped ghosts. So the frame removes, from each omitted cell, the writes that this floor covers.
+ *
+ * Example: the floor is us:5, and the frame omits the key `a`. If `a` was written by us:3, it would be removed. If it
+ * was written by us:7, it would stay.
+ *
+ * Comparing vectors is not enough, because the floor also covers writes that were removed here long ago, and writes
+ * that the sender still has.
  *
  * Cost: scans all cells in one step, up to the first cell that would lose content.
  */
@@ -19,6 +27,7 @@ export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor:
   const { cells } = replica;
   const listed = new Set(frame.cells);
   for (let cell = 1; cell < cells.end; cell++) {
+    // A large frame has its cells in a staging `area`, and a small frame in `cells`.
     const isListed = frame.area?.refersTo(cell) ?? listed.has(cell);
     if (!isListed && cells.exists(cell) && wouldLoseContent(replica, cell, floor)) return true;
   }
@@ -29,15 +38,16 @@ export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor:
 function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector): boolean {
   const { cells, slots } = replica;
   const head = cells.head(cell);
+  // The floor covers none of the cell's writes (dots).
   if (!hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
-  // A cell of a type without ghosts is never dropped, so a correct sender that has seen the cell cannot omit it. Count
-  // the omission as a loss.
+  // Each of these three properties means that a type has ghosts. Cells of other types are never dropped, so a correct
+  // sender that has seen the cell cannot omit it. Count the omission as a loss.
   const canBecomeGhost = type.causal || type.cumulative === true || type.hasGhosts === true;
   if (!canBecomeGhost) return true;
   if (type.isGhost(slots, head)) return false;
-  // The covered dots may belong to removals rather than to content. To find out, run `forget` on a copy and compare the
-  // encodings. Clear `home` first, so that the copy is not allocated in the inline slot of a cell's record.
+  // The covered dots may belong to removals rather than to content. To find out, remove them from a copy (`forget`) and
+  // compare the encodings. Clear `home` first, so that the copy is not allocated in the inline slot of a cell's record.
   slots.home = NO_SLOT;
   const copy = type.forget(slots, type.clone(slots, head), floor);
   const hasChanged = compareBytes(canonical(type, slots, head), canonical(type, slots, copy)) !== 0;

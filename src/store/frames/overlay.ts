@@ -6,10 +6,15 @@
  * Example: a frame with a million cells arrives. A client reads one of them at once. Only this cell is merged before
  * the answer, and the others follow in the background.
  *
- * Invariants: a cell is resolved before its state is read or changed, and only once. Until then it has its state from
- * before the frames, so it is merged under the version vector from before the frames (its *context*, see
- * frame-merger.ts). Cells that are created later need no merging. While an overlay exists no frame is encoded, because
- * the changes feed lacks the unresolved cells.
+ * An overlay usually has one frame. Frames that depend on each other are applied together, and each becomes a *layer*.
+ * The received states of a frame wait in its *staging area*, a table by cell number.
+ *
+ * A merge needs a *context*: the version vector of the writes that the local state reflects. If the local state lacks a
+ * received write, the context decides whether that write is new (not covered) or was removed here (covered).
+ *
+ * Invariants: a cell is resolved before its state is read or changed, and only once. Until then it has its old state,
+ * so its context is the version vector from before the frames. Cells that are created later need no merging. While an
+ * overlay exists no frame is encoded, because the changes feed lacks the unresolved cells.
  * Cost: one array lookup per frame for cells that are already resolved or not contained in the frames.
  */
 import { assert } from '../../base/assert.js';
@@ -24,7 +29,7 @@ export interface MergeTarget {
   areaOf(frame: DecodedFrame): StagingArea;
   /** Whether the merge of the cell depends on its context (frame-merger.ts). */
   isCausal(cell: number): boolean;
-  /** Merges a frame's state of the cell under the given context. */
+  /** Merges a received state into the cell. `head` is the first slot of that state in the staging area. */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void;
   /**
    * The fast path for a state of one slot, which the staging area has already put into the cell's *home* slot (the
@@ -48,7 +53,7 @@ interface Layer {
 }
 
 export class Overlay {
-  /** A snapshot remembers the id of the overlay at its opening, to know whether it includes these frames. */
+  /** Each snapshot records the id of the overlay that existed at its creation, because it includes those frames. */
   readonly id: number;
   readonly #target: MergeTarget;
   readonly #layers: Layer[] = [];
@@ -95,7 +100,7 @@ export class Overlay {
 
   /** Merges the frames' states of the cell, unless this has been done. */
   resolve(cell: number): void {
-    if (cell >= this.#cursor && cell < this.#end) this.#merge(cell);
+    if (cell >= this.#cursor && cell < this.#end) this.#mergeLayers(cell);
   }
 
   /** Resolves all children of a container. Cost: visits each child once. */
@@ -109,7 +114,7 @@ export class Overlay {
   advance(maxCells: number): void {
     for (let budget = maxCells; budget > 0 && this.pending > 0;) {
       if (this.#cursor % SEGMENT_CELLS === 0) this.#skipEmptySegments();
-      const hasMerged = this.#merge(this.#cursor++);
+      const hasMerged = this.#mergeLayers(this.#cursor++);
       budget -= hasMerged ? 1 : UNLISTED_COST;
     }
   }
@@ -131,7 +136,7 @@ export class Overlay {
   }
 
   /** Merges the frames' states of a cell, in order. Returns whether there were any. */
-  #merge(cell: number): boolean {
+  #mergeLayers(cell: number): boolean {
     let context = this.#previousVector;
     let hasMerged = false;
     for (const { frame, area, contexts } of this.#layers) {
@@ -140,7 +145,8 @@ export class Overlay {
         this.#mergeListed(cell, context, frame, area);
         hasMerged = true;
       } else if (frame.removesOmitted && !area.refersTo(cell)) {
-        // `pin` makes `refersTo` true, so that a second `resolve` does not apply the frame to the cell again.
+        // A full frame omits the cell, so its sender may have removed the content. `pin` marks the cell as handled
+        // (`refersTo`), so that a second `resolve` does not repeat the removal.
         area.pin(cell);
         this.#target.removeOmitted(cell, frame);
         hasMerged = true;
@@ -158,6 +164,7 @@ export class Overlay {
     this.#unmerged--;
     // The usual case: the cell is new here, and its received state already lies in the home slot, its final place.
     const isAdopted = area.isInHome(cell) && this.#target.adoptHomeSlot(cell, context, frame);
+    // Both `keepInHome` and `takeState` mark the cell as merged, so that `area.has` is false from now on.
     if (isAdopted) return area.keepInHome(cell);
     const head = area.takeState(cell);
     this.#target.mergeFromOverlay(cell, context, frame, head);

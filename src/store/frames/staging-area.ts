@@ -1,13 +1,20 @@
 /**
  * The staging area of a large frame: it keeps the states of the frame's cells until they are merged. The frame arrives
  * in chunks, while the replica serves reads and writes. Readers see nothing of the frame before it is complete, because
- * only then are its cells consistent (H6 in docs/replication.md). After that, overlay.ts merges them one by one.
+ * only then are its cells consistent with each other. After that, overlay.ts merges them one by one.
  *
  * Example: a frame consists of the cells `total` and `items`, which arrive in two chunks. Readers see the previous
  * values of both until the frame is complete, and then both new ones.
  *
- * A state is a chain of slots, and `head` is its first slot (crdt/slots.ts). The record of each cell has room for one
- * slot, the *home* slot. Each cell of the replica has an entry here, which shows where its received state is:
+ * Life cycle:
+ *
+ *   chunks arrive            `add` for each cell in the frame, which is then *listed*; `pin` for its parent
+ *   the frame is complete    for each listed cell, either `keepInHome`, or `takeState` and `releaseState`
+ *   the frame is abandoned   `releaseStates`, until it returns true
+ *
+ * A state is a chain of slots, and `head` is its first slot (crdt/slots.ts). Received states are decoded into `slots`,
+ * a pool apart from the replica's slots. In the replica, each cell has room for one slot inline, its *home* slot. Each
+ * cell has an *entry* here, which shows where its received state is:
  *
  *   UNLISTED          the frame does not contain the cell
  *   head + 1          the state begins at `head`, in the slots of the staging area
@@ -22,8 +29,7 @@
  * Invariants: a cell that is listed or pinned in an open staging area is not dropped, so its number keeps its meaning;
  * a later state of a cell replaces the earlier one, or is merged with it if its type arrives in parts (`Crdt.divide`);
  * if the frame is abandoned, cells that were created for it are removed.
- * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot outside the
- * records.
+ * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot in `slots`.
  */
 import { IS_WHOLE, isSentWhole } from '../../crdt/chain-codec.js';
 import type { Crdt } from '../../crdt/crdt.js';
@@ -43,13 +49,13 @@ const MERGED = -1;
 const IN_HOME = -2;
 const IN_HOME_WHOLE = -3;
 
-/** Cost of skipping an unlisted cell, relative to processing a listed one. */
+/** The cost of skipping an unlisted cell in a scan with a budget. Processing a listed cell costs 1. */
 export const UNLISTED_COST: number = 1 / 64;
 
 /**
- * The empty causal context, for merging the parts of one state. A context serves only to recognise removals that left
- * no tombstone. There are none here: types that arrive in parts are not `causal`, so they record their removals, and
- * the sender drops no tombstone during its transfer.
+ * The empty causal context, for merging the parts of one state. A merge needs contexts only to recognise removals that
+ * left no tombstone. Parts contain no such removals: the types that arrive in parts always write tombstones, and the
+ * sender drops no tombstone during its transfer.
  */
 const NO_CONTEXT = new VersionVector();
 
@@ -81,7 +87,7 @@ export class StagingArea {
 
   /** Whether the frame has a state of the cell that is not merged yet. */
   has(cell: number): boolean {
-    return isState(this.#entryOf(cell));
+    return isUnmerged(this.#entryOf(cell));
   }
 
   /** Whether the frame has, or had, a state of the cell, or the cell is pinned. */
@@ -92,11 +98,13 @@ export class StagingArea {
   /** Lists a cell with its received state, which replaces or completes an earlier state of the cell. */
   add(cell: number, head: number): void {
     const previousEntry = this.#entryOf(cell);
-    if (isInSlots(previousEntry) && this.#replica.type(cell).divide !== undefined)
-      return this.#addPart(cell, headIn(previousEntry), head);
-    if (isState(previousEntry)) this.#free(cell, previousEntry);
+    // A type with `divide` sends a very large state in several parts.
+    const isFurtherPart = isInSlots(previousEntry) && this.#replica.type(cell).divide !== undefined;
+    if (isFurtherPart) return this.#addPart(cell, headIn(previousEntry), head);
+    if (isUnmerged(previousEntry)) this.#discardState(cell, previousEntry);
     else this.unmerged++;
-    this.#setEntry(cell, this.#moveToHome(cell, head));
+    const entry = this.#tryMoveToHome(cell, head);
+    this.#setEntry(cell, entry);
   }
 
   /** Merges another part of a very large state into the parts received so far, which begin at `head`. */
@@ -125,7 +133,7 @@ export class StagingArea {
     return isInHome(this.#entryOf(cell));
   }
 
-  /** Records that the home slot has become the state of the cell. */
+  /** Marks the cell as merged. The caller has made the home slot the cell's state, so there is nothing to release. */
   keepInHome(cell: number): void {
     this.unmerged--;
     this.#setEntry(cell, MERGED);
@@ -143,7 +151,7 @@ export class StagingArea {
     return head;
   }
 
-  /** Releases a state that was merged. */
+  /** Frees a state in `slots`, after it has been merged or replaced. */
   releaseState(cell: number, head: number): void {
     this.#replica.type(cell).free(this.slots, head);
   }
@@ -152,7 +160,7 @@ export class StagingArea {
    * Moves a state into the home slot of its cell, if the state is one slot and the home slot is free. Returns the entry
    * of the cell.
    */
-  #moveToHome(cell: number, head: number): number {
+  #tryMoveToHome(cell: number, head: number): number {
     const { slots } = this;
     const { cells, slots: replicaSlots } = this.#replica;
     // The IS_WHOLE mark is an additional slot in front, which does not count.
@@ -178,17 +186,17 @@ export class StagingArea {
     const home = homeOf(cell);
     const head = this.slots.push(NO_SLOT, replicaSlots.actor(home), replicaSlots.dot(home), replicaSlots.value(home));
     replicaSlots.freeChain(home);
-    // Restore the IS_WHOLE mark that `#moveToHome` stripped. It belongs to no actor, and has no dot.
+    // Restore the IS_WHOLE mark that `#tryMoveToHome` stripped. It has the pseudo-actor CELL, and the dot 0.
     return entry === IN_HOME_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
   }
 
   /** Frees a received state that will not be merged, wherever it is stored. */
-  #free(cell: number, entry: number): void {
+  #discardState(cell: number, entry: number): void {
     if (isInSlots(entry)) this.releaseState(cell, headIn(entry));
     else this.#replica.slots.freeChain(homeOf(cell));
   }
 
-  /** The first cell number from `cell` on that lies in an allocated segment; infinite if there is none. */
+  /** Skips unallocated segments: returns the first number from `cell` on that may be listed; infinite if none is. */
   nextListed(cell: number): number {
     for (let i = cell >>> SEGMENT_BITS; i < this.#segments.length; i++) {
       if (this.#segments[i] !== undefined) return Math.max(cell, i << SEGMENT_BITS);
@@ -203,12 +211,12 @@ export class StagingArea {
   }
 
   /**
-   * Cleans up an abandoned frame in slices: releases the received states of about this many cells, and calls `visit`
+   * Cleans up an abandoned frame in slices: releases the received states of about `maxCells` cells, and calls `visit`
    * for each listed or pinned cell. Each call continues where the last one ended. Returns whether all cells were
    * visited.
    */
-  releaseStates(cells: number, visit: (cell: number) => void): boolean {
-    for (let budget = cells; budget > 0;) {
+  releaseStates(maxCells: number, visit: (cell: number) => void): boolean {
+    for (let budget = maxCells; budget > 0;) {
       if (this.#releaseCursor % SEGMENT_CELLS === 0) {
         this.releaseSegmentBefore(this.#releaseCursor);
         this.#releaseCursor = this.nextListed(this.#releaseCursor);
@@ -218,7 +226,7 @@ export class StagingArea {
       const entry = this.#entryOf(cell);
       if (entry === UNLISTED) budget -= UNLISTED_COST;
       else {
-        if (isState(entry)) this.#free(cell, entry);
+        if (isUnmerged(entry)) this.#discardState(cell, entry);
         visit(cell);
         budget--;
       }
@@ -248,7 +256,7 @@ function headIn(entry: number): number {
 }
 
 /** Whether the entry refers to a received state that is not merged yet. */
-function isState(entry: number): boolean {
+function isUnmerged(entry: number): boolean {
   return isInSlots(entry) || isInHome(entry);
 }
 

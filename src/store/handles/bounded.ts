@@ -1,16 +1,24 @@
 /**
  * Bounded counter: a number that stays within its bounds in every region (crdt/bounded.ts).
  *
- * A *right* is the permission to change the number by one. The rights are divided among the nodes, and an operation
- * succeeds only if this node has enough of them. Each *side* has its own rights: `down` for `min` and decrements, `up`
- * for `max` and increments. A node accounts for its rights in its *row*; its *position* is how far it has moved the
- * number towards the bound (crdt/escrow.ts). escrow/rights.ts moves rights between nodes in the background.
+ * It uses the escrow method: the distance to a bound is divided among the nodes, and each node may spend only its part.
+ *
+ *   right       the permission to change the number by one
+ *   side        `down` for decrements towards `min`, `up` for increments towards `max`. Each has its own rights
+ *   row         the replicated record in which one node accounts for its rights
+ *   position    the net number of rights that a node has spent on a side
+ *   lost        rights that a node may have spent just before a crash. They are blocked until `recover` is called
+ *   rebalance   collects the rights that this node can obtain by itself, and requests more from other nodes.
+ *               `access.rights` runs it in the background, or on demand
+ *
+ * Example: a stock of 100 has `min` 0. `us` has 60 rights, and `eu` 40. `decrement(50)` fails at `eu`, although the
+ * stock would suffice. The failure makes `eu` request rights from `us`, so a retry can succeed.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { describeValue, wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
-import * as type from '../../crdt/bounded.js';
+import * as crdt from '../../crdt/bounded.js';
 import { hasFreeParts, rightsOf } from '../../crdt/bounded-rights.js';
 import {
   type Bounds,
@@ -52,7 +60,7 @@ export class Bounded extends Handle {
 
   /** Errors: BAD_ARGUMENT for invalid options. */
   constructor(access: Access, key: string, options: BoundedOptions) {
-    super(access, key, type.bounded.tag);
+    super(access, key, crdt.bounded.tag);
     this.#declared = boundsIn(options);
   }
 
@@ -62,14 +70,14 @@ export class Bounded extends Handle {
    */
   static hasRoomFor(counter: Bounded, change: number): boolean {
     const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } =
-      type.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declared ?? {};
+      crdt.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declared ?? {};
     const next = counter.value() + change;
     return change < 0 ? next >= min : next <= max;
   }
 
   /**
-   * Adds `n`, a positive integer. Errors: INSUFFICIENT_RIGHTS for more than `availableUp`, and then more rights are
-   * requested; COUNTER_OVERFLOW, CONFIG_CONFLICT, BAD_ARGUMENT, TYPE_CONFLICT; nothing changed.
+   * Adds `n`, a positive integer. If `n` exceeds `availableUp`, throws INSUFFICIENT_RIGHTS and requests rights for a
+   * retry. Other errors: COUNTER_OVERFLOW, CONFIG_CONFLICT, BAD_ARGUMENT, TYPE_CONFLICT. An error changes nothing.
    */
   increment(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
@@ -85,7 +93,7 @@ export class Bounded extends Handle {
   /** The current value, as known here. */
   value(options?: NoOptions): number {
     refuseOptions(options);
-    return type.value(this.access.replica.slots, this.head, this.#declared?.initial ?? 0);
+    return crdt.value(this.access.replica.slots, this.head, this.#declared?.initial ?? 0);
   }
 
   /** The largest decrement that is possible here now; 2^53 − 1 without a `min`. */
@@ -115,10 +123,7 @@ export class Bounded extends Handle {
     this.#transfer('up', node, n);
   }
 
-  /**
-   * Rights that crashes of this node may have spent without a record. They are not part of `available` or
-   * `availableUp`.
-   */
+  /** Rights that this node may have spent just before a crash. `available` and `availableUp` exclude them. */
   lost(options?: NoOptions): Lost {
     refuseOptions(options);
     const { head } = this;
@@ -127,9 +132,9 @@ export class Bounded extends Handle {
   }
 
   /**
-   * Restores `n` lost rights to subtract after an operator established that they were not spent. Operations that were
-   * spent and forgotten must be repeated. Errors: INSUFFICIENT_RIGHTS if fewer were lost; otherwise those of
-   * `transfer`.
+   * Restores `n` lost rights to subtract. An operator must first establish what the node spent before its crash, and
+   * must repeat the operations that the crash has erased. Errors: INSUFFICIENT_RIGHTS if fewer rights were lost;
+   * otherwise those of `transfer`.
    */
   recover(n: number, options?: NoOptions): void {
     refuseOptions(options);
@@ -150,8 +155,8 @@ export class Bounded extends Handle {
     refuseOptions(options);
     const cell = this.readableCell();
     const { cells, slots, self } = this.access.replica;
-    if (cell === NO_CELL || type.boundsOf(slots, cells.head(cell)) === undefined) return;
-    this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
+    if (cell === NO_CELL || crdt.boundsOf(slots, cells.head(cell)) === undefined) return;
+    this.access.mutate(cell, (head, dot) => crdt.clear(slots, head, self, dot));
   }
 
   /** Changes the value by `n`, in the direction of a side. */
@@ -159,7 +164,7 @@ export class Bounded extends Handle {
     checkAmount(n);
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
-    if (isBounded(bounds, side)) this.#requireRights(cell, bounds, side, n);
+    if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
     const change = side === 'up' ? n : -n;
     this.#checkRange(cell, bounds, change);
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
@@ -167,11 +172,10 @@ export class Bounded extends Handle {
   }
 
   /**
-   * Ensures that this node may spend `n` rights. If it has too few, first tries a *rebalance*, which collects the
-   * rights that are obtainable without asking another node. If that is not enough, requests rights from other nodes for
-   * a later attempt, and throws INSUFFICIENT_RIGHTS.
+   * Ensures that this node may spend `n` rights. If it has too few but can collect enough by itself, rebalances at
+   * once. Otherwise throws INSUFFICIENT_RIGHTS.
    */
-  #requireRights(cell: number, bounds: Bounds, side: Side, n: number): void {
+  #acquireRights(cell: number, bounds: Bounds, side: Side, n: number): void {
     const { rights } = this.access;
     if (n <= rights.own.spendable(this.#headOf(cell), bounds, side)) return;
     if (n <= rights.own.spendableAfterRebalance(this.key, this.#headOf(cell), bounds, side)) {
@@ -180,14 +184,15 @@ export class Bounded extends Handle {
       rights.rebalanceNow(cell);
       if (n <= rights.own.spendable(this.#headOf(cell), bounds, side)) return;
     }
+    // Record the demand, so that the next rebalance requests rights from other nodes.
     rights.noteRefused(cell, bounds, side, n);
     throw this.#insufficientRights(cell, bounds, side, n);
   }
 
-  /** The rights that `#requireRights` would grant now, including those that it would collect by a rebalance. */
+  /** The rights that `#acquireRights` would grant now, including those that it would collect by a rebalance. */
   #available(side: Side): number {
     const { head } = this;
-    const bounds = type.boundsOf(this.access.replica.slots, head) ?? this.#declared;
+    const bounds = crdt.boundsOf(this.access.replica.slots, head) ?? this.#declared;
     if (bounds === undefined) return 0;
     if (!isBounded(bounds, side)) return Number.MAX_SAFE_INTEGER;
     const { own } = this.access.rights;
@@ -203,14 +208,15 @@ export class Bounded extends Handle {
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     if (!isBounded(bounds, side))
-      throw this.#refusal(cell, 'BAD_ARGUMENT', 'this side has no bound, so no rights are needed');
+      throw this.#abortWith(cell, 'BAD_ARGUMENT', 'this side has no bound, so no rights are needed');
     // If this node wrote its row before a restart, a rebalance must first count the rights that the crash has lost.
-    if (type.isInherited(slots, this.#headOf(cell), self)) this.access.rights.rebalanceNow(cell);
+    if (crdt.isInherited(slots, this.#headOf(cell), self)) this.access.rights.rebalanceNow(cell);
     const head = this.#headOf(cell);
-    const ownRow = type.rowsOf(slots, head).get(self);
+    const ownRow = crdt.rowsOf(slots, head).get(self);
     const ownRights = rightsOf(slots, head, self, side);
     const unused = ownRow === undefined ? 0 : ownRights - position(ownRow, side);
     if (n > unused) throw this.#insufficientRights(cell, bounds, side, n);
+    // `withUse` marks the counter as used, so that the key exists although its value has not changed.
     this.#updateRow(cell, bounds, (row) => withGift(withUse(row), side, receiver, n, ownRights));
   }
 
@@ -231,12 +237,12 @@ export class Bounded extends Handle {
     const { slots, self } = this.access.replica;
     const { rights } = this.access;
     const wasUsedBeforeRestart =
-      rights.own.hasPreviousActors(this.#headOf(cell)) || type.isInherited(slots, this.#headOf(cell), self);
+      rights.own.hasPreviousActors(this.#headOf(cell)) || crdt.isInherited(slots, this.#headOf(cell), self);
     // A rebalance first takes over this node's rights from before the restart, and counts the lost rights.
     if (wasUsedBeforeRestart) rights.rebalanceNow(cell);
     const head = this.#headOf(cell);
     const lost = rights.own.lost(head, side);
-    if (n > lost) throw this.#refusal(cell, 'INSUFFICIENT_RIGHTS', `only ${lost} rights of this node were lost`);
+    if (n > lost) throw this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', `only ${lost} rights of this node were lost`);
     this.#updateRow(cell, bounds, (row) => rights.own.withRecovered(head, row, side, n));
     rights.rebalanceSoon(cell);
   }
@@ -244,7 +250,7 @@ export class Bounded extends Handle {
   /** Replaces this node's row with the result of `change`, as a replicated write. */
   #updateRow(cell: number, bounds: Bounds, change: (row: Row) => Row): void {
     const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => type.updateRow(slots, head, self, dot, bounds, change));
+    this.access.mutate(cell, (head, dot) => crdt.updateRow(slots, head, self, dot, bounds, change));
   }
 
   /** The first slot of the counter's state. Read it again after each write or rebalance, because they can move it. */
@@ -254,44 +260,47 @@ export class Bounded extends Handle {
 
   /** The bounds of the key, or else those of this handle. Errors: CONFIG_CONFLICT, BAD_ARGUMENT. */
   #boundsForWrite(cell: number): Bounds {
-    const stored = type.boundsOf(this.access.replica.slots, this.#headOf(cell));
+    const stored = crdt.boundsOf(this.access.replica.slots, this.#headOf(cell));
     const declared = this.#declared;
     if (stored === undefined) {
       if (declared !== undefined) return declared;
-      throw this.#refusal(cell, 'BAD_ARGUMENT', `${describeValue(this.key)} has no bounds yet: pass min or max`);
+      throw this.#abortWith(cell, 'BAD_ARGUMENT', `${describeValue(this.key)} has no bounds yet: pass min or max`);
     }
     if (declared === undefined || sameBounds(stored, declared)) return stored;
     const message = `${describeValue(this.key)} has ${textOfBounds(stored)}, not ${textOfBounds(declared)}`;
-    throw this.#refusal(cell, 'CONFIG_CONFLICT', message);
+    throw this.#abortWith(cell, 'CONFIG_CONFLICT', message);
   }
 
   /** Errors: COUNTER_OVERFLOW. */
   #checkRange(cell: number, bounds: Bounds, change: number): void {
     const { min = 0, max = 0, initial } = bounds;
-    const next = type.value(this.access.replica.slots, this.#headOf(cell), initial) + change;
+    const next = crdt.value(this.access.replica.slots, this.#headOf(cell), initial) + change;
     // The distances to the bounds are the total rights of each side, so they must be safe integers as well.
     if ([next, next - min, max - next].every(Number.isSafeInteger)) return;
-    throw this.#refusal(cell, 'COUNTER_OVERFLOW', `changing it by ${change} would leave the safe integers`);
+    throw this.#abortWith(cell, 'COUNTER_OVERFLOW', `changing it by ${change} would leave the safe integers`);
   }
 
   #insufficientRights(cell: number, bounds: Bounds, side: Side, n: number): MerganserError {
     const available = this.#available(side);
-    const value = type.value(this.access.replica.slots, this.#headOf(cell), bounds.initial);
+    const value = crdt.value(this.access.replica.slots, this.#headOf(cell), bounds.initial);
     const action = side === 'down' ? 'subtracted from' : 'added to';
     const lost = this.access.rights.own.lost(this.#headOf(cell), side);
     const lostText = lost === 0 ? '' : ` (${lost} more may have been used before a crash)`;
     const refusal = `${n} cannot be ${action} ${describeValue(this.key)} at this node now, only ${available}${lostText}`;
     const remedy = this.#remedyText(cell, bounds);
     const message = `${refusal}; its value is ${value}, its bounds ${textOfBounds(bounds)}${remedy}`;
-    return this.#refusal(cell, 'INSUFFICIENT_RIGHTS', message);
+    return this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', message);
   }
 
   /** The end of the error message: a remedy if the rights are lacking because of other members, or nothing. */
   #remedyText(cell: number, bounds: Bounds): string {
     const { cluster, slots } = this.access.replica;
+    // This node has not met its cluster yet.
     if (!cluster.knowsAllNodes()) return `. ${MEET_OR_BOOTSTRAP}`;
     const unreachable = cluster.unreachable();
     if (unreachable.length === 0) {
+      // A member that is still joining delays the division of the initial rights. If there is one, `noteWaitForJoin`
+      // records the problem for the operator, and returns advice.
       const waitForJoin = this.access.rights.noteWaitForJoin();
       return waitForJoin === undefined ? '' : `; ${waitForJoin}`;
     }
@@ -301,10 +310,10 @@ export class Bounded extends Handle {
   }
 
   /**
-   * Creates the error for a refused operation. `writableCell` may have created an empty cell for the operation, so this
-   * also calls `reindex`, which schedules an empty cell for removal.
+   * Cleans up after a refused operation, and returns the error to throw. `writableCell` may have created an empty cell
+   * for the operation, and `reindex` schedules such a cell for removal.
    */
-  #refusal(
+  #abortWith(
     cell: number,
     code: 'BAD_ARGUMENT' | 'CONFIG_CONFLICT' | 'COUNTER_OVERFLOW' | 'INSUFFICIENT_RIGHTS',
     message: string,

@@ -2,12 +2,19 @@
  * Base class of the handles for containers, such as sets and maps. Each element, member or field of a container is a
  * cell of its own below the cell of the key, the *container*.
  *
- * Long operations run in steps, so that the node can do other work in between. Writes may remove cells between two
- * steps; the operations skip those cells. The number of a dropped cell can even be reused for another name, so
- * `replica.watchDrops` collects these numbers. A large frame from a peer can also arrive during a pause. It is merged
- * lazily, so `replica.resolveTree` must bring a cell up to date before it is used.
+ * A handle is the API object for one key. From `Handle` it inherits `access` (the way to the replica), `tag` (the
+ * number of its type), `readableCell` (the key's cell, or NO_CELL) and `writableCell` (which creates that cell if
+ * necessary).
  *
  * The *candidates* of a container are its live children, plus some removed ones that callers must skip.
+ *
+ * Long operations list the candidates, and then visit them in steps, so that the node can do other work in between.
+ * Three things can happen to a listed cell during a pause:
+ *
+ *   event                                            precaution
+ *   a write removes its element                      check `isLive`
+ *   it is dropped (freed), and its number reused     skip the numbers that `replica.watchDrops` collects
+ *   a large frame from a peer changes it             call `replica.resolveTree`, because such a frame is merged lazily
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
@@ -22,10 +29,13 @@ import { Handle } from './handle.js';
 const ITEM_BYTES = 100;
 /** Drawing one random element takes about as long as copying this many cell numbers. */
 const CELLS_PER_DRAW = 256;
+/** A batch ends early once its items reach the size of one maximal value. */
+const MAX_BATCH_BYTES = MAX_VALUE_BYTES;
 
 type CellTest = (cell: number) => boolean;
 
 export abstract class ContainerHandle extends Handle {
+  /** The number of elements. `options` exists only so that passing any option throws. */
   size(options?: NoOptions): number {
     refuseOptions(options);
     return this.access.replica.containers.live(this.mergedContainer());
@@ -48,7 +58,7 @@ export abstract class ContainerHandle extends Handle {
   }
 
   /**
-   * The names of `n` random elements, or of all if there are fewer and none may repeat.
+   * Returns the names of `n` random elements. Without `mayRepeat` the names are distinct, so there may be fewer.
    * Cost: some microseconds per element; a copy of all cell numbers if many are wanted.
    * @param random returns a number in [0, 1)
    */
@@ -56,7 +66,8 @@ export abstract class ContainerHandle extends Handle {
     const { cells, containers } = this.access.replica;
     const names: string[] = [];
     const excluded = new Set<string>();
-    // Up to `cheapDraws` single draws cost less than copying all cell numbers. For more, go straight to the copy.
+    // A small sample is drawn directly from the container. Beyond `cheapDraws` draws, it is cheaper to copy all cell
+    // numbers, so `#sampleFromCopy` handles a large sample, and completes a small one that has run out of draws.
     const cheapDraws = containers.candidateCount(this.mergedContainer()) / CELLS_PER_DRAW;
     const maxDraws = n <= cheapDraws ? cheapDraws : 0;
     // Rejection sampling: draw a candidate, and retry if it is removed or is a forbidden repetition.
@@ -96,9 +107,14 @@ export abstract class ContainerHandle extends Handle {
         const isThere = !dropped.cells.has(cell) && this.isLive(cell);
         const name = isThere ? (nameOfCell.get(cell) ?? replica.cells.name(cell)) : undefined;
         if (name !== undefined && !excluded.has(name)) names.push(name);
-        if (name !== undefined && mayRepeat) nameOfCell.set(cell, name);
-        // Otherwise the cell must not be drawn again, and the last candidate takes its place.
-        else cells[i] = cells[--left] as number;
+        const mayDrawAgain = name !== undefined && mayRepeat;
+        if (mayDrawAgain) {
+          nameOfCell.set(cell, name);
+        } else {
+          // Take the cell out of the pool, by moving the last candidate into its place.
+          left--;
+          cells[i] = cells[left] as number;
+        }
       }
     } finally {
       dropped.end();
@@ -158,7 +174,7 @@ export abstract class ContainerHandle extends Handle {
             bytes += listedBytesOf(item);
           }
         }
-        const hasRoomInBatch = i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_VALUE_BYTES;
+        const hasRoomInBatch = i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_BATCH_BYTES;
         if (hasRoomInBatch) continue;
         replica.listedBytes += bytes;
         yield batch;
@@ -182,7 +198,7 @@ export abstract class ContainerHandle extends Handle {
     return container;
   }
 
-  /** The elements in order; undefined if there are none. */
+  /** The search tree that keeps the elements in order; undefined if there are no elements. */
   protected sortedIndex(): ReturnType<OrderTrees['treeOf']> {
     const container = this.mergedContainer();
     // NO_CELL is 0, and `treeOf(0)` would return the index of all keys (indexes/key-order.ts).
@@ -217,8 +233,9 @@ export function listedBytesOf(item: unknown): number {
 }
 
 /**
- * The length of the string or encoded value in a listed item. An item is the content itself, or wraps it as `{ value
- * }`, `{ member }` or `[name, value]`. Any other content counts as 0, because only small values are decoded.
+ * The length of the string or encoded value in a listed item. An item is either the content itself, or one of the
+ * wrappers `{ value }`, `{ member }` and `[name, value]`. Any other content is a decoded value. It counts as 0, because
+ * listings decode only small values.
  */
 function lengthOf(item: unknown): number {
   const entry = item as { readonly value?: unknown; readonly member?: unknown; readonly 1?: unknown } | null;

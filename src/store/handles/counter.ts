@@ -5,13 +5,16 @@
  *
  * A handle with a scale compares it with the stored scale before its first use, and again whenever a stored scale has
  * changed (scale-conflicts.ts). In between, the scale is *confirmed*. A handle without a scale never compares.
+ *
+ * Example: with the scale 2, `increment(1.5)` adds 150 units. A handle without a scale reads 150, and a handle with the
+ * scale 3 throws CONFIG_CONFLICT.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { unitsOf } from '../../base/decimal.js';
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { clamp } from '../../base/exact-sum.js';
-import * as type from '../../crdt/counter.js';
+import * as crdt from '../../crdt/counter.js';
 import { checkRanges } from '../../crdt/settings.js';
 import { type Access, checkCount } from '../access.js';
 import { LIVE, NO_CELL } from '../cells.js';
@@ -21,7 +24,7 @@ import { Handle } from './handle.js';
 import { Register } from './register.js';
 import { SessionSums } from './session-sums.js';
 
-/** The value of `#confirmedAt` before the scale was first compared with the stored one. */
+/** The value of `#confirmedVersion` before the scale was first compared with the stored one. */
 const UNCONFIRMED = -1;
 
 export interface CounterOptions {
@@ -38,12 +41,12 @@ export class Counter extends Handle {
    * The value of `scaleConflicts.changes` when `#scale` last matched the stored scale. That number rises whenever the
    * stored scale of any counter may have changed, which invalidates the confirmation.
    */
-  #confirmedAt = UNCONFIRMED;
+  #confirmedVersion = UNCONFIRMED;
   #sessionSums: SessionSums | undefined;
 
   /** Errors: BAD_ARGUMENT. */
   constructor(access: Access, key: string, options?: CounterOptions) {
-    super(access, key, type.counter.tag);
+    super(access, key, crdt.counter.tag);
     this.#scale = options === undefined ? 0 : (checkRanges('counter', options).scale ?? 0);
   }
 
@@ -63,7 +66,8 @@ export class Counter extends Handle {
 
   /** Adds a safe integer of the smallest unit; clients send amounts in this form. Errors: as `increment`. */
   incrementUnits(n: number): void {
-    // The usual case: the cell is known, and this node has incremented it before.
+    // Try the fast path. It usually succeeds if this handle has cached the cell (`lastCell`), and this node has
+    // incremented the counter before. Otherwise `incrementFast` changes nothing, and returns false.
     if (this.#isScaleConfirmed && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
     if (!this.#isScaleConfirmed) this.#confirmScale();
@@ -99,7 +103,7 @@ export class Counter extends Handle {
     // The scale is disputed if regions have stored different scales concurrently. A new write replaces all of them.
     if (this.#scale !== 0 && scaleConflicts.disputed.has(this.key)) this.#scaleRegister.set(this.#scale);
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
-    this.access.mutate(cell, (head, dot) => type.reset(slots, head, self, dot));
+    this.access.mutate(cell, (head, dot) => crdt.reset(slots, head, self, dot));
     // Also reset the increments of `exactlyOnce` sessions. Skip the lookup if no counter of the replica has any.
     if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
   }
@@ -110,12 +114,12 @@ export class Counter extends Handle {
     this.reset();
   }
 
-  /** The value in units. */
+  /** The value in units: the sums of the nodes, plus the sums of `exactlyOnce` sessions if the counter exists. */
   #units(): number {
     const { sessionSums, slots } = this.access.replica;
-    if (sessionSums.size === 0) return type.value(slots, this.head);
+    if (sessionSums.size === 0) return crdt.value(slots, this.head);
     if (this.liveCell === NO_CELL) return 0;
-    return clamp(BigInt(type.value(slots, this.head)) + this.#sums.total());
+    return clamp(BigInt(crdt.value(slots, this.head)) + this.#sums.total());
   }
 
   /** The increments of client sessions with `exactlyOnce`, which are stored outside the counter's cell. */
@@ -124,7 +128,7 @@ export class Counter extends Handle {
   }
 
   get #isScaleConfirmed(): boolean {
-    return this.#scale === 0 || this.#confirmedAt === this.access.replica.scaleConflicts.changes;
+    return this.#scale === 0 || this.#confirmedVersion === this.access.replica.scaleConflicts.changes;
   }
 
   /** The register that stores the scale. */
@@ -147,12 +151,12 @@ export class Counter extends Handle {
         'CONFIG_CONFLICT',
         `${describeValue(this.key)} has the scale ${scale}, not ${this.#scale}`,
       );
-    this.#confirmedAt = scaleConflicts.changes;
+    this.#confirmedVersion = scaleConflicts.changes;
   }
 
   /** Stores the scale. Called only after the first increment has succeeded, so that a refused write stores nothing. */
   #storeScale(): void {
     this.#scaleRegister.set(this.#scale);
-    this.#confirmedAt = this.access.replica.scaleConflicts.changes;
+    this.#confirmedVersion = this.access.replica.scaleConflicts.changes;
   }
 }

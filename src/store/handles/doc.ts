@@ -1,7 +1,22 @@
 /**
  * Doc: text, maps and arrays with many concurrent editors, as a Yjs document in every region. The key's cell stores
- * only Yjs updates (crdt/doc.ts). This handle keeps a Yjs document in memory (yjs/live-doc.ts), and applies the cell's
- * new updates to it before each operation.
+ * only Yjs updates (crdt/doc.ts). This handle keeps a Yjs document in memory (yjs/live-doc.ts), and loads the cell's
+ * new updates into it before each read or write.
+ *
+ * In the terms of Yjs, a *client* is one editor, an *operation* one insertion, and an *update* an encoded batch of
+ * operations and deletions. A *state vector* states how many operations of each client a document has.
+ *
+ * Updates flow in two directions:
+ *
+ *   cell → Yjs document            `#loadStoredUpdates`, for updates from other nodes and handles. The first load
+ *                                  *builds* the document
+ *   editor → Yjs document → cell   `transact`, `apply` and `applyInSteps`, which all end in `#storeInCell`
+ *
+ * A node serves requests with the methods named `…InSteps`. These are generators that pause at each `yield`, so that
+ * other work can run; `yield LATER` waits for other work. The synchronous methods skip the pauses with `finish`.
+ *
+ * There are two size limits. MAX_DOC_BYTES limits the stored updates. `docMemory.limit` limits the Yjs document in
+ * memory, which can be many times larger; only `applyInSteps` enforces that limit.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import * as Y from 'yjs';
@@ -37,15 +52,15 @@ const GROWTH_MARGIN = 1.125;
 const DELETION_MARGIN_BYTES = 44;
 
 export class Doc extends Handle {
-  /** The Yjs document in memory. It is *built* from the stored updates on first use. */
+  /** The Yjs document in memory. */
   readonly #live: LiveDoc;
 
   constructor(access: Access, key: string) {
     super(access, key, type.doc.tag);
     this.#live = new LiveDoc(
       () => access.nextYjsClient(),
-      // The memory check exempts small commands, but hundreds of small documents can grow at once. So report an
-      // infinite size, which forces the check.
+      // Throws if the node is running out of memory. The check exempts commands that report a small size, but hundreds
+      // of small documents can grow at once. So report an infinite size, which forces the check.
       () => access.replica.checkRoomForCommand(Number.POSITIVE_INFINITY),
     );
   }
@@ -58,15 +73,16 @@ export class Doc extends Handle {
   transact<T>(change: DocumentFunction<T>, options?: ExpiryOptions): T {
     if (options !== undefined) {
       let result: T | undefined;
+      // `expiring` runs the write and sets the key's expiry, atomically.
       this.expiring(options, () => {
         result = this.transact(change);
       });
       return result as T;
     }
     checkFunction('the argument of transact', change);
-    finish(this.#applyNewUpdates());
+    finish(this.#loadStoredUpdates());
     const { result, update } = this.#live.change(change);
-    if (update !== undefined) this.#write(update);
+    if (update !== undefined) this.#storeInCell(update);
     return result;
   }
 
@@ -74,7 +90,8 @@ export class Doc extends Handle {
   apply(update: Uint8Array, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.apply(update));
     const bytes = finish(copyOf(update));
-    finish(this.#apply(bytes, finish(this.#live.decodeNew(bytes))));
+    const decoded = finish(this.#live.decodeNew(bytes));
+    finish(this.#applyAndStore(bytes, decoded));
   }
 
   /**
@@ -84,14 +101,16 @@ export class Doc extends Handle {
   *applyInSteps(update: Uint8Array): Steps<void> {
     const bytes = yield* copyOf(update);
     // Build the document first, because its memory is unknown until then.
-    yield* this.#catchUp();
+    yield* this.#waitAndLoad();
     try {
       yield* this.#applyWithinLimit(bytes);
     } catch (error) {
       // The memory estimate may be too high: it includes content that was replaced or deleted since the last
       // measurement. So measure again, and retry once if the estimate has fallen.
       const isTooLarge = error instanceof MerganserError && error.code === 'VALUE_TOO_LARGE';
-      if (!isTooLarge || !(yield* this.#live.measureAgain())) throw error;
+      if (!isTooLarge) throw error;
+      const hasEstimateFallen = yield* this.#live.measureAgain();
+      if (!hasEstimateFallen) throw error;
       yield* this.#applyWithinLimit(bytes);
     }
   }
@@ -108,6 +127,7 @@ export class Doc extends Handle {
     const usedBytes = onlyDeletes ? 0 : this.#live.usedBytes * GROWTH_MARGIN;
     // An update can repeat content that the document has already. Repeated content must not count twice, but is known
     // only after decoding. So assume that the whole update is repeated, and deduct its length as a credit.
+    // Example: an update of 10 kB gets a credit of 10 kB. If only 3 kB are repeated, `#decodeAndApply` pays back 7 kB.
     const credit = Math.floor(Math.min(update.length, usedBytes));
     return this.access.replica.docMemory.run(usedBytes - credit, (reserve) =>
       this.#decodeAndApply(update, reserve, credit),
@@ -121,29 +141,31 @@ export class Doc extends Handle {
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     // Pay back the part of the credit that has turned out not to be repeated content.
-    reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
+    const repeatedBytes = yield* this.#live.repeatedBytes(decoded);
+    reserve(Math.max(0, credit - repeatedBytes));
     // A deletion that begins or ends inside an operation splits it, which takes memory. `limitBytes` caps that growth.
     const splits = yield* this.#live.countSplits(decoded);
     const marginBytes = (this.#live.operationCount + splits) * DELETION_MARGIN_BYTES;
     const { limit } = this.access.replica.docMemory;
+    // The margin for deletions must never exceed the margin for insertions.
     const limitBytes = Math.max(limit - marginBytes, limit / GROWTH_MARGIN);
     // For a document that is over the limit already, its current size serves as the limit. Measure that size again,
     // because an estimate that includes deleted content would let the document grow.
     if (splits > 0 && this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
     while (this.#live.isBusy) yield LATER;
-    yield* this.#apply(bytes, decoded, limitBytes);
+    yield* this.#applyAndStore(bytes, decoded, limitBytes);
   }
 
   /** Estimated memory of the Yjs document of this handle. */
   get usedBytes(): number {
     const { slots, cells } = this.access.replica;
-    // Uses `lastCell`, because a new look-up would throw if another type has taken the name by now.
-    const content = this.lastCell === NO_CELL ? 0 : type.size(slots, cells.head(this.lastCell));
+    // Use the cached cell, because a new lookup would throw if another type has taken the name by now.
+    const storedBytes = this.lastCell === NO_CELL ? 0 : type.size(slots, cells.head(this.lastCell));
     // The stored size stands in for a document that is not built yet.
-    return Math.max(this.#live.usedBytes, content);
+    return Math.max(this.#live.usedBytes, storedBytes);
   }
 
-  /** Whether an operation in steps is changing the Yjs document. */
+  /** Whether an `…InSteps` method is in the middle of changing the Yjs document. */
   get isBusy(): boolean {
     return this.#live.isBusy;
   }
@@ -157,29 +179,29 @@ export class Doc extends Handle {
   read<T>(reader: DocumentFunction<T>, options?: NoOptions): T {
     refuseOptions(options);
     checkFunction('the argument of read', reader);
-    finish(this.#applyNewUpdates());
+    finish(this.#loadStoredUpdates());
     return reader(this.#live.expose());
   }
 
   /** The whole document as plain data, by the names of its roots. A text becomes a string. Errors: OUT_OF_MEMORY. */
   toJSON(): Record<string, unknown> {
-    finish(this.#applyNewUpdates());
+    finish(this.#loadStoredUpdates());
     return finish(this.#convertToJson());
   }
 
   /** The Yjs document, after all stored updates were applied to it. */
   #current(): Y.Doc {
-    finish(this.#applyNewUpdates());
+    finish(this.#loadStoredUpdates());
     return this.#live.doc;
   }
 
-  /** Applies new updates of the cell and notifies observers. */
+  /** Loads the new updates of the cell, and notifies observers. */
   *followInSteps(): Steps<void> {
-    yield* this.#catchUp();
+    yield* this.#waitAndLoad();
   }
 
   toJsonInSteps(): Steps<Record<string, unknown>> {
-    return this.#withBackoff('json', this.#catchUpAndConvert());
+    return this.#withBackoff('json', this.#loadAndConvert());
   }
 
   /** Runs `read`, but fails fast if the same kind of read has recently run out of memory several times. */
@@ -188,11 +210,12 @@ export class Doc extends Handle {
     return yield* docBackoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
   }
 
-  *#catchUpAndConvert(): Steps<Record<string, unknown>> {
-    yield* this.#catchUp();
+  *#loadAndConvert(): Steps<Record<string, unknown>> {
+    yield* this.#waitAndLoad();
     return yield* this.#convertToJson();
   }
 
+  /** Converts the loaded document, and checks the free memory as the result grows. Errors: OUT_OF_MEMORY. */
   *#convertToJson(): Steps<Record<string, unknown>> {
     const { replica } = this.access;
     const contentBytes = Math.min(this.#live.usedBytes, type.size(replica.slots, this.head));
@@ -217,20 +240,23 @@ export class Doc extends Handle {
 
   /** The state vector of the document, in the encoding of Yjs. */
   *stateVectorInSteps(): Steps<Uint8Array> {
-    yield* this.#catchUp();
+    yield* this.#waitAndLoad();
     return yield* encodeStateVector(this.#live.doc);
   }
 
-  /** @param since a state vector, or the first missing operation of each Yjs client that has any */
+  /**
+   * Like `update`, but pauses.
+   * @param since a state vector, or a map from each Yjs client with missing operations to the first of them
+   */
   *updateInSteps(since?: Uint8Array | ReadonlyMap<number, number>): Steps<Uint8Array> {
-    yield* this.#catchUp();
+    yield* this.#waitAndLoad();
     const { doc } = this.#live;
     return yield* since instanceof Map ? encodeSince(doc, since) : encodeInSteps(doc, since as Uint8Array | undefined);
   }
 
   /** Encodes the operations that `update` omits because their dependencies have not arrived; undefined if none. */
   *waitingUpdateInSteps(): Steps<Uint8Array | undefined> {
-    yield* this.#catchUp();
+    yield* this.#waitAndLoad();
     return yield* this.#live.waitingUpdate();
   }
 
@@ -257,7 +283,10 @@ export class Doc extends Handle {
     };
   }
 
-  /** Deletes the document. Concurrent edits elsewhere are lost with it, unless their node began the document itself. */
+  /**
+   * Deletes the document, including concurrent edits at other nodes. The exception is a node that had not received the
+   * document and has concurrently created its own under the same key: its content stays.
+   */
   delete(options?: NoOptions): void {
     refuseOptions(options);
     const cell = this.readableCell();
@@ -266,48 +295,52 @@ export class Doc extends Handle {
     this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
   }
 
-  /** Applies the stored updates that the Yjs document lacks. `type.logs` returns the stored updates by actor. */
-  *#applyNewUpdates(): Steps<void> {
+  /** Loads the stored updates that the Yjs document lacks. `type.logs` returns the stored updates by actor. */
+  *#loadStoredUpdates(): Steps<void> {
     const { slots } = this.access.replica;
     const { head } = this;
     yield* this.#live.applyNewUpdates(type.logs(slots, head));
   }
 
-  /** Waits for other work on the document, and then applies the new updates of the cell. */
-  *#catchUp(): Steps<void> {
+  /** Waits for other work on the document, and then loads the new updates of the cell. */
+  *#waitAndLoad(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
     // A build takes much memory, so it waits in the queue `docBuilds`. A transaction cannot wait, and skips the queue.
-    if (!this.#live.isUnbuilt || this.access.guard.isInTransaction) return yield* this.#applyNewUpdates();
+    const mustQueue = this.#live.isUnbuilt && !this.access.guard.isInTransaction;
+    if (!mustQueue) return yield* this.#loadStoredUpdates();
     const { slots, docBuilds } = this.access.replica;
-    yield* docBuilds.run(type.size(slots, this.head), this.#applyWhenIdle());
+    yield* docBuilds.run(type.size(slots, this.head), this.#buildWhenIdle());
   }
 
   /** The queued build. It checks `isBusy` again, because other work may have begun while it was waiting. */
-  *#applyWhenIdle(): Steps<void> {
+  *#buildWhenIdle(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
-    yield* this.#withBackoff('build', this.#applyNewUpdates());
+    yield* this.#withBackoff('build', this.#loadStoredUpdates());
   }
 
   /** Applies a client's update to the Yjs document, and stores it in the cell if it contains anything new. */
-  *#apply(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {
-    yield* this.#applyNewUpdates();
+  *#applyAndStore(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {
+    yield* this.#loadStoredUpdates();
     const newPart = yield* this.#live.apply(bytes, decoded, limitBytes);
-    if (newPart !== undefined) this.#write(newPart);
+    if (newPart !== undefined) this.#storeInCell(newPart);
   }
 
   /** Stores an update. The cell is created only now, because a change can fail or have no effect. */
-  #write({ doc, stored: bytes, reported }: LocalChange): void {
+  #storeInCell({ doc, stored: bytes, reported }: LocalChange): void {
     const { replica } = this.access;
     const { slots, self } = replica;
     try {
       checkSize(bytes, type.size(slots, this.head));
       this.access.mutate(this.writableCell(), (head, dot) => {
+        // Record that the Yjs document already has this update, so that it is not loaded again. `dot` is the sequence
+        // number of this write. `previousDot` reveals whether another handle has stored an update in between.
         const previousDot = type.logs(slots, head).get(self)?.at(-1)?.dot ?? 0;
         this.#live.noteStored(doc, self, previousDot, { dot, bytes });
         return type.append(slots, head, self, dot, bytes);
       });
     } catch (error) {
-      // The Yjs document already contains the update that could not be stored. Rebuild it to discard the update.
+      // The Yjs document already contains the update that could not be stored. Discard the document, so that the next
+      // use rebuilds it from the cell.
       this.#live.discard();
       throw error;
     }

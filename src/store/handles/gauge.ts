@@ -2,16 +2,19 @@
  * Gauge: a current number, such as open connections. Each node contributes a *share*, and the value is the sum of the
  * shares of all running nodes (crdt/gauge.ts). The share of a node is its own part plus the shares of its client
  * sessions. `add`, `set` and a deletion change only the own part, because a session subtracts its share when it ends.
+ *
+ * Example: the application in a node has called `set(2)`, and a client session has added 5, so the node's share is 7.
+ * `set(0)` lowers the share to 5. When the session ends, the share becomes 0.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkSafeInteger } from '../../base/argument.js';
-import * as type from '../../crdt/gauge.js';
+import * as crdt from '../../crdt/gauge.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
 
 export class Gauge extends Handle {
   constructor(access: Access, key: string) {
-    super(access, key, type.gauge.tag);
+    super(access, key, crdt.gauge.tag);
   }
 
   /** Adds to this node's share. Errors: BAD_ARGUMENT, COUNTER_OVERFLOW (nothing changed), TYPE_CONFLICT. */
@@ -29,7 +32,7 @@ export class Gauge extends Handle {
   /** This node's share, including those of its client sessions. */
   share(options?: NoOptions): number {
     refuseOptions(options);
-    return type.share(this.access.replica.slots, this.head, this.access.replica.self);
+    return crdt.share(this.access.replica.slots, this.head, this.access.replica.self);
   }
 
   /** Creates the share of a client session. It counts within this node's share, and can be removed as a whole. */
@@ -40,7 +43,7 @@ export class Gauge extends Handle {
   /** The sum of the shares of all nodes that are up in this replica's view. */
   value(options?: NoOptions): number {
     refuseOptions(options);
-    return type.value(this.access.replica.slots, this.head);
+    return crdt.value(this.access.replica.slots, this.head);
   }
 
   #sumOfSessionShares(): number {
@@ -56,12 +59,13 @@ export class Gauge extends Handle {
     else sessionShares.set(this.key, sum);
   }
 
+  /** Replaces this node's share. `self` is this node's actor, and `head` identifies the gauge's state in `slots`. */
   #write(share: number): void {
     const { slots, self } = this.access.replica;
     // `writableCell` refuses writes while memory is short. Bypass it for an existing share, which needs no new memory,
     // so that a session can still subtract its share when it ends.
     const cell = this.share() === 0 ? this.writableCell() : this.readableCell();
-    this.access.mutate(cell, (head, dot) => type.setShare(slots, head, self, dot, share));
+    this.access.mutate(cell, (head, dot) => crdt.setShare(slots, head, self, dot, share));
   }
 }
 

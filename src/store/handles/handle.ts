@@ -1,11 +1,11 @@
 /**
- * The base class of all handles, the objects through which users read and write one key. A handle keeps the number of
- * the key's cell, and looks the key up again only after cells were released. Handles are cheap, have no
- * state of their own and never become invalid.
+ * The base class of all handles, the objects through which users read and write one key. A handle caches the number of
+ * the key's cell. The store invalidates all these caches by raising `cells.lookupVersion`, for example when it frees a
+ * cell. The handle then looks its key up again, so handles are cheap and never become invalid.
  *
- * A method whose name ends in `InSteps` is for the clients of a node. It has the result of the method without that
- * ending, but pauses, so that other clients are served in between (base/steps.ts). Changes that are made meanwhile may
- * be missing in the result. Large values stay encoded, because the node only sends them on (`LazyValue`).
+ * Subclasses have methods named `…InSteps`, with which a node serves its clients. Each returns the same result as the
+ * method without that suffix, but pauses so that other clients are served (base/steps.ts). The result may lack changes
+ * made during the pauses. Large values stay encoded (`LazyValue`), because the node only forwards them.
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -50,6 +50,7 @@ export class Handle {
     // Reserved keys (Merganser's own data) are written even if memory is short. For example, the record of a client's
     // session is needed to acknowledge the removals that free memory.
     if (!isReservedName(this.key)) this.access.guard.checkMemory();
+    // `isUsable` is false if the key has expired, another type uses its name, or a large frame is still being merged.
     if (this.#lookupVersion === cells.lookupVersion && this.access.isUsable(this.#cell)) return this.#cell;
     this.#cell = this.access.writableCell(this.tag, this.key);
     this.#lookupVersion = cells.lookupVersion;
@@ -78,7 +79,7 @@ export class Handle {
     return new MerganserError('VALUE_TOO_LARGE', message);
   }
 
-  /** The cell for a read, or NO_CELL. */
+  /** Finds the key's cell for a read, with the same cache as `writableCell`. Returns NO_CELL if there is none. */
   protected readableCell(): number {
     const { cells } = this.access.replica;
     if (this.#lookupVersion === cells.lookupVersion && this.access.isUsable(this.#cell)) return this.#cell;

@@ -1,6 +1,13 @@
 /**
  * List: values in an order that the writers choose (crdt/list.ts). Each element has an identifier, which keeps its
  * meaning when other regions insert or remove elements. An index does not, so writes name elements by identifier.
+ *
+ * Each element is a cell, named by its identifier, and the list is sorted by these names. The base class finds cells by
+ * identifier (`elementCell`) or by a range of indexes (`cellsIn`), and reads and writes their values. Its method
+ * `expiring` runs a write and sets the key's expiry atomically.
+ *
+ * The node serves clients with the methods that end in `InSteps`. These may leave values encoded (`LazyValue`), and
+ * yield long results in batches, between which other clients are served.
  */
 import { checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
@@ -41,6 +48,7 @@ export class List<T = unknown> extends OrderedValues {
   /** Adds a value before an element. Errors: as `append`, BAD_ARGUMENT if the element does not exist. */
   insertBefore(id: string, value: T, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.insertBefore(id, value));
+    // Throws for an id of the wrong type, before `toStorable` would use the id in an error message.
     if (typeof id !== 'string') checkElement(id);
     const storable = toStorable(value, id);
     this.#insert(this.#indexOf(id), storable);
@@ -60,7 +68,7 @@ export class List<T = unknown> extends OrderedValues {
     if (typeof id !== 'string') checkElement(id);
     const storable = toStorable(value, id);
     // Throws if the element does not exist.
-    this.#existingCell(id);
+    this.#requireCell(id);
     this.writeValue(id, storable);
   }
 
@@ -77,6 +85,7 @@ export class List<T = unknown> extends OrderedValues {
     return copyForCaller(this.getInSteps(id)) as T | undefined;
   }
 
+  /** Like `get`, but the value is not copied, and may be encoded. It needs no pause, and so is not a generator. */
   getInSteps(id: string): LazyValue | undefined {
     return this.valueIn(this.elementCell(id));
   }
@@ -113,7 +122,7 @@ export class List<T = unknown> extends OrderedValues {
     const cells = new Int32Array(before.length + after.length);
     cells.set(before);
     cells.set(after, before.length);
-    // The method `this.listInSteps` visits the cells in batches; the function `listInSteps` runs it to its end.
+    // The batches are lazy, so `listInSteps` must consume them to remove the elements. Its result is not needed.
     yield* listInSteps(this.mapCellsInSteps(cells, (cell) => this.removeElement(cell)));
   }
 
@@ -127,7 +136,7 @@ export class List<T = unknown> extends OrderedValues {
   }
 
   /** The cell of an element. Errors: BAD_ARGUMENT if the element does not exist. */
-  #existingCell(id: string): number {
+  #requireCell(id: string): number {
     const cell = this.elementCell(id);
     if (cell !== NO_CELL && this.isLive(cell)) return cell;
     throw new MerganserError('BAD_ARGUMENT', `${describeValue(this.key)} has no element ${describeValue(id)}`);
@@ -135,7 +144,7 @@ export class List<T = unknown> extends OrderedValues {
 
   /** Errors: BAD_ARGUMENT if the element does not exist. */
   #indexOf(id: string): number {
-    const cell = this.#existingCell(id);
+    const cell = this.#requireCell(id);
     return this.sortedIndex()?.rank(cell) as number;
   }
 

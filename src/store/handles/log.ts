@@ -3,6 +3,11 @@
  *
  * Readers follow a log with a *cursor*. Each entry has a dot: its writer `actor` and a sequence number `n`. A cursor is
  * an encoded version vector that covers the dots of the entries that the reader has received.
+ *
+ * Example: a reader's cursor is { us: 5 }, and the log has the entries us:5, us:9 and eu:2. `since` returns us:9 and
+ * eu:2, with the cursor { us: 9, eu: 2 }. If the cap had dropped an entry us:7, the page would also report `missed`.
+ *
+ * Methods that end in `InSteps` can pause, so that a long read for a client does not block the node.
  */
 import type { ActorTable } from '../../base/actor.js';
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
@@ -66,7 +71,7 @@ export interface LogPage<T> {
   readonly missed: boolean;
   /** The cursor for the next call, at this node or another one. */
   readonly cursor: string;
-  /** Present if further entries did not fit into this page. In embedded code, a page has all of them. */
+  /** Present if further entries did not fit into this page. Only pages for remote clients are limited. */
   readonly more?: true;
 }
 
@@ -92,15 +97,15 @@ export class Log<T = unknown> extends Handle {
     const copy = toLazyValue(storable);
     const cell = this.writableCell();
     const { slots, self, cells } = this.access.replica;
-    const existing = type.capOf(slots, cells.head(cell));
-    if (existing !== undefined && this.#cap !== undefined && existing !== this.#cap) {
+    const storedCap = type.capOf(slots, cells.head(cell));
+    if (storedCap !== undefined && this.#cap !== undefined && storedCap !== this.#cap) {
       throw new MerganserError(
         'CONFIG_CONFLICT',
-        `${describeValue(this.key)} keeps ${existing} entries, not ${this.#cap}`,
+        `${describeValue(this.key)} keeps ${storedCap} entries, not ${this.#cap}`,
       );
     }
     const bytes = entryBytes(storable);
-    const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
+    const cap = storedCap ?? this.#cap ?? DEFAULT_LOG_CAP;
     if (type.wouldExceed(slots, cells.head(cell), bytes, cap, this.maxCellBytes))
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
@@ -113,7 +118,7 @@ export class Log<T = unknown> extends Handle {
       // - a `ReservedLog` tolerates no lead, because each append must become its newest entry.
       const maxAheadMs = at === undefined ? MAX_LEAD_MS : MAX_AHEAD_MS;
       const lift = isReservedName(this.key)
-        ? type.liftAt(slots, head, time, 0)
+        ? type.liftAt(slots, head, time, /* maxAheadMs */ 0)
         : type.liftAt(slots, head, wall, maxAheadMs);
       return type.append(slots, head, self, dot, { time, lift, value: copy, bytes, cap });
     });
@@ -171,7 +176,9 @@ export class Log<T = unknown> extends Handle {
 export class ReservedLog<T = unknown> extends Log<T> {
   /** The position of the newest entry; 0 if there is none. */
   lastPosition(): number {
-    return type.newest(this.access.replica.slots, this.head, 1)[0]?.[0]?.time ?? 0;
+    const chunks = type.newest(this.access.replica.slots, this.head, 1);
+    const newest = chunks[0]?.[0];
+    return newest?.time ?? 0;
   }
 
   /** Like `since`, with the position of each entry. */
@@ -206,17 +213,17 @@ function* pageSince<E>(
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
   const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
   // `since` returns whole chunks of the log, which can include received entries. The loop below filters these out.
-  const parts = type.since(slots, head, received);
+  const chunks = type.since(slots, head, received);
   const dropped = type.lastDropped(slots, head);
   const hasLoss = cursor !== undefined && cursor !== '' && type.hasMissedEntries(slots, head, received);
   // If everything fits into one page, the next cursor covers the old cursor and every write that the log has now.
-  const covered = received.clone();
-  joinDotsInto(slots, head, covered);
-  const nextCursor = writeCursor({ covered, foreign }, key, actors);
+  const endOfLog = received.clone();
+  joinDotsInto(slots, head, endOfLog);
+  const nextCursor = writeCursor({ covered: endOfLog, foreign }, key, actors);
   const entries: type.Entry[] = [];
   let bytes = 0;
-  for (const part of parts) {
-    for (const entry of part) {
+  for (const chunk of chunks) {
+    for (const entry of chunk) {
       if (entry.n <= received.get(entry.actor)) continue;
       entries.push(entry);
       bytes += entry.bytes;
@@ -224,13 +231,15 @@ function* pageSince<E>(
     yield;
   }
   yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
-  // Report a loss only once: `knownLoss` identifies the loss that was already known on the previous page.
+  // Report a loss only once: `knownLoss` is the previous page's `hashOfLoss`, so an equal hash means no new loss.
   const missed = hasLoss && knownLoss !== (yield* hashOfLoss(entries, received, dropped, actors));
   if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
   // The entries exceed one page. Return the first ones, with a cursor that covers only these.
-  const end = yield* endOfPage(entries, covered, maxBytes);
+  const end = yield* endOfPage(entries, endOfLog, maxBytes);
   const page: type.Entry[] = [];
-  yield* forEachInSteps(entries, (entry) => entry.n <= end.get(entry.actor) && page.push(entry));
+  yield* forEachInSteps(entries, (entry) => {
+    if (entry.n <= end.get(entry.actor)) page.push(entry);
+  });
   const lossAtEnd = yield* hashOfLoss(entries, end, dropped, actors);
   return {
     entries: inBatches([page], convert),
@@ -244,11 +253,12 @@ function* pageSince<E>(
  * A fingerprint of the *loss*: the entries beyond `covered` that the cap has dropped. Undefined if there are none. It
  * hashes node names instead of local actor numbers, so it is the same at all nodes.
  *
- * The cap drops entries by time, not by dot. So the cursor of a partial page can lie before a dot that was dropped long
- * ago, and each following page would report that loss again. An unchanged fingerprint shows that no loss is new.
+ * The fingerprint keeps successive pages from reporting the same loss. Example: the cap drops entries by time, not by
+ * dot, so it can drop us:9 while us:1 to us:8 remain. The first page reports the loss and ends at us:4. That cursor
+ * still lies before us:9, so the second page detects the loss again, but finds the fingerprint unchanged.
  *
- * The log knows only the highest dropped dot of each actor. A new loss either raises that dot or removes an unread
- * entry below it, so the hash includes both the dot and these entries.
+ * The log knows only the highest dropped dot of each actor, so dropping us:6 as well would go unnoticed. The hash
+ * therefore includes that dot (us:9) and also the unread entries below it (us:5 to us:8).
  * @param dropped by actor, the highest dot that the cap has dropped
  */
 function* hashOfLoss(
@@ -258,11 +268,15 @@ function* hashOfLoss(
   actors: ActorTable,
 ): Steps<number | undefined> {
   let hash: number | undefined;
+  // Sum the hashes of the dots, so that their order does not matter.
   const add = (actor: number, n: number): void => {
     if (n > covered.get(actor)) hash = ((hash ?? 0) + mix(hashText(actors.get(actor).node) ^ mix(n))) >>> 0;
   };
   dropped.forEach((n, actor) => add(actor, n));
-  if (hash !== undefined) yield* forEachInSteps(entries, ({ actor, n }) => n < (dropped[actor] ?? 0) && add(actor, n));
+  if (hash === undefined) return undefined;
+  yield* forEachInSteps(entries, ({ actor, n }) => {
+    if (n < (dropped[actor] ?? 0)) add(actor, n);
+  });
   return hash;
 }
 
@@ -270,9 +284,9 @@ function* hashOfLoss(
  * Chooses about `maxBytes` of entries for a page, and returns the version vector at which the page ends. A cursor has
  * only one dot per actor, so the page must take each actor's entries in dot order, even if they arrived out of order.
  * @param entries the unread entries, in order of arrival
- * @param covered the vector after all of `entries`
+ * @param endOfLog a vector that covers all of `entries`
  */
-function* endOfPage(entries: readonly type.Entry[], covered: VersionVector, maxBytes: number): Steps<VersionVector> {
+function* endOfPage(entries: readonly type.Entry[], endOfLog: VersionVector, maxBytes: number): Steps<VersionVector> {
   /** By actor: a stack of the entries that are not in the page yet, with the lowest dot on top. */
   const rest: (type.Entry[] | undefined)[] = [];
   yield* forEachInSteps(entries, (entry) => (rest[entry.actor] ??= []).push(entry));
@@ -283,7 +297,8 @@ function* endOfPage(entries: readonly type.Entry[], covered: VersionVector, maxB
     if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
   });
   const end = new VersionVector();
-  covered.dots.forEach((dot, actor) => {
+  // For each actor, the page ends just before the first entry that did not fit.
+  endOfLog.dots.forEach((dot, actor) => {
     const next = rest[actor]?.at(-1);
     end.raise(actor, next === undefined ? dot : next.n - 1);
   });

@@ -4,6 +4,19 @@
  * fail.
  *
  * Example: `us` sets the field `name` to "Ann" while `eu` adds 1 to the field `calls`. Both changes stay.
+ *
+ * The map, each field, and each element of a set field is a *cell*, identified by a number. A cell has the *tag* of its
+ * type, and is *live* while it has a value. If regions concurrently create a field as different types, the field has
+ * one cell per type, and all readers see the same one (`#liveCells`).
+ *
+ * The methods share these conventions:
+ *
+ *   `readableCell()`   the map's cell, or NO_CELL. `writableCell()` creates it if necessary
+ *   `access.mutate`    changes a cell. Its callback receives the state (`head`, a position in `slots`) and the write's
+ *                      sequence number (`dot`), and returns the new state. `self` is this node's actor
+ *   `expiring`         runs a write, and gives the key the expiry in `options`
+ *   `…InSteps`         variants for the node, which can pause so that a large map does not block other clients.
+ *                      `finish` and `listAll` run them without pauses
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkArray, describeValue, isPlainObject, wrongArgument } from '../../base/argument.js';
@@ -149,9 +162,10 @@ export class MapHandle extends ContainerHandle {
     return cell === undefined ? undefined : this.#valueOf(cell);
   }
 
+  /** Like `get`, but a register's value may stay encoded, and a set field returns the steps that list its elements. */
   getInSteps(field: string): ValueOrSteps | undefined {
     const cell = this.#liveCells(field)[0];
-    return cell === undefined ? undefined : this.#valueInSteps(field, cell);
+    return cell === undefined ? undefined : this.#valueOrSteps(field, cell);
   }
 
   has(field: string, options?: NoOptions): boolean {
@@ -202,7 +216,7 @@ export class MapHandle extends ContainerHandle {
 
   /** In no particular order. Each value is read when its field is reached. */
   entriesInSteps(): Batches<[string, ValueOrSteps]> {
-    return this.#listFields((name, cell) => [name, this.#valueInSteps(name, cell)]);
+    return this.#listFields((name, cell) => [name, this.#valueOrSteps(name, cell)]);
   }
 
   /** All fields as a plain object. JSON.stringify accepts it unless a register contains bytes. */
@@ -220,7 +234,8 @@ export class MapHandle extends ContainerHandle {
 
   /**
    * Whether a field of this map may be live as several types. `conflicts` has all such fields of the replica, as
-   * `key[field]`. If it is larger than the map, returns true without searching, because listing the fields is cheaper.
+   * `key[field]`. If there are more conflicts than fields, this returns true without a search, because the caller's
+   * listing of the fields is cheaper.
    */
   #mayHaveConflicts(fieldCount: number): boolean {
     const { conflicts } = this.access.replica;
@@ -247,12 +262,12 @@ export class MapHandle extends ContainerHandle {
       if (names.length === 0) return;
       return registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
     }
-    const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#assignment(field, value)));
-    this.#applyTogether(changes);
+    const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#prepareChange(field, value)));
+    this.#applyAtomically(changes);
   }
 
   /** Applies all changes or none. The map keeps its expiry. */
-  #applyTogether(changes: readonly FieldChange[]): void {
+  #applyAtomically(changes: readonly FieldChange[]): void {
     const { access, key } = this;
     access.guard.atomically(() => {
       const time = this.isLive(this.readableCell()) ? expiryTime(access, 'map', key) : undefined;
@@ -271,46 +286,46 @@ export class MapHandle extends ContainerHandle {
   *assignInSteps(fields: Readonly<Record<string, unknown>> | EncodedValue): Steps<void> {
     const changes: FieldChange[] = [];
     for (const [field, value] of entriesOf(fields)) {
-      changes.push(yield* this.#assignment(field, value));
+      changes.push(yield* this.#prepareChange(field, value));
       if (changes.length % ITEMS_PER_STEP === 0) yield;
     }
     const quickChanges = changes.filter(({ applyInSteps }) => applyInSteps === undefined);
     for (let from = 0; from < quickChanges.length; from += FIELDS_PER_STEP) {
       if (from > 0) yield;
-      this.#applyTogether(quickChanges.slice(from, from + FIELDS_PER_STEP));
+      this.#applyAtomically(quickChanges.slice(from, from + FIELDS_PER_STEP));
     }
     for (const { applyInSteps } of changes) if (applyInSteps !== undefined) yield* applyInSteps();
   }
 
   /** Checks a value for a field, and returns the change that assigns it. Errors: if the field cannot take it. */
-  *#assignment(field: string, value: unknown): Steps<FieldChange> {
+  *#prepareChange(field: string, value: unknown): Steps<FieldChange> {
     const type = this.type(field);
-    if (type === 'set') return yield* this.#changeOfSet(field, value);
+    if (type === 'set') return yield* this.#prepareSetChange(field, value);
     // A register, which is also the type of a new field, stores an encoded value as it is. Other types need it decoded.
     const isRegister = type === undefined || type === 'register';
     const decoded = !isRegister && EncodedValue.is(value) ? decodeLimited(value) : value;
-    return { apply: this.#setterFor(type, field, decoded) };
+    return { apply: this.#prepareScalarChange(type, field, decoded) };
   }
 
   /** Checks the elements for a set field, and returns the change that gives the set exactly these elements. */
-  *#changeOfSet(field: string, value: unknown): Steps<FieldChange> {
-    // `itemsOf` returns a generator over an encoded array. Any other encoded value is decoded for `listIn` to reject.
+  *#prepareSetChange(field: string, value: unknown): Steps<FieldChange> {
+    // An encoded array is read item by item, through a generator. Any other value must pass `checkSetValue`.
     const items = EncodedValue.is(value) ? (itemsOf(value) ?? decodeLimited(value)) : value;
     const elements = new Set<string>();
     let count = 0;
-    for (const item of isSteps(items) ? items : listIn(field, items)) {
+    for (const item of isSteps(items) ? items : checkSetValue(field, items)) {
       elements.add(checkElement(item));
       if (++count % ITEMS_PER_STEP === 0) yield;
     }
     const [cell = NO_CELL] = this.#liveCells(field);
-    const applyInSteps = (): Steps<void> => this.#setElements(field, elements);
+    const applyInSteps = (): Steps<void> => this.#replaceElements(field, elements);
     const apply = (): void => finish(applyInSteps());
     const isLong = Math.max(elements.size, this.access.replica.containers.size(cell)) > FIELDS_PER_STEP;
     return isLong ? { apply, applyInSteps } : { apply };
   }
 
   /** Returns a function that sets the field to the value. Errors: if the field cannot take it. */
-  #setterFor(type: FieldType | undefined, field: string, value: unknown): () => void {
+  #prepareScalarChange(type: FieldType | undefined, field: string, value: unknown): () => void {
     if (type === 'counter') {
       if (!Number.isSafeInteger(value))
         throw wrongArgument(`${describeValue(field)} is a counter: a safe integer`, value);
@@ -324,6 +339,7 @@ export class MapHandle extends ContainerHandle {
     checkField(field);
     const storable = toStorable(value, field);
     return () => {
+      // For a register, `getInSteps` returns the value itself, and leaves a large value encoded.
       const current = this.getInSteps(field);
       if (current === undefined || !sameValue(current as LazyValue, storable)) this.#setRegister(field, storable);
     };
@@ -342,7 +358,7 @@ export class MapHandle extends ContainerHandle {
     this.increment(field, n);
   }
 
-  *#setElements(field: string, elements: ReadonlySet<string>): Steps<void> {
+  *#replaceElements(field: string, elements: ReadonlySet<string>): Steps<void> {
     const [cell] = this.#liveCells(field);
     const current = new Set(cell === undefined ? [] : yield* listInSteps(this.#elementsOf(cell)));
     let count = 0;
@@ -360,8 +376,8 @@ export class MapHandle extends ContainerHandle {
   /** The cell of a field, created if necessary. */
   #writableFieldCell(tag: number, field: string): number {
     const mapCell = this.readableCell();
-    // `writableFieldCell` validates the name too, but that is not enough in two cases: it accepts '__proto__', and for a new
-    // map it would throw only after the map's cell was created.
+    // `access.writableFieldCell` validates the name too, but that is not enough in two cases. It accepts '__proto__'.
+    // And for a new map, it would throw only after the map's cell was created.
     if (field === '__proto__' || mapCell === NO_CELL) checkField(field);
     return this.access.writableFieldCell(tag, mapCell === NO_CELL ? this.writableCell() : mapCell, field);
   }
@@ -380,6 +396,8 @@ export class MapHandle extends ContainerHandle {
   /** Calls `toItem` with the name and the visible cell of each live field, and lists the results. */
   #listFields<T>(toItem: (name: string, cell: number) => T): Batches<T> {
     const { cells, containers } = this.access.replica;
+    // `mergedContainer` is the map's cell, after pending changes from peers are merged. `candidates` lists its live
+    // children and some removed ones. The callback returns undefined to skip a cell.
     return this.mapCellsInSteps(containers.candidates(this.mergedContainer()), (cell) => {
       if (!this.isLive(cell)) return undefined;
       const name = cells.name(cell);
@@ -389,7 +407,7 @@ export class MapHandle extends ContainerHandle {
     });
   }
 
-  #valueInSteps(field: string, cell: number): ValueOrSteps {
+  #valueOrSteps(field: string, cell: number): ValueOrSteps {
     const { cells, slots } = this.access.replica;
     const tag = this.#tagOf(cell);
     if (tag === SET) return this.#sortedElementsOfField(field);
@@ -432,6 +450,7 @@ export class MapHandle extends ContainerHandle {
   protected override removeElement(cell: number): void {
     const { containers, slots, self } = this.access.replica;
     if (!this.isLive(cell)) return;
+    // A set field has no state of its own. It disappears with its last element.
     if (this.access.replica.isContainer(cell)) {
       for (const element of containers.candidates(cell)) this.removeElement(element);
       return;
@@ -455,12 +474,13 @@ const REMOVALS: Readonly<Record<number, typeof counters.reset>> = {
 
 /** Errors: BAD_ARGUMENT. */
 function entriesOf(fields: Readonly<Record<string, unknown>> | EncodedValue): Iterable<[string, unknown]> {
+  // If the encoded value is not an object, decode it, so that the error below can describe it.
   if (EncodedValue.is(fields)) return fieldsOf(fields) ?? entriesOf(decodeLimited(fields) as never);
   if (!isPlainObject(fields)) throw wrongArgument('fields must be a plain object', fields);
   return Object.entries(fields);
 }
 
 /** Errors: BAD_ARGUMENT. */
-function listIn(field: string, value: unknown): readonly unknown[] {
+function checkSetValue(field: string, value: unknown): readonly unknown[] {
   return checkArray(`${describeValue(field)} is a set: an array of strings`, value as readonly unknown[]);
 }

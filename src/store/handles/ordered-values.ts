@@ -1,6 +1,7 @@
 /**
  * Base class of the handles for values in order, such as lists and streams. Each value is a cell of its own with the
- * state of a register; the names of the cells determine the order.
+ * state of a register; the names of the cells determine the order. A *position* counts the values from 0 in that
+ * order, and `sortedIndex` returns the tree that maps positions to cells, or undefined if there are no values.
  */
 import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Storable } from '../../base/value.js';
@@ -19,7 +20,7 @@ export abstract class OrderedValues extends ContainerHandle {
     this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
   }
 
-  /** The cells with indexes in [from, to). */
+  /** The cells at the positions [from, to). */
   protected cellsIn(from: number, to: number): ArrayLike<number> {
     const index = this.sortedIndex();
     if (index !== undefined && to - from > FEW_CELLS) return index.copy(Math.max(0, from), to).cells;
@@ -28,9 +29,9 @@ export abstract class OrderedValues extends ContainerHandle {
     return cells;
   }
 
-  /** The name of the cell with this index; undefined if there is none. */
-  protected nameAt(index: number): string | undefined {
-    const cell = index < 0 ? undefined : this.cellsIn(index, index + 1)[0];
+  /** The name of the cell at this position; undefined if there is none. */
+  protected nameAt(position: number): string | undefined {
+    const cell = position < 0 ? undefined : this.cellsIn(position, position + 1)[0];
     return cell === undefined ? undefined : this.access.replica.cells.name(cell);
   }
 
@@ -57,8 +58,10 @@ export abstract class OrderedValues extends ContainerHandle {
    */
   protected newUniqueNumber(): number {
     const { node, incarnation, self, vv } = this.access.replica;
-    const write = temporaryUtf8(`${node}@${incarnation}:${vv.get(self)}`);
-    // Concatenate the upper 24 bits of two hashes, with the seeds 1 and 2.
-    return (hashBytes(write, 0, write.length, 1) >>> 8) * 2 ** 24 + (hashBytes(write, 0, write.length, 2) >>> 8);
+    const writeId = temporaryUtf8(`${node}@${incarnation}:${vv.get(self)}`);
+    // A hash has only 32 bits, so concatenate the upper 24 bits of two hashes.
+    const high = hashBytes(writeId, 0, writeId.length, /* seed */ 1) >>> 8;
+    const low = hashBytes(writeId, 0, writeId.length, /* seed */ 2) >>> 8;
+    return high * 2 ** 24 + low;
   }
 }

@@ -1,6 +1,10 @@
 /**
  * Presence: which members, such as users, are online (crdt/presence.ts). A member is announced by one or more sessions,
  * each at one node. It disappears when all its sessions have left, or their nodes are down.
+ *
+ * Each member is a cell, whose state lists the member's sessions per node. A node changes only its own sessions, as the
+ * actor `self`. `access.mutate` performs such a change: it passes the present state (`head`) and a new dot to a
+ * function of the CRDT, and stores the result.
  */
 import { Writer } from '../../base/bytes.js';
 import { utf8, ownText } from '../../base/text.js';
@@ -12,7 +16,7 @@ import { MAX_META_BYTES } from '../../base/limits.js';
 import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toValue, type Value, writeValue } from '../../base/value.js';
-import * as type from '../../crdt/presence.js';
+import * as crdt from '../../crdt/presence.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { OrderTrees } from '../indexes/order-tree.js';
@@ -46,7 +50,7 @@ const MEMBERS_PER_CALL = 500;
 
 export class Presence extends ContainerHandle {
   constructor(access: Access, key: string) {
-    super(access, key, type.presence.tag);
+    super(access, key, crdt.presence.tag);
   }
 
   /**
@@ -81,15 +85,15 @@ export class Presence extends ContainerHandle {
     const copy = checkMeta(meta, member);
     const { slots, self } = this.access.replica;
     const cell = this.writableElementCell(member);
-    this.access.mutate(cell, (head, dot) => type.join(slots, head, self, dot, session, copy));
+    this.access.mutate(cell, (head, dot) => crdt.join(slots, head, self, dot, session, copy));
   }
 
   /** Removes a session of a member. */
   #leave(member: string, session: string): void {
     const { slots, self, cells } = this.access.replica;
     const cell = this.elementCell(member);
-    if (cell === NO_CELL || !type.hasSession(type.sessionsOf(slots, cells.head(cell), self), session)) return;
-    this.access.mutate(cell, (head, dot) => type.leave(slots, head, self, dot, session));
+    if (cell === NO_CELL || !crdt.hasSession(crdt.sessionsOf(slots, cells.head(cell), self), session)) return;
+    this.access.mutate(cell, (head, dot) => crdt.leave(slots, head, self, dot, session));
   }
 
   /** Whether the member is present in this replica's view. */
@@ -127,11 +131,12 @@ export class Presence extends ContainerHandle {
     if (after !== undefined) checkElement(after);
     if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
     const order = this.#visibleMembers();
-    const from = order === undefined || after === undefined ? 0 : order.countNamesBefore(utf8(after), true);
+    const orEqual = true;
+    const from = order === undefined || after === undefined ? 0 : order.countNamesBefore(utf8(after), orEqual);
     const members = order?.copy(from, from + limit).cells ?? [];
     const { slots, cells, actors } = this.access.replica;
     return this.mapCellsInSteps(members, (cell) => {
-      const metadata = type.metadataOf(slots, cells.head(cell));
+      const metadata = crdt.metadataOf(slots, cells.head(cell));
       if (metadata === undefined) return undefined;
       return { member: cells.name(cell), meta: copyForCaller(metadata.meta), node: actors.get(metadata.actor).node };
     });
@@ -146,27 +151,27 @@ export class Presence extends ContainerHandle {
   /** Removes the member from all sessions of this node. */
   protected override removeElement(cell: number): void {
     const { slots, cells, self } = this.access.replica;
-    if (type.sessionsOf(slots, cells.head(cell), self) === undefined) return;
-    this.access.mutate(cell, (head, dot) => type.leaveAll(slots, head, self, dot));
+    if (crdt.sessionsOf(slots, cells.head(cell), self) === undefined) return;
+    this.access.mutate(cell, (head, dot) => crdt.leaveAll(slots, head, self, dot));
   }
 
-  #metadataOf(member: string): ReturnType<typeof type.metadataOf> {
+  #metadataOf(member: string): ReturnType<typeof crdt.metadataOf> {
     const { slots, cells } = this.access.replica;
     const cell = this.elementCell(member);
-    return cell === NO_CELL ? undefined : type.metadataOf(slots, cells.head(cell));
+    return cell === NO_CELL ? undefined : crdt.metadataOf(slots, cells.head(cell));
   }
 
   /** The index of visible members; undefined if there are none. */
   #visibleMembers(): ReturnType<OrderTrees['treeOf']> {
     const { replica } = this.access;
-    const key = this.mergedContainer();
+    const keyCell = this.mergedContainer();
     const { visibilityVersion } = replica.actors;
-    const indexedAt = replica.presenceSeenAt.get(key) ?? visibilityVersion;
+    const indexedAt = replica.presenceSeenAt.get(keyCell) ?? visibilityVersion;
     // `visibilityVersion` rises when a node goes down or returns, which hides or shows its members without any write.
     // If that has happened since the index was updated, reindex all members.
     if (indexedAt !== visibilityVersion) {
-      for (const cell of replica.containers.children(key)) replica.reindex(cell);
-      replica.presenceSeenAt.set(key, visibilityVersion);
+      for (const cell of replica.containers.children(keyCell)) replica.reindex(cell);
+      replica.presenceSeenAt.set(keyCell, visibilityVersion);
     }
     return this.sortedIndex();
   }

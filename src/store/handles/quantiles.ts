@@ -1,4 +1,11 @@
-/** Quantiles of a distribution, with a relative error of 1 % (crdt/quantiles.ts). */
+/**
+ * The store's API for the type `quantiles`: a sketch that estimates the quantiles of a distribution, with a relative
+ * error of 1 %. This file validates arguments and finds the key's cell; crdt/quantiles.ts implements the sketch.
+ *
+ * The state is a linked list in `slots` that begins at `head`. A write goes through `access.mutate`, which supplies the
+ * head and the write's sequence number (`dot`), and records the change for replication. `self` is this node's actor,
+ * the author of the write.
+ */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkArray, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -21,11 +28,13 @@ export class Quantiles extends Handle {
    * COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
    */
   add(value: number, n = 1, options?: ExpiryOptions): void {
+    // `expiring` runs the write and sets the key's expiry, atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(value, n));
     if (!(typeof value === 'number' && Math.abs(value) <= LARGEST))
       throw wrongArgument('value must be a number from -1e15 to 1e15', value);
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
-    // Check before `writableCell`, so that a refused write creates no cell.
+    // `type.add` checks this limit (2^37) too, but by then `writableCell` would have created a cell for a refused
+    // write.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self } = this.access.replica;
     this.access.mutate(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, value, n));

@@ -3,6 +3,9 @@
  *
  * A register can belong to a *cache* (caches.ts), which means that each node may evict its value to free memory. Reads
  * and writes of these keys are reported to `caches`, which chooses the values to evict.
+ *
+ * The state of the key is a linked list of slots, and `this.head` is its first slot. Each write goes through
+ * `access.mutate`, whose callback receives the head and the write's sequence number (`dot`), and returns the new head.
  */
 import { checkSafeInteger, describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -10,7 +13,7 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import type { Batches } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
-import * as type from '../../crdt/register.js';
+import * as registers from '../../crdt/register.js';
 import type { Slots } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { EXPIRED } from '../cells.js';
@@ -19,7 +22,7 @@ import { Handle } from './handle.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {
-    super(access, key, type.register.tag);
+    super(access, key, registers.register.tag);
   }
 
   /**
@@ -36,7 +39,7 @@ export class Register<T = unknown> extends Handle {
     const isCached = caches?.isCacheKey(this.key) === true;
     if (isCached) caches.noteWrite(cell);
     this.access.mutate(cell, (head, dot) =>
-      type.assign(slots, head, self, dot, clock.next(), storable, expiresAt, isCached),
+      registers.assign(slots, head, self, dot, clock.next(), storable, expiresAt, isCached),
     );
   }
 
@@ -46,38 +49,41 @@ export class Register<T = unknown> extends Handle {
    * if the value is not an integer; BAD_ARGUMENT, COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
    */
   increment(n = 1, options?: ExpiryOptions): void {
+    // `expiring` runs the plain increment and sets the expiry in one atomic write.
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
     checkSafeInteger('n', n);
     const { caches, cells, slots, self } = this.access.replica;
-    if (!type.isIncrementable(slots, this.head))
+    if (!registers.isIncrementable(slots, this.head))
       throw new MerganserError('BAD_VALUE', `${describeValue(this.key)} has no integer that could be incremented`);
     const expiresAt = this.access.defaultTime(this.key);
     const cell = this.writableCell();
     const isCached = caches?.isCacheKey(this.key) === true;
     if (isCached) caches.noteWrite(cell);
     // An expired value is removed first. Otherwise the increment would add to it, and keep its expiry.
-    if (cells.hasFlag(cell, EXPIRED)) this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
-    this.access.mutate(cell, (head, dot) => type.increment(slots, head, self, dot, n, expiresAt, isCached));
+    if (cells.hasFlag(cell, EXPIRED)) this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
+    this.access.mutate(cell, (head, dot) => registers.increment(slots, head, self, dot, n, expiresAt, isCached));
   }
 
   /** The value, deeply frozen, or undefined. */
   get(options?: NoOptions): T | undefined {
     refuseOptions(options);
-    return copyForCaller(this.#read(type.value)) as T | undefined;
+    return copyForCaller(this.#read(registers.value)) as T | undefined;
   }
 
+  /** The form of `get` for remote clients: a large value stays encoded. Despite its name, it never needs to pause. */
   getInSteps(): LazyValue | undefined {
-    return this.#read(type.lazyValue);
+    return this.#read(registers.lazyValue);
   }
 
   /** All concurrent values, starting with the one that `get` returns. */
   values(options?: NoOptions): T[] {
     refuseOptions(options);
-    return type.values(this.access.replica.slots, this.head).map(copyForCaller) as T[];
+    return registers.values(this.access.replica.slots, this.head).map(copyForCaller) as T[];
   }
 
+  /** The form of `values` for remote clients: yields one batch, in which large values stay encoded. */
   *valuesInSteps(): Batches<LazyValue> {
-    yield type.lazyValues(this.access.replica.slots, this.head);
+    yield registers.lazyValues(this.access.replica.slots, this.head);
   }
 
   /**
@@ -90,14 +96,15 @@ export class Register<T = unknown> extends Handle {
     const isCached = caches?.isCacheKey(this.key) === true;
     // An evicted value may have no cell here. Create the cell, because the removal must still reach the other regions.
     const cell = isCached ? this.access.writableCell(this.tag, this.key) : this.readableCell();
-    if (!isCached && type.isCleared(slots, cells.head(cell))) return;
-    this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
+    if (!isCached && registers.isCleared(slots, cells.head(cell))) return;
+    this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
   }
 
   /** Reads the value. For a cache, the read counts as a use. */
   #read<V>(valueOf: (slots: Slots, head: number) => V | undefined): V | undefined {
     const { caches, slots } = this.access.replica;
     const value = valueOf(slots, this.head);
+    // `lastCell` is the cell that `this.head` has just looked up.
     if (caches?.isCacheKey(this.key) === true) caches.noteRead(this.lastCell, value !== undefined);
     return value;
   }

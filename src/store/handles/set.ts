@@ -1,4 +1,10 @@
-/** Set of strings. An add wins over a concurrent removal of the same element (crdt/set.ts). */
+/**
+ * The API of a set of strings. An add wins over a concurrent removal of the same element (crdt/set.ts).
+ *
+ * The key is a *container* cell, and each element is a cell of its own. The cell of a removed element can remain as a
+ * tombstone, so reads check `isLive`. `access.mutate` changes a cell: its callback receives the CRDT state (`head`) and
+ * the sequence number of the write (`dot`), and returns the new state.
+ */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { listAll, type Batches } from '../../base/steps.js';
 import * as type from '../../crdt/set.js';
@@ -17,6 +23,7 @@ export class SetHandle extends ContainerHandle {
    * BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT.
    */
   add(element: string, options?: ExpiryOptions): void {
+    // `expiring` runs the plain add and sets the key's expiry, atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(element));
     const { slots, self } = this.access.replica;
     const cell = this.writableElementCell(element);
@@ -42,9 +49,11 @@ export class SetHandle extends ContainerHandle {
     return listAll(this.valuesInSteps());
   }
 
+  /** Like `values`, but yields batches, so that the caller can pause between them. */
   valuesInSteps(): Batches<string> {
     const { cells, containers } = this.access.replica;
-    // `candidates` can include removed elements, which the listing skips.
+    // `mergedContainer` first merges the replicated changes that are still pending. `candidates` can include
+    // tombstones; the callback skips them by returning undefined.
     const elements = containers.candidates(this.mergedContainer());
     return this.mapCellsInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }

@@ -2,6 +2,9 @@
  * Sorted set: members ordered by score. If a score is set and added to concurrently, both changes count
  * (crdt/sorted.ts). Ranks come from a local index (store/indexes/order-tree.ts). Members with equal scores are ordered
  * by the bytes of their names (store/indexes/name-order.ts).
+ *
+ * Each member is a cell of its own. Methods that end in `InSteps` return their result in batches, so that a node can
+ * pause a long read. `expiring` runs a write together with the change of the key's expiry that its options request.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkNumber, checkWhole, wrongArgument } from '../../base/argument.js';
@@ -30,6 +33,7 @@ export class Sorted extends ContainerHandle {
   set(member: string, score: number, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.set(member, score));
     const { slots, self, clock } = this.access.replica;
+    // Throw for a member that is not a string. Strings are validated when `#change` looks up the member's cell.
     if (typeof member !== 'string') checkElement(member);
     const checked = checkScore('score', score);
     this.#change(member, (head, dot) => type.assign(slots, head, self, dot, clock.next(), checked));
@@ -43,6 +47,8 @@ export class Sorted extends ContainerHandle {
     const { slots, self } = this.access.replica;
     if (typeof member !== 'string') checkElement(member);
     const checked = checkScore('n', n);
+    // `hasDroppedSums` means that this replica may have discarded the member's tombstone, while other replicas still
+    // have it. `add` then records that this actor's sum of increments starts again from zero.
     this.#change(member, (head, dot) => type.add(slots, head, self, dot, checked, slots.hasDroppedSums));
   }
 
@@ -70,6 +76,7 @@ export class Sorted extends ContainerHandle {
   rank(member: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
     const { orderTrees } = this.access.replica;
+    // A rank depends on all members, so `mergedContainer` first merges the received writes that are still pending.
     const parent = this.mergedContainer();
     const cell = this.elementCell(member);
     return cell === NO_CELL ? undefined : orderTrees.treeOf(parent)?.rank(cell);
@@ -84,7 +91,7 @@ export class Sorted extends ContainerHandle {
   topInSteps(n: number): Batches<Scored> {
     const size = this.size();
     const isReversed = true;
-    return this.#ranked(Math.max(0, size - checkWhole('n', n, 0)), size, isReversed);
+    return this.#membersByRank(Math.max(0, size - checkWhole('n', n, 0)), size, isReversed);
   }
 
   /** Members with ranks in [from, to), lowest score first. */
@@ -94,7 +101,7 @@ export class Sorted extends ContainerHandle {
   }
 
   rangeInSteps(from: number, to: number): Batches<Scored> {
-    return this.#ranked(checkWhole('from', from, 0), checkWhole('to', to, 0));
+    return this.#membersByRank(checkWhole('from', from, 0), checkWhole('to', to, 0));
   }
 
   /** Members with scores in [from, to], at most `limit`, lowest score first. */
@@ -105,7 +112,7 @@ export class Sorted extends ContainerHandle {
 
   rangeByScoreInSteps(from: number, to: number, limit: number): Batches<Scored> {
     const [first, end] = this.#rankRange(from, to);
-    return this.#ranked(first, Math.min(end, first + checkWhole('limit', limit, 0)));
+    return this.#membersByRank(first, Math.min(end, first + checkWhole('limit', limit, 0)));
   }
 
   /**
@@ -121,7 +128,7 @@ export class Sorted extends ContainerHandle {
       all.scores.set(scores, at);
       at += cells.length;
     }
-    return this.#listed(all);
+    return this.#toBatches(all);
   }
 
   /** Number of members with scores in [from, to]. */
@@ -146,19 +153,19 @@ export class Sorted extends ContainerHandle {
     checkNumber('from', from);
     checkNumber('to', to);
     const order = this.sortedIndex();
-    // Count the scores < `from`, and the scores ≤ `to`.
-    return order === undefined ? [0, 0] : [order.countBelow(from, false), order.countBelow(to, true)];
+    if (order === undefined) return [0, 0];
+    return [order.countBelow(from, /* orEqual */ false), order.countBelow(to, /* orEqual */ true)];
   }
 
   /** The members with ranks in [from, to). */
-  #ranked(from: number, to: number, isReversed = false): Batches<Scored> {
+  #membersByRank(from: number, to: number, isReversed = false): Batches<Scored> {
     const members = this.sortedIndex()?.copy(from, to);
     if (isReversed) for (const list of [members?.cells, members?.scores]) list?.reverse();
-    return this.#listed(members);
+    return this.#toBatches(members);
   }
 
   /** Lists a copied range of the index. The scores are those of the copy, even if they change during a pause. */
-  #listed(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
+  #toBatches(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
     const { cells } = this.access.replica;
     return this.mapCellsInSteps(members?.cells ?? [], (cell, i) => ({
       member: cells.name(cell),

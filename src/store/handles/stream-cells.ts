@@ -75,6 +75,10 @@ export interface Trace {
 
 const NOTHING_REMOVED: Trace = { last: FIRST_ID, deleted: FIRST_ID, removed: 0 };
 
+/**
+ * Inherits the access to the stream's cells: `elementCell` finds a cell by name, `cellsIn` lists cells by rank, and
+ * `sortedIndex` returns the tree that orders them, or undefined if there are none. Each cell holds a register.
+ */
 export abstract class StreamCells extends OrderedValues {
   constructor(access: Access, key: string) {
     super(access, key, stream.tag);
@@ -82,7 +86,7 @@ export abstract class StreamCells extends OrderedValues {
 
   /** Number of entries. */
   protected get entryCount(): number {
-    return this.sortedIndex()?.countNamesBefore(METADATA_BYTES, false) ?? 0;
+    return this.sortedIndex()?.countNamesBefore(METADATA_BYTES, /* orEqual */ false) ?? 0;
   }
 
   /** Number of cells that sort before `name`. With `orEqual`, a cell with exactly this name counts too. */
@@ -96,8 +100,8 @@ export abstract class StreamCells extends OrderedValues {
     if (index === undefined) return [0, 0];
     const bytes = temporaryUtf8(prefix);
     return [
-      index.countNamesBefore(bytes, false),
-      index.countNamesBefore(Uint8Array.of(...bytes, AFTER_ALL_BYTES), false),
+      index.countNamesBefore(bytes, /* orEqual */ false),
+      index.countNamesBefore(Uint8Array.of(...bytes, AFTER_ALL_BYTES), /* orEqual */ false),
     ];
   }
 
@@ -129,7 +133,7 @@ export abstract class StreamCells extends OrderedValues {
     const { cells, slots } = this.access.replica;
     const end = this.entryCount;
     const entries: StreamEntry<LazyValue>[] = [];
-    let rank = Math.max(bookmark.rank, this.countBefore(sortKeyOf(start), true));
+    let rank = Math.max(bookmark.rank, this.countBefore(sortKeyOf(start), /* orEqual */ true));
     for (const cell of Array.from(this.cellsIn(rank, Math.min(end, rank + ITEMS_PER_STEP)))) {
       if (entries.length === limit) break;
       rank++;
@@ -147,7 +151,8 @@ export abstract class StreamCells extends OrderedValues {
 
   /** Removes the cells with ranks in [from, to). */
   protected *removeRange([from, to]: readonly [from: number, to: number]): Steps<void> {
-    // A listing visits the cells in batches, and skips cells that are dropped meanwhile. Its result is not needed.
+    // Use the helpers for long listings, because they pause between batches, and skip cells that are dropped during a
+    // pause. The list that they build is ignored.
     const batches = this.mapCellsInSteps(this.cellsIn(from, to), (cell) => this.removeElement(cell));
     yield* listInSteps(batches);
   }

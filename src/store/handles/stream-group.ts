@@ -9,10 +9,16 @@
  *   ~p N : GROUP SORT-KEY   a pending entry: its consumer, the time of its last delivery, and the number of deliveries
  *   ~c N : GROUP NAME       a consumer: when it last asked for entries, and when it last received some
  *
- * No entry is lost. A group remembers the last delivered entry of each writing node (tokens/log-cursor.ts), not only
- * the last identifier. An entry that arrives late from another region is therefore delivered, although its identifier
- * is smaller than that of others. If two regions read at the same time, both may receive an entry. Their records of the
- * group are merged when they are read; a group that was created or moved later takes precedence.
+ * The cells of a stream are sorted by name, and a cell's *rank* is its position in that order. The base class provides
+ * `countBefore` (the rank of a name), `rangeOf` (the ranks of all names with a prefix), and `cellsIn` and `nameAt`
+ * (lookups by rank). Each cell holds a register, and `valuesOf` returns all of its concurrent values.
+ *
+ * No entry is lost, because a group remembers the last delivered entry of each writing node, not only the largest
+ * identifier. Example: the group has delivered 20-0 from `us`, and then 15-0 arrives from `eu`. The group's position
+ * for `eu` does not cover this *late* entry, so it is still delivered.
+ *
+ * If two regions read at the same time, both may deliver the same entry, and each writes a progress record. `progress`
+ * merges these concurrent records.
  *
  * Cost: a read looks at the entries since the last read, and not at older ones: a bookmark (indexes/order-tree.ts)
  * remembers where they begin.
@@ -42,9 +48,9 @@ export interface PendingEntry {
 
 export interface Consumer {
   readonly name: string;
-  /** When it last asked for entries, in milliseconds since 1970. */
+  /** When the consumer last tried to read, in milliseconds since 1970. */
   readonly seenAt: number;
-  /** When it last received some; undefined if it never has. */
+  /** When the consumer last received entries; undefined if it never has. */
   readonly activeAt: number | undefined;
 }
 
@@ -85,7 +91,7 @@ type StoredConsumer = readonly [seenAt: number, activeAt: number | null];
 type StoredPending = readonly [consumer: string, deliveredAt: number, deliveries: number];
 
 /** The subject of error messages about the name of a consumer. */
-const CONSUMER = 'the name of a consumer';
+const CONSUMER_LABEL = 'the name of a consumer';
 
 /** The prefix of the names of the cells with the progress of groups. */
 export const GROUPS = '~g';
@@ -94,6 +100,8 @@ export const CONSUMERS = '~c';
 
 /** The encoded cursor of a group that has delivered nothing. */
 const EMPTY_CURSOR = '';
+/** Makes `countBefore` also count the cell with exactly the given name. */
+const INCLUSIVE = true;
 
 export class StreamGroup<T = unknown> extends StreamCells {
   readonly name: string;
@@ -175,8 +183,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     checkWhole('limit', limit, 0);
     try {
       while (entries.length < limit) {
-        const { delivered, isAtEnd } = this.#readNext(consumer, limit - entries.length, needsAck, reserve);
-        entries.push(...delivered);
+        const { batch, isAtEnd } = this.#deliverBatch(consumer, limit - entries.length, needsAck, reserve);
+        entries.push(...batch);
         if (isAtEnd || entries.length === limit) break;
         yield;
       }
@@ -204,10 +212,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The pending entries with identifiers in [from, to]. */
   pendingInSteps(from: string = FIRST_ID, to: string = LAST_ID): Batches<PendingEntry> {
     const first = this.countBefore(this.#pendingCellName(from));
-    const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), true));
+    const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), INCLUSIVE));
     return this.mapCellsInSteps(cells, (cell) => {
       const { cells: names } = this.access.replica;
-      return this.#pendingOf(names.name(cell).slice(this.#pendingPrefix.length), copyForCaller(this.valueIn(cell)));
+      return this.#decodePending(names.name(cell).slice(this.#pendingPrefix.length), copyForCaller(this.valueIn(cell)));
     });
   }
 
@@ -237,7 +245,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   pendingEntry(id: string, options?: NoOptions): PendingEntry | undefined {
     refuseOptions(options);
     const value = this.valueIn(this.elementCell(this.#pendingCellName(id)));
-    return this.#pendingOf(sortKeyOf(id), copyForCaller(value));
+    return this.#decodePending(sortKeyOf(id), copyForCaller(value));
   }
 
   /**
@@ -247,7 +255,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
    */
   assign(id: string, consumer: string, deliveredAt: number = this.access.replica.clock.wall, deliveries = 1): void {
     const name = this.#pendingCellName(id);
-    checkElement(consumer, CONSUMER);
+    checkElement(consumer, CONSUMER_LABEL);
     checkFinite('deliveredAt', deliveredAt);
     this.writeValue(name, toStorable([consumer, deliveredAt, checkWhole('deliveries', deliveries, 0)]));
   }
@@ -313,8 +321,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const records = this.#records().toSorted(latestMoveFirst);
     // Of concurrent records, only those of the latest creation or move of the group count.
     const newest = records.filter((record) => latestMoveFirst(record, records[0] as StoredProgress) === 0);
-    const [first, ...others] = newest.map((record) => this.#progressOf(record));
-    return first && others.reduce(merged, first);
+    const [first, ...others] = newest.map((record) => this.#decodeProgress(record));
+    return first && others.reduce(mergeProgress, first);
   }
 
   /**
@@ -324,9 +332,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
   *lateInSteps(): Steps<string[]> {
     const { movedAt, start, last, delivered } = this.#requireProgress();
     const { cells, slots } = this.access.replica;
-    const end = this.countBefore(sortKeyOf(last), true);
+    const end = this.countBefore(sortKeyOf(last), INCLUSIVE);
     const examined = this.#bookmark(movedAt)?.rank ?? 0;
-    const from = Math.max(examined, this.countBefore(sortKeyOf(start), true));
+    const from = Math.max(examined, this.countBefore(sortKeyOf(start), INCLUSIVE));
     if (from >= end) return [];
     const idIfLate = (cell: number): string | undefined =>
       this.isLive(cell) && isNewEntry(slots, cells.head(cell), delivered.covered)
@@ -340,6 +348,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const { start, last } = this.#requireProgress();
     const [late] = yield* this.lateInSteps();
     if (late === undefined) return last;
+    // Delivery is complete up to the entry before the first late one.
     const before = this.nameAt(this.countBefore(sortKeyOf(late)) - 1);
     return before === undefined ? start : laterOf(start, idOfSortKey(before));
   }
@@ -368,18 +377,19 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   #consumerCellName(name: string): string {
-    return `${this.#consumerPrefix}${checkElement(name, CONSUMER)}`;
+    return `${this.#consumerPrefix}${checkElement(name, CONSUMER_LABEL)}`;
   }
 
-  #pendingOf(sortKey: string, value: Value | undefined): PendingEntry | undefined {
+  #decodePending(sortKey: string, value: Value | undefined): PendingEntry | undefined {
     if (value === undefined) return undefined;
     const [consumer, deliveredAt, deliveries] = value as unknown as StoredPending;
     return { id: idOfSortKey(sortKey), consumer, deliveredAt, deliveries };
   }
 
   /**
-   * The rank at which this node's next read begins; undefined if the stream is empty. The bookmark is removed with the
-   * cell of the group. It returns to rank 0 when the group is moved, which changes `movedAt`.
+   * Holds the rank at which this node's next read begins; undefined if the stream is empty. The index moves the
+   * bookmark back when a late entry is inserted before it, and resets it to 0 when `movedAt` changes. The bookmark is
+   * removed with the cell of the group.
    */
   #bookmark(movedAt: number): Bookmark | undefined {
     return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName), movedAt);
@@ -396,30 +406,30 @@ export class StreamGroup<T = unknown> extends StreamCells {
     );
   }
 
-  #progressOf([since, start, last, read, cursor, movedAt = since]: StoredProgress): Progress {
+  #decodeProgress([since, start, last, read, cursor, movedAt = since]: StoredProgress): Progress {
     const delivered = readCursor(cursor, this.key, this.access.replica.actors);
     return { since, movedAt, start, last, read: read ?? undefined, delivered };
   }
 
   /**
-   * Looks at some entries after the bookmark, and delivers up to `limit` that no consumer has received. Also returns
-   * whether the read is over.
+   * One step of a read: examines a limited number of entries after the bookmark, and delivers up to `limit` new ones.
+   * `isAtEnd` is true if no entry is left, or if `reserve` has refused the next entry.
    */
-  #readNext(
+  #deliverBatch(
     consumer: string,
     limit: number,
     needsAck: boolean,
     reserve: ReserveRoom | undefined,
-  ): { readonly delivered: readonly StreamEntry<LazyValue>[]; readonly isAtEnd: boolean } {
+  ): { readonly batch: readonly StreamEntry<LazyValue>[]; readonly isAtEnd: boolean } {
     const progress = this.#requireProgress();
     const { movedAt, start, delivered } = progress;
     const { actors, clock } = this.access.replica;
     const bookmark = this.#bookmark(movedAt);
-    if (bookmark === undefined) return { delivered: [], isAtEnd: true };
+    if (bookmark === undefined) return { batch: [], isAtEnd: true };
     // `nextEntries` raises `delivered.covered` in place, so the cursor that is written below includes the new entries.
     const received = { start, covered: delivered.covered };
-    const { entries: added, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
-    const newest = added.at(-1);
+    const { entries: batch, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
+    const newest = batch.at(-1);
     if (newest !== undefined) {
       const deliveredAt = clock.wall;
       const last = laterOf(newest.id, progress.last);
@@ -427,7 +437,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       // Check the memory once for all these writes, so that a full node refuses either all of them or none.
       this.access.guard.withCheckedMemory(() => {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
-        if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
+        if (needsAck) for (const { id } of batch) this.assign(id, consumer, deliveredAt);
         this.setConsumer(consumer, deliveredAt, deliveredAt);
         this.writeValue(this.#groupCellName, toRecord({ ...progress, last }, cursor));
       });
@@ -436,7 +446,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     // explicitly.
     if (this.access.guard.isInTransaction) this.access.replica.onRollback.push(() => (bookmark.rank = 0));
     bookmark.rank = rank;
-    return { delivered: added, isAtEnd };
+    return { batch, isAtEnd };
   }
 }
 
@@ -450,7 +460,7 @@ function latestMoveFirst(a: StoredProgress, b: StoredProgress): number {
 }
 
 /** Merges the concurrent progress of two regions: an entry counts as delivered if either region has delivered it. */
-function merged(a: Progress, b: Progress): Progress {
+function mergeProgress(a: Progress, b: Progress): Progress {
   const covered = a.delivered.covered.clone();
   covered.join(b.delivered.covered);
   // `foreign` has the positions of writers that this node does not know. Keep those of both records.

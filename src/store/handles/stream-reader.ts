@@ -2,6 +2,10 @@
  * Reads a stream to its end and then continues with new entries. Unlike a reader that remembers the last identifier, it
  * receives every entry, even one that arrives late from another region, after entries with larger identifiers.
  *
+ * A version vector records which entries the reader has received. So that a read need not examine all entries, the
+ * stream's index keeps a *bookmark* for the reader: the position (`rank`) at which the next read begins. The index
+ * moves the bookmark back when a late entry is inserted before it.
+ *
  * The reader is local to this process, and is not replicated. Call `end` to remove its bookmark from the index.
  */
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
@@ -26,7 +30,7 @@ export class StreamReader extends StreamCells {
   *readInSteps(limit: number): Steps<StreamEntry<LazyValue>[]> {
     const entries: StreamEntry<LazyValue>[] = [];
     for (let isAtEnd = false; !isAtEnd && entries.length < limit;) {
-      // The stream's index keeps the position of this reader. An empty stream has no index.
+      // An empty stream has no index.
       const bookmark = this.sortedIndex()?.bookmark(this);
       if (bookmark === undefined) break;
       // Limit the bytes per step: once the callback returns false, `nextEntries` stops before that entry.

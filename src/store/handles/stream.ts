@@ -1,6 +1,18 @@
 /**
  * Stream: entries in the order of their identifiers, which the stream generates (crdt/stream.ts). Readers remember the
  * identifier of the last entry that they have received, or share the entries as a group (stream-group.ts).
+ *
+ * An identifier is a time and a sequence number, such as `1700000000000-5`. Each entry is a cell, named by the *sort
+ * key* of its identifier: a spelling that sorts correctly as text. The cells of groups and consumers sort after all
+ * entries. The base class provides:
+ *
+ *   `cellsIn(from, to)`   the cells at these positions of the sort order
+ *   `rangeOf(prefix)`     the positions of the cells whose names have this prefix
+ *   `trace`               a stored summary of the removed entries, which prevents the reuse of their identifiers
+ *   `largestId`           the largest identifier so far, even if its entry was removed
+ *
+ * The node serves clients with the methods named `…InSteps`. They may leave values encoded (`LazyValue`), and return
+ * long work as a generator, so that it can pause. The plain methods run to the end and decode the values.
  */
 import { checkBoolean, checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
@@ -15,6 +27,9 @@ import { NO_CELL } from '../cells.js';
 import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
 import { StreamReader } from './stream-reader.js';
 import { checkId, laterOf, StreamCells, type StreamEntry, type Trace } from './stream-cells.js';
+
+/** A generated sequence number includes a pseudo-random offset below this, so that regions almost never collide. */
+const ID_OFFSETS = 2 ** 32;
 
 export interface AddOptions {
   /** The identifier of the entry, larger than all before; by default a new one that no other region chooses. */
@@ -42,7 +57,9 @@ export class Stream<T = unknown> extends StreamCells {
     const time = this.access.replica.clock.next();
     const last = this.largestId;
     const next =
-      id === undefined ? newId(last, Math.floor(toMilliseconds(time)), this.newUniqueNumber() % 2 ** 32) : checkId(id);
+      id === undefined
+        ? newId(last, Math.floor(toMilliseconds(time)), this.newUniqueNumber() % ID_OFFSETS)
+        : checkId(id);
     // `newId` returns undefined if the stream has reached the largest possible identifier.
     if (next === undefined || (id !== undefined && !isAfter(next, last)))
       throw new MerganserError('BAD_ARGUMENT', `${describeValue(this.key)} already has the identifier ${last}`);
@@ -83,7 +100,8 @@ export class Stream<T = unknown> extends StreamCells {
   afterInSteps(id: string, n: number): Batches<StreamEntry<LazyValue>> {
     checkElement(id);
     checkWhole('n', n, 0);
-    const from = this.rankOf(id, true);
+    const orEqual = true;
+    const from = this.rankOf(id, orEqual);
     return this.rangeInSteps(from, from + n);
   }
 
@@ -168,11 +186,10 @@ export class Stream<T = unknown> extends StreamCells {
   *removeOldestInSteps(n: number): Steps<void> {
     const count = Math.min(n, this.entryCount);
     if (count <= 0) return;
+    const liveBatches = this.mapCellsInSteps(this.cellsIn(0, count), (cell) => (this.isLive(cell) ? cell : undefined));
     // Update the count of removed entries batch by batch, not in advance. Another caller may remove some of the entries
     // during a pause, and they would count twice.
-    for (const batch of this.mapCellsInSteps(this.cellsIn(0, count), (cell) =>
-      this.isLive(cell) ? cell : undefined,
-    )) {
+    for (const batch of liveBatches) {
       const cells = batch as readonly number[];
       const { trace } = this;
       if (cells.length > 0) this.writeTrace({ ...trace, last: this.largestId, removed: trace.removed + cells.length });

@@ -1,4 +1,9 @@
-/** Top: estimates which items were added most often, such as search terms, in bounded memory (crdt/top.ts). */
+/**
+ * Top: estimates which items were added most often, such as search terms, in bounded memory (crdt/top.ts).
+ *
+ * It uses the Space-Saving algorithm. Each node counts in a table of limited size, in which a new item replaces the
+ * rarest one. A read combines the tables of all nodes.
+ */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
 import { checkWhole, wrongArgument } from '../../base/argument.js';
@@ -7,7 +12,7 @@ import { DEFAULT_TOP_ITEMS } from '../../base/limits.js';
 import { LARGE_SUM } from '../../crdt/counter.js';
 import type { Estimate } from '../../crdt/space-saving.js';
 import { checkRanges } from '../../crdt/settings.js';
-import * as type from '../../crdt/top.js';
+import * as crdt from '../../crdt/top.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
@@ -22,11 +27,11 @@ export interface TopOptions {
 }
 
 export class Top extends Handle {
-  readonly #items: number;
+  readonly #maxItems: number;
 
   constructor(access: Access, key: string, options: TopOptions) {
-    super(access, key, type.top.tag);
-    this.#items = checkRanges('top', options).items ?? DEFAULT_TOP_ITEMS;
+    super(access, key, crdt.top.tag);
+    this.#maxItems = checkRanges('top', options).items ?? DEFAULT_TOP_ITEMS;
   }
 
   /**
@@ -41,9 +46,10 @@ export class Top extends Handle {
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self, cells } = this.access.replica;
     const cell = this.writableCell();
-    if (type.wouldExceed(slots, cells.head(cell), self, text, this.#items, this.maxCellBytes))
+    // The tables of all nodes share one cell, which has a size limit.
+    if (crdt.wouldExceed(slots, cells.head(cell), self, text, this.#maxItems, this.maxCellBytes))
       throw this.tooLarge('clear it, track fewer or shorter items');
-    this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot, text, n, this.#items));
+    this.access.mutate(cell, (head, dot) => crdt.add(slots, head, self, dot, text, n, this.#maxItems));
   }
 
   /**
@@ -52,13 +58,13 @@ export class Top extends Handle {
    */
   largest(n = 10, options?: NoOptions): Estimate[] {
     refuseOptions(options);
-    return type.largest(this.access.replica.slots, this.head, checkWhole('n', n, 0));
+    return crdt.largest(this.access.replica.slots, this.head, checkWhole('n', n, 0));
   }
 
   /** Total count of all items, tracked or not. */
   total(options?: NoOptions): number {
     refuseOptions(options);
-    return type.total(this.access.replica.slots, this.head);
+    return crdt.total(this.access.replica.slots, this.head);
   }
 
   /** Deletes all counts, including concurrent ones elsewhere. */
@@ -66,6 +72,6 @@ export class Top extends Handle {
     refuseOptions(options);
     const { slots, self } = this.access.replica;
     const { liveCell } = this;
-    if (liveCell !== NO_CELL) this.access.mutate(liveCell, (head, dot) => type.clear(slots, head, self, dot));
+    if (liveCell !== NO_CELL) this.access.mutate(liveCell, (head, dot) => crdt.clear(slots, head, self, dot));
   }
 }

@@ -1,4 +1,11 @@
-/** Unique: an estimate of the number of distinct elements (crdt/unique.ts). */
+/**
+ * The store's API for the type `unique`: a HyperLogLog sketch that estimates the number of distinct elements. This file
+ * validates arguments and finds the key's cell; crdt/unique.ts implements the sketch.
+ *
+ * The state is a linked list in `slots` that begins at `head`. A write goes through `access.mutate`, which supplies the
+ * head and the write's sequence number (`dot`), and records the change for replication. `self` is this node's actor,
+ * the author of the write.
+ */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
 import * as type from '../../crdt/unique.js';
@@ -14,11 +21,12 @@ export class Unique extends Handle {
 
   /** Counts an element. Adding it again has no effect. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT. */
   add(element: string, options?: ExpiryOptions): void {
+    // `expiring` runs the write and sets the key's expiry, atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(element));
     const text = checkElement(element);
     const cell = this.writableCell();
     const { slots, cells, self } = this.access.replica;
-    // Most elements do not change the HyperLogLog sketch, and then nothing needs to be replicated.
+    // Most elements raise no register (bucket) of the sketch. Skip the write for them, so that nothing is replicated.
     if (!type.wouldRaiseRegister(slots, cells.head(cell), text)) return;
     this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot, text));
   }

@@ -1,4 +1,13 @@
-/** Window: sums per time bucket, for rates and trends (crdt/window.ts). */
+/**
+ * Window: sums per time bucket, for rates and trends (crdt/window.ts).
+ *
+ * Example: with buckets of one minute, `add(1)` at 10:00:20 and at 10:00:50 give the bucket of 10:00 the sum 2. Buckets
+ * that are older than the retention (`keep`) are dropped.
+ *
+ * Each read has a twin that ends in `InSteps`: a generator that pauses, so that a node can serve other clients
+ * meanwhile. The plain method runs its twin to the end (`finish`). The parameter `step` is unrelated: it is the time
+ * between two points of a chart. Sums are added without rounding, and then clamped to the safe integers.
+ */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import {
   checkAhead,
@@ -15,7 +24,7 @@ import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, MAX_BUCKETS, MAX_DAYS } from '../../base/limits.js';
 import { finish, type Steps } from '../../base/steps.js';
 import { checkBuckets, spansIn } from '../../crdt/settings.js';
-import * as type from '../../crdt/window.js';
+import * as crdt from '../../crdt/window.js';
 import type { Access } from '../access.js';
 import { DAY_MS, days, type Span } from '../calendar.js';
 import { LIVE, NO_CELL } from '../cells.js';
@@ -46,14 +55,14 @@ export interface Series {
 
 export class Window extends Handle {
   /** The width of a bucket in milliseconds. */
-  readonly #bucket: number;
+  readonly #bucketMs: number;
   /** The retention in the options of this handle; undefined to use the retention that the key already has. */
   readonly #keep: number | undefined;
 
   constructor(access: Access, key: string, options: WindowOptions) {
-    super(access, key, type.window.tag);
+    super(access, key, crdt.window.tag);
     const { bucket, keep } = spansIn(options, DEFAULT_BUCKET_MS);
-    this.#bucket = bucket ?? DEFAULT_BUCKET_MS;
+    this.#bucketMs = bucket ?? DEFAULT_BUCKET_MS;
     this.#keep = keep;
   }
 
@@ -63,25 +72,26 @@ export class Window extends Handle {
    * changed.
    */
   add(n = 1, at?: number, options?: ExpiryOptions): void {
+    // With a TTL, `expiring` runs the plain write and sets the key's expiry atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(n, at));
     checkSafeInteger('n', n);
     const start = this.#startOf(at);
     const { slots, self } = this.access.replica;
-    const existing = type.keepOf(slots, this.head);
-    if (existing !== undefined && this.#keep !== undefined && existing !== this.#keep) {
+    const storedKeep = crdt.keepOf(slots, this.head);
+    if (storedKeep !== undefined && this.#keep !== undefined && storedKeep !== this.#keep) {
       throw new MerganserError(
         'CONFIG_CONFLICT',
-        `${describeValue(this.key)} keeps ${existing} ms, not ${this.#keep} ms`,
+        `${describeValue(this.key)} keeps ${storedKeep} ms, not ${this.#keep} ms`,
       );
     }
-    const keep = existing ?? this.#keep;
+    const keep = storedKeep ?? this.#keep;
     // For a new window, check that the retention does not span too many buckets.
-    if (!type.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucket);
+    if (!crdt.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucketMs);
     const now = this.access.replica.clock.wall;
     this.access.mutate(this.writableCell(), (head, dot) => {
       // Each write also drops the buckets that have become too old.
-      const limits = type.expiryLimits(slots, head, self, start, now);
-      return type.add(slots, head, self, dot, { start, n, keep, limits });
+      const limits = crdt.expiryLimits(slots, head, self, start, now);
+      return crdt.add(slots, head, self, dot, { start, n, keep, limits });
     });
   }
 
@@ -93,7 +103,7 @@ export class Window extends Handle {
 
   *sumInSteps(from: number, to: number): Steps<number> {
     let sum: ExactSum = 0;
-    for (const n of (yield* this.#buckets(from, to)).values()) sum = addExactly(sum, n);
+    for (const n of (yield* this.#readBuckets(from, to)).values()) sum = addExactly(sum, n);
     return clamp(sum);
   }
 
@@ -113,8 +123,8 @@ export class Window extends Handle {
       );
     }
     const series = Array.from({ length }, (): ExactSum => 0);
-    for (const [start, n] of yield* this.#buckets(from, to)) {
-      const i = Math.floor((start - from) / step);
+    for (const [bucketStart, n] of yield* this.#readBuckets(from, to)) {
+      const i = Math.floor((bucketStart - from) / step);
       series[i] = addExactly(series[i] ?? 0, n);
     }
     return series.map(clamp);
@@ -168,7 +178,7 @@ export class Window extends Handle {
     this.#checkDays(timeZone, spans);
     const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
-    for (const [start, n] of yield* this.#buckets(first, (spans.at(-1) as Span).to)) {
+    for (const [start, n] of yield* this.#readBuckets(first, (spans.at(-1) as Span).to)) {
       // Estimate the bucket's day as if all days had 24 hours, then correct it. Clock changes make it at most one off.
       let i = Math.min(Math.floor((start - first) / DAY_MS), spans.length - 1);
       if (start < (spans[i] as Span).from) i--;
@@ -184,14 +194,14 @@ export class Window extends Handle {
     const cell = this.readableCell();
     const { cells, slots, self } = this.access.replica;
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
-    this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
+    this.access.mutate(cell, (head, dot) => crdt.clear(slots, head, self, dot));
   }
 
   /** The start of the bucket that contains a moment. */
   #startOf(at: number | undefined): number {
     // Use the wall clock. The hybrid clock never goes back, so it would stay ahead after a wrong clock was corrected.
     const now = this.access.replica.clock.wall;
-    const start = Math.floor(checkAhead(at === undefined ? now : at, now) / this.#bucket) * this.#bucket;
+    const start = Math.floor(checkAhead(at === undefined ? now : at, now) / this.#bucketMs) * this.#bucketMs;
     if (!Number.isSafeInteger(start)) throw wrongArgument('at must be a time in milliseconds', at);
     return start;
   }
@@ -202,15 +212,15 @@ export class Window extends Handle {
    * hours.
    */
   #checkDays(timeZone: string, spans: readonly Span[]): void {
-    if (spans.some(({ from }) => from % this.#bucket !== 0)) {
-      const message = `days in ${timeZone} start within a bucket of ${this.#bucket} ms; use buckets of 15 minutes or less`;
+    if (spans.some(({ from }) => from % this.#bucketMs !== 0)) {
+      const message = `days in ${timeZone} start within a bucket of ${this.#bucketMs} ms; use buckets of 15 minutes or less`;
       throw new MerganserError('BAD_ARGUMENT', message);
     }
     const { slots } = this.access.replica;
     // If no retention is stored, a window with data uses the default. An empty window is limited only by this handle's
     // option, because zero is the right sum for any number of days.
-    const fallbackKeepMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
-    const keep = type.keepOf(slots, this.head) ?? fallbackKeepMs;
+    const fallbackKeepMs = crdt.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
+    const keep = crdt.keepOf(slots, this.head) ?? fallbackKeepMs;
     const requiredMs = spans.length * DAY_MS;
     if (requiredMs <= keep) return;
     const message = `${describeValue(this.key)} keeps ${keep} ms; ${spans.length} days need ${requiredMs} ms`;
@@ -218,8 +228,8 @@ export class Window extends Handle {
   }
 
   /** Start of a bucket → its sum, for the buckets that start in [from, to). */
-  #buckets(from: number, to: number): Steps<Map<number, number>> {
-    return type.bucketsInSteps(this.access.replica.slots, this.head, checkTime('from', from), checkTime('to', to));
+  #readBuckets(from: number, to: number): Steps<Map<number, number>> {
+    return crdt.bucketsInSteps(this.access.replica.slots, this.head, checkTime('from', from), checkTime('to', to));
   }
 }
 

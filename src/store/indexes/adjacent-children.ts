@@ -4,9 +4,10 @@
  * its parent is *adjacent*. It gets no entry in the hash index, which would cost 6 bytes, and a cache miss for each
  * look-up.
  *
- * Instead, the record of the parent has one byte for each distance: a *fingerprint* of the child's name, or 0 if the
- * cell at that distance is not its child. A container has no state, so these bytes take the place of its home slot
- * (crdt/slot-layout.ts). Byte 0 is 1 if the container has ever had a child in the hash index.
+ * Instead, the parent's *record* (its 64 bytes in the cell table) has one byte for each distance: a *fingerprint* of
+ * the child's name, or 0 if the cell at that distance is not its child. Byte 0 is 1 if the container has ever had a
+ * child in the hash index. These 16 bytes occupy the *home slot*, the part of a record in which other cells keep their
+ * state (crdt/slot-layout.ts). A container has no state, so that space is free.
  *
  * Example: the map in cell 20 has fields in the cells 21, 22 and 500. Cell 23 belongs to another key.
  *
@@ -71,8 +72,10 @@ export function areOnlyAdjacent(words: Int32Array, record: number, count: number
   let unused = 0;
   for (let i = 0; i < BYTE_WORDS; i++) unused |= zeroBytes(words[wordAt(record, i)] as number) << (4 * i);
   // Exactly the bytes 1 to `count` must be in use. Byte 0 must be 0, which rules out children in the hash index.
+  // For a `count` of 3, `expected` is 0b1110.
   const expected = (2 << count) - 2;
-  return count <= MAX_DISTANCE && (unused ^ 0xffff) === expected;
+  const used = unused ^ 0xffff;
+  return count <= MAX_DISTANCE && used === expected;
 }
 
 /** Seven bits of the hash. The eighth bit is set, so that a fingerprint differs from 0 and 1. */

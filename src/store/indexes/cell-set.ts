@@ -18,8 +18,8 @@ const MAX_LIST = 512;
 const WORD_BITS = 32;
 /** How many consecutive numbers a bitmap covers. */
 const BITMAP_RANGE = MAX_LIST * WORD_BITS;
-/** A bitmap with fewer numbers becomes a sorted list again. */
-const MIN_BITMAP = MAX_LIST / 8;
+/** A leaf with fewer numbers is sparse: a bitmap becomes a list again, and a list tries to merge with a neighbour. */
+const MIN_LEAF_SIZE = MAX_LIST / 8;
 /** Minimum capacity of a list that has grown. */
 const MIN_CAPACITY = 16;
 
@@ -40,7 +40,7 @@ export class CellSet {
 
   /** Adds a number that is not in the set. */
   add(cell: number): void {
-    const at = this.#find(cell);
+    const at = this.#leafIndexOf(cell);
     const leaf = this.#leaves[at];
     // If the number lies before the first leaf or beyond the range of a bitmap, start a new list for that gap.
     if (leaf === undefined || cell >= leaf.end)
@@ -57,17 +57,18 @@ export class CellSet {
 
   /** Deletes a number that is in the set. */
   delete(cell: number): void {
-    const at = this.#find(cell);
+    const at = this.#leafIndexOf(cell);
     const leaf = this.#leaves[at] as Leaf;
     leaf.size--;
     if (leaf.size === 0) this.#leaves.splice(at, 1);
     else if (leaf.isBitmap) {
       clearBit(leaf, cell);
-      if (leaf.size < MIN_BITMAP) Object.assign(leaf, newListLeaf(leaf.first, numbersOf([leaf])));
+      if (leaf.size < MIN_LEAF_SIZE) Object.assign(leaf, newListLeaf(leaf.first, numbersOf([leaf])));
     } else {
       const where = indexIn(leaf, cell);
+      // Close the gap. `size` is already decremented, so the list still ends at `size + 1`.
       leaf.words.copyWithin(where, where + 1, leaf.size + 1);
-      if (leaf.size < MIN_BITMAP) this.#mergeWithNeighbour(at);
+      if (leaf.size < MIN_LEAF_SIZE) this.#mergeWithNeighbour(at);
     }
   }
 
@@ -81,7 +82,7 @@ export class CellSet {
    * @param from smaller numbers are skipped
    */
   every(visit: (cell: number) => boolean, from = 0): boolean {
-    for (let at = Math.max(0, this.#find(from)); at < this.#leaves.length; at++) {
+    for (let at = Math.max(0, this.#leafIndexOf(from)); at < this.#leaves.length; at++) {
       const leaf = this.#leaves[at] as Leaf;
       const mayContinue = leaf.isBitmap ? everyInBitmap(leaf, visit, from) : everyInList(leaf, visit, from);
       if (!mayContinue) return false;
@@ -94,17 +95,18 @@ export class CellSet {
    * the words of one bitmap, at about a nanosecond each.
    */
   at(rank: number): number {
-    let skipped = rank;
+    let toSkip = rank;
     for (const leaf of this.#leaves) {
-      if (skipped < leaf.size) return leaf.isBitmap ? nthInBitmap(leaf, skipped) : (leaf.words[skipped] as number);
-      skipped -= leaf.size;
+      if (toSkip < leaf.size) return leaf.isBitmap ? nthInBitmap(leaf, toSkip) : (leaf.words[toSkip] as number);
+      toSkip -= leaf.size;
     }
     return 0;
   }
 
   /** Index of the last leaf whose `first` is at or below the number, or −1. */
-  #find(cell: number): number {
+  #leafIndexOf(cell: number): number {
     const last = this.#leaves.length - 1;
+    // Try the last leaf first, which is where ascending insertions go.
     if (last >= 0 && (this.#leaves[last] as Leaf).first <= cell) return last;
     let low = 0;
     for (let high = last; low < high;) {
@@ -121,6 +123,7 @@ export class CellSet {
     const { words } = leaf;
     const [first, last] = [words[0] as number, words[MAX_LIST - 1] as number];
     if (last - first < BITMAP_RANGE) {
+      // The numbers are dense enough for one bitmap.
       Object.assign(leaf, { first, end: first + BITMAP_RANGE, words: new Int32Array(MAX_LIST), isBitmap: true });
       for (const each of words) setBit(leaf, each);
     } else if (cell > last) {

@@ -11,14 +11,15 @@
  * ones: a set of ten active calls may list a million. The first read of such a *sparse* container builds a second list
  * with only the live elements (`candidates`), so that the cost of later reads is proportional to their results.
  *
- * Cost: 12 bytes per cell near containers of up to 64 elements; larger ones use cell-set.ts, down to an eighth of a
- * byte. A large container is never copied as a whole.
+ * Cost: containers of up to 64 elements use three `CellTable`s, which are paged arrays indexed by cell number, with 0
+ * for "none". Together they take 12 bytes per cell of an allocated page. A larger container uses a `CellSet`, which
+ * needs as little as one bit per element, and grows without being copied as a whole.
  */
 import { CellSet } from './cell-set.js';
 import { CellTable } from './cell-table.js';
 
 /** Containers up to this size use a circular list. */
-const SMALL = 64;
+const MAX_SMALL_SIZE = 64;
 /** A small container packs its two counts into one number: listed elements × ONE_LISTED + live elements. */
 const ONE_LISTED = 1 << 8;
 /** Stored in `#counts` instead of the counts if the container is in `#large`. */
@@ -58,7 +59,7 @@ export class Containers {
   /** Lists the new cell of an element. It does not count as live until `setLive` is called. */
   add(parent: number, element: number): void {
     const counts = this.#counts.get(parent);
-    if (counts !== IS_LARGE && sizeIn(counts) < SMALL) {
+    if (counts !== IS_LARGE && sizeIn(counts) < MAX_SMALL_SIZE) {
       this.#counts.set(parent, counts + ONE_LISTED);
       return this.#append(parent, element);
     }
@@ -70,7 +71,7 @@ export class Containers {
   /** A bulk `add` and `setLive` for an empty container: lists the first `count` (1 to 64) of `elements` as live. */
   fill(parent: number, elements: Int32Array, count: number): void {
     let previous = elements[count - 1] as number;
-    this.#counts.set(parent, count * (ONE_LISTED + 1));
+    this.#counts.set(parent, count * ONE_LISTED + count);
     this.#last.set(parent, previous);
     for (let i = 0; i < count; i++) {
       const element = elements[i] as number;
@@ -127,13 +128,14 @@ export class Containers {
    * removed ones. Cost: at most SPARSE_FACTOR times that of listing only the live elements.
    */
   candidates(parent: number): CellNumbers {
-    return this.#largeCandidates(parent)?.toArray() ?? this.children(parent);
+    return this.#refreshCandidateSet(parent)?.toArray() ?? this.children(parent);
   }
 
   /** The length of `candidates`. */
   candidateCount(parent: number): number {
-    const set = this.#largeCandidates(parent);
-    return set !== undefined && set === this.#largeOf(parent).liveElements ? this.live(parent) : this.size(parent);
+    const set = this.#refreshCandidateSet(parent);
+    const hasOnlyLive = set !== undefined && set === this.#largeOf(parent).liveElements;
+    return hasOnlyLive ? this.live(parent) : this.size(parent);
   }
 
   /** The first `limit` candidates with a cell number of at least `from`. Cost: proportional to the result. */
@@ -144,7 +146,7 @@ export class Containers {
       found.push(cell);
       return found.length < limit;
     };
-    const set = this.#largeCandidates(parent);
+    const set = this.#refreshCandidateSet(parent);
     if (set === undefined) this.children(parent).every(visit);
     else set.every(visit, from);
     return found;
@@ -152,11 +154,14 @@ export class Containers {
 
   /** The cell at this position of `candidates`, which must exist. Cost: some microseconds. */
   candidateAt(parent: number, position: number): number {
-    return this.#largeCandidates(parent)?.at(position) ?? (this.children(parent)[position] as number);
+    return this.#refreshCandidateSet(parent)?.at(position) ?? (this.children(parent)[position] as number);
   }
 
-  /** The set that has the candidates; undefined for a small container. Builds or drops the list of live elements. */
-  #largeCandidates(parent: number): CellSet | undefined {
+  /**
+   * Builds or drops `liveElements`, depending on how sparse the container is now. Returns the set that readers should
+   * scan: `liveElements` if it exists, otherwise all elements. Returns undefined for a small container.
+   */
+  #refreshCandidateSet(parent: number): CellSet | undefined {
     if (this.#counts.get(parent) !== IS_LARGE) return undefined;
     const large = this.#largeOf(parent);
     // Hysteresis: drop the list only at half the ratio at which it is built, because building it scans all elements.

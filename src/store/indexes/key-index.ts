@@ -1,19 +1,28 @@
 /**
- * Hash index from keys to cells: open addressing with linear probing over up to 1,024 small tables. Growth moves only
- * the entries of one table at a time; moving an entry requires reading its key, which is a cache miss. An entry is one
- * Int32 with 6 bits of the hash and 26 of the cell number, so a probe rarely reads a wrong key. Tables grow by half
- * when they are 80 % full; their size need not be a power of two (multiply-shift range reduction, Lemire 2019).
+ * Hash index from keys to cells (the numbered records that store the keys). It uses open addressing with linear
+ * probing. Rehashing is slow, because it must read each key from its cell, which is a cache miss. So the index consists
+ * of up to 1,024 small tables, and only one table grows at a time.
  *
- * The upper 10 bits of a hash select a *place* in a directory, which refers to a table. At first the places share four
- * tables, and a large table is split (extendible hashing, Fagin et al. 1979). A store with few keys therefore has few
- * tables, and their JavaScript objects stay in the processor's cache.
+ *   hash    [ place: 10 bits | position: 22 bits ]
+ *   entry   [ fingerprint: 6 bits | cell number: 26 bits ]     0 if free; no cell has the number 0
  *
- * Example: the other 22 bits of a hash are half of their range, so in a table with 12 entries the *probe sequence*
- * begins at entry 6. It continues with 7, 8 and so on, up to the first free entry.
+ * A lookup has three steps:
  *
- * The hash covers the name and not the type. Cells with the same name are therefore in the same probe sequence, so a
- * lookup also detects a name that is used by two types.
- * Cost: 4 bytes / 0.53…0.8 per key, about 6 bytes.
+ * 1. The *place* is an index into a directory, which refers to a table.
+ * 2. The position bits are scaled to the size of that table, which need not be a power of two. Example: half of their
+ *    range gives entry 6 in a table of 12. The *probe sequence* is then 6, 7, 8 and so on, up to a free entry.
+ * 3. A key is compared only if the entry has the *fingerprint* of the hash, so a probe rarely reads a wrong key.
+ *
+ * Adjacent places can share a table; their number is the table's *span*. At first there are only four tables, so that
+ * the table objects of a small store stay in the CPU cache. A table grows by half when it is 80 % full. If it would
+ * exceed SPLIT_SIZE, it is split instead. Example: the table for the places 0 to 255 grows from 512 to 768 entries, and
+ * is then split into one table for the places 0 to 127 and one for 128 to 255.
+ *
+ * The hash covers a cell's name but not its data type. Cells with the same name are therefore in the same probe
+ * sequence, so a lookup also detects a name that is used by two types.
+ *
+ * Cost: about 6 bytes per key (4 bytes per entry, at a load factor of 0.53 to 0.8).
+ * Sources: extendible hashing (Fagin et al. 1979); multiply-shift range reduction (Lemire 2019).
  */
 import { mix } from '../../base/hash.js';
 
@@ -98,13 +107,13 @@ export class KeyIndex {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
   /** The directory: the table of each place. */
-  readonly #tables: Int32Array[] = [];
+  readonly #directory: Int32Array[] = [];
   /** By place, the number of adjacent places that share its table: a power of two. */
   readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
-  /** Number of entries in each table, by its first place. */
+  /** The number of occupied entries in each table, indexed by the table's first place. */
   readonly #used = new Int32Array(PLACES);
   /** The total capacity, in entries, that the keys announced by `reserve` will need; 0 without a reservation. */
-  #expectedSize = 0;
+  #reservedCapacity = 0;
   /** Memory of the tables. */
   bytes: number = FIRST_TABLES * FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
   readonly #keys: Keys;
@@ -114,7 +123,7 @@ export class KeyIndex {
     // Use plain loops, because `Array.from` is slow and every index of a collection constructs a `KeyIndex`.
     for (let i = 0; i < FIRST_TABLES; i++) {
       const table = new Int32Array(FIRST_SIZE);
-      for (let place = 0; place < FIRST_SPAN; place++) this.#tables.push(table);
+      for (let place = 0; place < FIRST_SPAN; place++) this.#directory.push(table);
     }
   }
 
@@ -123,10 +132,13 @@ export class KeyIndex {
    * compare the key of each entry that `matches` the fingerprint.
    */
   table(hash: number): Int32Array {
-    return this.#tables[hash >>> POSITION_BITS] as Int32Array;
+    return this.#directory[hash >>> POSITION_BITS] as Int32Array;
   }
 
-  /** Reads the first entry of each probe sequence. The loop is so short that the processor reads several at once. */
+  /**
+   * Warms the CPU cache for a batch of lookups, by reading the first entry of each probe sequence. The loop is so short
+   * that the cache misses overlap.
+   */
   prefetch(hashes: Int32Array, count: number): void {
     let all = 0;
     for (let i = 0; i < count; i++) {
@@ -197,6 +209,7 @@ export class KeyIndex {
     const used = (this.#used[first] as number) + 1;
     if (used > table.length * MAX_LOAD) {
       this.#grow(first);
+      // Start again, because the hash now belongs to a new table.
       return this.insert(hash, cell);
     }
     insertInto(table, hash, cell);
@@ -209,7 +222,7 @@ export class KeyIndex {
    * once would block for a tenth of a second.
    */
   reserve(keys: number): void {
-    this.#expectedSize = (keys / MAX_LOAD) * HEADROOM;
+    this.#reservedCapacity = (keys / MAX_LOAD) * HEADROOM;
   }
 
   /** Removes a cell, which must be in the index. Uses backward-shift deletion, so no tombstone remains. */
@@ -241,28 +254,30 @@ export class KeyIndex {
 
   /** Replaces the table that begins at a place by a larger one, or by several. */
   #grow(first: number): void {
-    const old = this.#tables[first] as Int32Array;
+    const old = this.#directory[first] as Int32Array;
     const oldSpan = this.#spans[first] as number;
-    const expectedPerPlace = this.#expectedSize / PLACES;
+    // Capacities are computed per place, so that they apply to any span. A reservation sets the minimum.
+    const reservedPerPlace = this.#reservedCapacity / PLACES;
     const oldPerPlace = old.length / oldSpan;
     // Halve the places per new table until a table fits into SPLIT_SIZE. If the span stays the same, nothing is split.
     let span = oldSpan;
-    while (span > 1 && span * Math.max(expectedPerPlace, oldPerPlace * GROWTH) > SPLIT_SIZE) span /= 2;
+    while (span > 1 && span * Math.max(reservedPerPlace, oldPerPlace * GROWTH) > SPLIT_SIZE) span /= 2;
     this.bytes -= old.byteLength;
     for (let place = first; place < first + oldSpan; place += span) {
-      // After a split, vary the growth factor by place, so that the new tables do not all become full at the same time.
+      // After a split, vary the growth factor from 1.1 at the first place to 1.65 at the last, so that the new tables
+      // do not all become full at the same time.
       const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / PLACES);
-      const table = new Int32Array(Math.ceil(span * Math.max(expectedPerPlace, oldPerPlace * growth)));
-      for (let i = place; i < place + span; i++) this.#tables[i] = table;
+      const table = new Int32Array(Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth)));
+      for (let i = place; i < place + span; i++) this.#directory[i] = table;
       this.#spans.fill(span, place, place + span);
       this.#used[place] = 0;
       this.bytes += table.byteLength;
     }
-    this.#insertAll(old);
+    this.#rehash(old);
   }
 
   /** Rehashes the entries of a replaced table. If one of the new tables becomes full, `insert` grows it again. */
-  #insertAll(old: Int32Array): void {
+  #rehash(old: Int32Array): void {
     // Compact the cell numbers to the start of the old table, which is no longer needed. The loop is branchless: it
     // always writes, but advances `count` only for a used entry.
     let count = 0;

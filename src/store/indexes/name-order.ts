@@ -16,8 +16,10 @@ import { PARENT_BYTES } from '../name-buffer.js';
 export function compareNames(cells: Cells, a: number, b: number): number {
   const [lengthA, lengthB] = [cells.keyLength(a), cells.keyLength(b)];
   const commonWords = (Math.min(lengthA, lengthB) + 3) >>> 2;
-  // The name of a child begins with a word for its parent.
-  const firstWord = cells.isChild(a) ? 1 : 0;
+  // The stored name of a child (an element or field) begins with a word for its parent. Skip that word, because both
+  // cells have the same parent.
+  const isChild = cells.isChild(a);
+  const firstWord = isChild ? 1 : 0;
   for (let i = firstWord; i < commonWords; i++) {
     const [wordA, wordB] = [cells.keyWord(a, i), cells.keyWord(b, i)];
     if (wordA === wordB) continue;
@@ -28,7 +30,7 @@ export function compareNames(cells: Cells, a: number, b: number): number {
     const [byteA, byteB] = [(wordA >>> startOfByte) & 0xff, (wordB >>> startOfByte) & 0xff];
     // Escapes matter only for non-ASCII bytes in the members of a sorted set.
     const isAscii = (byteA | byteB) < 0x80;
-    if (isAscii || firstWord === 0 || cells.tag(a) !== sorted.tag) return byteA - byteB;
+    if (isAscii || !isChild || cells.tag(a) !== sorted.tag) return byteA - byteB;
     const at = 4 * i + startOfByte / 8;
     const mayBeEscape = leadByte(cells, a, at) === ESCAPE_LEAD || leadByte(cells, b, at) === ESCAPE_LEAD;
     return mayBeEscape ? compareUnescaped(cells.keyBytes(a), cells.keyBytes(b)) : byteA - byteB;
@@ -42,6 +44,7 @@ export function compareNameWith(cells: Cells, cell: number, bytes: Uint8Array): 
   const length = cells.keyLength(cell) - skipped;
   const common = Math.min(length, bytes.length);
   for (let i = 0, word = 0; i < common; i++, word >>>= 8) {
+    // Load a new word every four bytes. In between, the loop shifts the next byte into the lowest position.
     if ((i & 3) === 0) word = cells.keyWord(cell, (skipped + i) >>> 2);
     const difference = (word & 0xff) - (bytes[i] as number);
     if (difference !== 0) return difference;

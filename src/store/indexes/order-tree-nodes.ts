@@ -1,20 +1,25 @@
 /**
- * Memory for the nodes of the sorted indexes (order-tree.ts), outside the JavaScript heap: no object or pointer per
- * node, and data that changes together is adjacent.
+ * Stores the nodes of the B+-trees that keep sorted sets and other indexes in order. order-tree.ts has the algorithms.
+ * A tree sorts *members* by their scores, and identifies each member by the number of its cell (storage record).
+ *
+ * The nodes lie in typed arrays outside the JavaScript heap, so they need no objects. Their layout is:
  *
  *   leaf  { size, parent, index in parent, capacity | member cells: Int32 each | scores: Float64 each }
  *   inner { size, parent, index in parent, capacity | children: Int32 each | first scores: Float64 each |
  *           counts: Int32 each }
  *
- * An *item* is a member cell in a leaf, or a child in an inner node. `counts` are the numbers of members below each
- * child.
+ * An *item* is a member cell in a leaf, or a child in an inner node. An *entry* is an item with its score and count.
+ * For each child, an inner node has the first score and the number of members in the child's subtree.
  *
- * A node is identified by its position in units of 16 bytes, over segments of 256 KiB. Released nodes are
- * reused for the same capacity. Cache misses dominate the cost of a change, so the position of a leaf's cells is known
- * without reading its header, and a leaf spans a dozen cache lines.
+ * Memory is allocated in *segments* of 256 KiB. The number of a node is its address in *units* of 16 bytes: the high
+ * bits select the segment, and the low 14 bits the unit in it. Example: node 16,387 is unit 3 of segment 1, so it
+ * begins at Int32 index 3 × 4, or Float64 index 3 × 2. Released nodes are reused for the same capacity.
+ *
+ * Cache misses dominate the cost of a change. So a leaf spans only a dozen cache lines, and its cells come first, where
+ * they can be found without reading the capacity from the header.
  *
  * Invariants: a child knows its parent and its index there. The caller maintains the leaf of each cell and the counts.
- * Cost: 12 bytes per entry and 16 per child, of which usually two thirds are in use, and 4 bytes per cell number.
+ * Cost: 12 bytes per member and 16 per child, in nodes that are usually two thirds full; and 4 bytes per cell number.
  */
 import { CellTable } from './cell-table.js';
 
@@ -27,13 +32,13 @@ export const INNER_CAPACITY = 128;
 /** Entries of the smallest leaf. */
 const SMALLEST_LEAF = 8;
 /**
- * A segment has 2^UNITS_BITS units. A unit has UNIT bytes: 4 Int32, or 2 Float64. The accessors write these two factors
- * as numbers, because named constants make them measurably slower.
+ * A segment has 2^UNITS_BITS units. A unit holds 4 Int32 or 2 Float64. The accessors write these two factors as
+ * literals, because named constants make them measurably slower.
  */
 const UNITS_BITS = 14;
 const SEGMENT_UNITS = 1 << UNITS_BITS;
-const MASK = SEGMENT_UNITS - 1;
-const UNIT = 16;
+const UNIT_MASK = SEGMENT_UNITS - 1;
+const UNIT_BYTES = 16;
 /** Bytes per entry: item and score in a leaf; item, score and count in an inner node. */
 const MEMBER_BYTES = 12;
 const CHILD_BYTES = 16;
@@ -43,7 +48,7 @@ const PARENT = 1;
 const INDEX = 2;
 const CAPACITY = 3;
 /** Number of these fields. */
-const HEADER = 4;
+const HEADER_WORDS = 4;
 
 /** The size of the entries of a full-size leaf, in Int32 words. */
 const LEAF_WORDS = (LEAF_CAPACITY * MEMBER_BYTES) / 4;
@@ -63,7 +68,7 @@ export class OrderTreeNodes {
   /** Number of nodes in use. */
   #nodeCount = 0;
   /** For each capacity, the head of the free list, which is linked through `PARENT`. */
-  #free = new Map<number, number>();
+  #freeLists = new Map<number, number>();
   /** Cell number → leaf. */
   readonly #leaves = new CellTable();
 
@@ -83,12 +88,12 @@ export class OrderTreeNodes {
       this.#words.length = 0;
       this.#numbers.length = 0;
       this.#nextUnit = 1;
-      this.#free.clear();
+      this.#freeLists.clear();
       return;
     }
     const capacity = this.capacity(node);
-    this.#set(node, PARENT, this.#free.get(capacity) ?? NO_NODE);
-    this.#free.set(capacity, node);
+    this.#setHeader(node, PARENT, this.#freeLists.get(capacity) ?? NO_NODE);
+    this.#freeLists.set(capacity, node);
   }
 
   /** The leaf that contains the cell, or NO_NODE. */
@@ -96,26 +101,31 @@ export class OrderTreeNodes {
     return this.#leaves.get(cell);
   }
 
-  /** Loads the leaves of these cells into the processor's cache, and the beginnings of their parents. */
+  /**
+   * Loads the leaves of these cells, and parts of their parents, into the CPU cache before the cells are changed.
+   * JavaScript has no prefetch instruction, so this reads the memory and XORs the values into a dummy result.
+   */
   prefetch(cells: readonly number[]): void {
     this.#leaves.prefetch(cells);
-    let all = 0;
+    let dummy = 0;
+    // Read one word from each cache line of each leaf.
     for (let i = 0; i < cells.length; i++) {
       const leaf = this.leafOf(cells[i] as number);
       const words = this.words(leaf);
       const start = itemsAt(leaf);
       const end = Math.min(start + LEAF_WORDS, words.length);
-      for (let at = start; at < end; at += WORDS_PER_LINE) all ^= words[at] as number;
+      for (let at = start; at < end; at += WORDS_PER_LINE) dummy ^= words[at] as number;
     }
     for (let i = 0; i < cells.length; i++) {
       const parent = this.parent(this.leafOf(cells[i] as number));
       const words = this.words(parent);
-      all ^=
+      // Read the start of the parent's three arrays. `scoresAt` is a Float64 index, so double it for `words`.
+      dummy ^=
         (words[itemsAt(parent)] as number) ^
         (words[2 * scoresAt(parent, INNER_CAPACITY)] as number) ^
         (words[countsAt(parent)] as number);
     }
-    this.prefetched = all;
+    this.prefetched = dummy;
   }
 
   setLeaf(cell: number, leaf: number): void {
@@ -123,30 +133,30 @@ export class OrderTreeNodes {
   }
 
   size(node: number): number {
-    return this.#get(node, SIZE);
+    return this.#getHeader(node, SIZE);
   }
 
   capacity(node: number): number {
-    return this.#get(node, CAPACITY);
+    return this.#getHeader(node, CAPACITY);
   }
 
   isInner(node: number): boolean {
-    return this.#get(node, CAPACITY) === INNER_CAPACITY;
+    return this.#getHeader(node, CAPACITY) === INNER_CAPACITY;
   }
 
   /** The parent; NO_NODE for the root. */
   parent(node: number): number {
-    return this.#get(node, PARENT);
+    return this.#getHeader(node, PARENT);
   }
 
   /** The node's index in its parent. */
   indexInParent(node: number): number {
-    return this.#get(node, INDEX);
+    return this.#getHeader(node, INDEX);
   }
 
   /** Makes the node a root. */
   makeRoot(node: number): void {
-    this.#set(node, PARENT, NO_NODE);
+    this.#setHeader(node, PARENT, NO_NODE);
   }
 
   /** A member's cell, or a child. */
@@ -206,7 +216,7 @@ export class OrderTreeNodes {
   insert(node: number, at: number, score: number, item: number): void {
     const size = this.size(node);
     const capacity = this.capacity(node);
-    this.#set(node, SIZE, size + 1);
+    this.#setHeader(node, SIZE, size + 1);
     const words = this.words(node);
     const items = itemsAt(node);
     shift(words, items + at, items + size, 1);
@@ -225,7 +235,7 @@ export class OrderTreeNodes {
   remove(node: number, at: number): void {
     const size = this.size(node);
     const capacity = this.capacity(node);
-    this.#set(node, SIZE, size - 1);
+    this.#setHeader(node, SIZE, size - 1);
     const words = this.words(node);
     const items = itemsAt(node);
     shift(words, items + at + 1, items + size, -1);
@@ -255,7 +265,7 @@ export class OrderTreeNodes {
     numbers[scores + to] = score;
   }
 
-  /** Moves the entries from index `from` on to the end of another node of the same kind, which must have room. */
+  /** Cuts off the entries of `node` at index `from`, and appends them to `into`, a node of the same kind with room. */
   moveEntries(node: number, from: number, into: number): void {
     const size = this.size(node);
     const isInner = this.isInner(node);
@@ -268,38 +278,39 @@ export class OrderTreeNodes {
       if (isInner) this.words(into)[countsAt(into) + to] = this.count(node, i);
       else this.setLeaf(item, into);
     }
-    this.#set(node, SIZE, from);
-    this.#set(into, SIZE, to);
+    this.#setHeader(node, SIZE, from);
+    this.#setHeader(into, SIZE, to);
     if (isInner) this.#updateChildren(into, start);
   }
 
   /** Memory outside the heap in bytes. */
   get bytes(): number {
-    return this.#words.length * SEGMENT_UNITS * UNIT;
+    return this.#words.length * SEGMENT_UNITS * UNIT_BYTES;
   }
 
   /** Returns an empty node, from the free list if possible. */
   #newNode(capacity: number): number {
-    let node = this.#free.get(capacity) ?? NO_NODE;
+    let node = this.#freeLists.get(capacity) ?? NO_NODE;
     if (node === NO_NODE) node = this.#allocate(capacity);
-    else this.#free.set(capacity, this.parent(node));
+    // Pop the node from the free list. Its parent field holds the next free node.
+    else this.#freeLists.set(capacity, this.parent(node));
     this.#nodeCount++;
-    this.#set(node, SIZE, 0);
-    this.#set(node, PARENT, NO_NODE);
-    this.#set(node, CAPACITY, capacity);
+    this.#setHeader(node, SIZE, 0);
+    this.#setHeader(node, PARENT, NO_NODE);
+    this.#setHeader(node, CAPACITY, capacity);
     return node;
   }
 
   /** Allocates new memory for a node. Skips the rest of a segment if it is too small, because no node may span two. */
   #allocate(capacity: number): number {
     // The header takes one unit.
-    const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : MEMBER_BYTES)) / UNIT;
-    const leftInSegment = SEGMENT_UNITS - (this.#nextUnit & MASK);
+    const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : MEMBER_BYTES)) / UNIT_BYTES;
+    const leftInSegment = SEGMENT_UNITS - (this.#nextUnit & UNIT_MASK);
     if (units > leftInSegment) this.#nextUnit += leftInSegment;
     const node = this.#nextUnit;
     this.#nextUnit += units;
     while (this.#words.length <= node >>> UNITS_BITS) {
-      const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT);
+      const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT_BYTES);
       this.#words.push(new Int32Array(memory));
       this.#numbers.push(new Float64Array(memory));
     }
@@ -310,33 +321,33 @@ export class OrderTreeNodes {
   #updateChildren(inner: number, from: number): void {
     for (let i = from; i < this.size(inner); i++) {
       const child = this.item(inner, i);
-      this.#set(child, PARENT, inner);
-      this.#set(child, INDEX, i);
+      this.#setHeader(child, PARENT, inner);
+      this.#setHeader(child, INDEX, i);
     }
   }
 
-  #get(node: number, field: number): number {
-    return this.words(node)[(node & MASK) * 4 + field] as number;
+  #getHeader(node: number, field: number): number {
+    return this.words(node)[(node & UNIT_MASK) * 4 + field] as number;
   }
 
-  #set(node: number, field: number, value: number): void {
-    this.words(node)[(node & MASK) * 4 + field] = value;
+  #setHeader(node: number, field: number, value: number): void {
+    this.words(node)[(node & UNIT_MASK) * 4 + field] = value;
   }
 }
 
 /** Offset of the node's items in `words`. */
 export function itemsAt(node: number): number {
-  return (node & MASK) * 4 + HEADER;
+  return (node & UNIT_MASK) * 4 + HEADER_WORDS;
 }
 
-/** Offset of the node's scores in `numbers`. */
+/** Offset of the node's scores in `numbers`: after the header and the items. Halving converts words to Float64s. */
 export function scoresAt(node: number, capacity: number): number {
-  return (node & MASK) * 2 + (HEADER + capacity) / 2;
+  return (node & UNIT_MASK) * 2 + (HEADER_WORDS + capacity) / 2;
 }
 
 /** Offset of an inner node's counts in `words`: after a word for each child and two for each score. */
 function countsAt(inner: number): number {
-  return (inner & MASK) * 4 + HEADER + INNER_CAPACITY * 3;
+  return (inner & UNIT_MASK) * 4 + HEADER_WORDS + INNER_CAPACITY * 3;
 }
 
 /** Shifts the numbers in [from, to) by one. */

@@ -14,13 +14,24 @@
  * The rank of `eve` is 4: one member precedes it in its leaf, and 3 are in the leaves before. The member with rank 3 is
  * in the second leaf, because the first one has only the ranks 0 to 2.
  *
- * A million members take leaves, one level of inner nodes and a root. A cell knows its leaf, so removing a member
+ * A million members need three levels: leaves, inner nodes and root. A cell knows its leaf, so removing a member
  * searches a single leaf. If a member's new score still belongs in that leaf, the member moves only within it. A full
  * node is split. If the next entry belongs at its end, the split is uneven, so members added in order fill their
  * leaves. A nearly empty node is merged into a neighbour.
  *
+ * A member is identified by the number of its cell. A node is a number too: its address in the typed arrays of
+ * `OrderTreeNodes`, which all trees of an `OrderTrees` share. These accessors read a node:
+ *
+ *   `size(node)`       the number of its entries; `total(node)` is the number of members in its subtree
+ *   `item(node, i)`    entry `i`: a member in a leaf, a child in an inner node
+ *   `score(node, i)`   the score of that member, or the first score below that child
+ *   `count(node, i)`   the number of members below that child
+ *
+ * Hot loops read the arrays directly: the items in `words(node)` from `itemsAt` on, and the scores in `numbers(node)`
+ * from `scoresAt` on.
+ *
  * Invariants: the index contains exactly the live, visible members under their current scores; an inner node has the
- * current first score and the number of entries of each child.
+ * current first score and the number of members of each child.
  * Cost: that of order-tree-nodes.ts, without objects per member or node. A change among a million members touches about
  * twenty cache lines.
  * Source: Comer, The Ubiquitous B-Tree (1979).
@@ -66,16 +77,16 @@ export class OrderTree {
   /** Sets a member's score; undefined removes the member. */
   setScore(cell: number, score: number | undefined): void {
     if (this.#bookmarks === undefined || this.#bookmarks.size === 0) return this.#placeMember(cell, score);
-    const before = this.rank(cell);
+    const oldRank = this.rank(cell);
     this.#placeMember(cell, score);
-    const after = this.rank(cell);
-    if (before === after) return;
+    const newRank = this.rank(cell);
+    if (oldRank === newRank) return;
     // The removed member may itself identify a reader.
-    if (after === undefined) this.#bookmarks.delete(cell);
+    if (newRank === undefined) this.#bookmarks.delete(cell);
     for (const bookmark of this.#bookmarks.values()) {
       // A removal before the bookmark shifts it by one. An insertion before it rewinds it to the inserted member.
-      if (before !== undefined && before < bookmark.rank) bookmark.rank--;
-      if (after !== undefined && after < bookmark.rank) bookmark.rank = after;
+      if (oldRank !== undefined && oldRank < bookmark.rank) bookmark.rank--;
+      if (newRank !== undefined && newRank < bookmark.rank) bookmark.rank = newRank;
     }
   }
 
@@ -107,7 +118,7 @@ export class OrderTree {
     if (this.#root === NO_NODE) this.#root = nodes.newLeaf();
     const target = this.#leafFor(score, cell);
     if (leaf === NO_NODE) this.#insert(target, cell, score);
-    else if (leaf === target) this.#move(leaf, cell, score);
+    else if (leaf === target) this.#moveWithinLeaf(leaf, cell, score);
     else {
       // Insert before removing, because the removal can merge leaves and so free `target`.
       const at = nodes.positionOf(leaf, cell);
@@ -236,14 +247,14 @@ export class OrderTree {
   }
 
   /** Changes the score of a member that stays in its leaf. */
-  #move(leaf: number, cell: number, score: number): void {
+  #moveWithinLeaf(leaf: number, cell: number, score: number): void {
     const nodes = this.#nodes;
     const at = nodes.positionOf(leaf, cell);
-    const before = nodes.score(leaf, at);
-    if (score === before) return;
+    const oldScore = nodes.score(leaf, at);
+    if (score === oldScore) return;
     const preceding = this.#countPreceding(leaf, nodes.capacity(leaf), nodes.size(leaf), score, cell);
     // If the score rises, the count includes the member's own old entry.
-    const to = score > before ? preceding - 1 : preceding;
+    const to = score > oldScore ? preceding - 1 : preceding;
     nodes.move(leaf, at, to, score);
     if (at === 0 || to === 0) this.#updateFirstScore(leaf);
   }
@@ -258,7 +269,7 @@ export class OrderTree {
     const at = this.#countPreceding(leaf, capacity, size, score, cell);
     if (size === nodes.capacity(leaf)) {
       if (size === LEAF_CAPACITY) this.#split(leaf, at);
-      else this.#widen(leaf);
+      else this.#growRootLeaf(leaf);
       this.#insert(this.#leafFor(score, cell), cell, score);
       return;
     }
@@ -375,6 +386,7 @@ export class OrderTree {
     }
   }
 
+  /** Counts an added or removed member in the tree's size, and in all ancestors of its leaf. */
   #addToCounts(leaf: number, change: 1 | -1): void {
     const nodes = this.#nodes;
     this.size += change;
@@ -383,7 +395,7 @@ export class OrderTree {
   }
 
   /** Replaces a small root leaf with a leaf of twice the capacity. */
-  #widen(leaf: number): void {
+  #growRootLeaf(leaf: number): void {
     const nodes = this.#nodes;
     this.#root = nodes.newLeaf(leaf);
     nodes.moveEntries(leaf, 0, this.#root);
@@ -404,8 +416,10 @@ export class OrderTree {
     } else if (nodes.size(nodes.parent(node)) === INNER_CAPACITY)
       this.#split(nodes.parent(node), nodes.indexInParent(node) + 1);
     const size = nodes.size(node);
+    // `newLeaf(node)` doubles the capacity of `node` only up to LEAF_CAPACITY, so the sibling has the same capacity.
     const sibling = nodes.isInner(node) ? nodes.newInner() : nodes.newLeaf(node);
-    nodes.moveEntries(node, at === size ? size - size / 8 : size / 2, sibling);
+    const keptEntries = at === size ? size - size / 8 : size / 2;
+    nodes.moveEntries(node, keptEntries, sibling);
     const parent = nodes.parent(node);
     nodes.addCount(parent, nodes.indexInParent(node), -nodes.total(sibling));
     nodes.insert(parent, nodes.indexInParent(node) + 1, nodes.score(sibling, 0), sibling);

@@ -5,9 +5,13 @@
  * Example: a snapshot is opened while a counter is 5. The increment to 6 first copies the state with 5, and the
  * snapshot reads the copy. The increment to 7 copies nothing.
  *
+ * When snapshots take too much memory, the largest one is closed by force. There are two limits: writes check the
+ * images against `limitBytes`, and the node's memory control calls `limitKeptBytes`, which also counts deleted data. A
+ * *pinned* snapshot is never closed by force, because its reader would otherwise lose data.
+ *
  * Invariants:
  *   - a cell without a before-image still has the state that it had when the snapshot was opened;
- *   - a cell with a non-empty before-image is not dropped, so its number keeps its meaning;
+ *   - a cell with a non-empty before-image is not freed, because snapshots refer to it by its reusable number;
  *   - a cell that has an image in the newest snapshot has one in all others, so a write checks one snapshot only.
  * Cost: 8 to 12 bytes per cell and 20 per slot; some 50 ns for the first change of a counter, 2 ns for later ones.
  */
@@ -85,20 +89,20 @@ export class BeforeImages {
   }
 
   /**
-   * Closes the largest snapshot if all snapshots together exceed `limitBytes`, counting their images and the deleted
+   * Closes the largest snapshot if all snapshots together exceed `maxBytes`, counting their images and the deleted
    * data that they keep in memory. Pinned snapshots are exempt. So are brief snapshots, which close after copying one
    * key, so that commands such as PFCOUNT work on a full node.
    */
-  limitKeptBytes(limitBytes: number): void {
+  limitKeptBytes(maxBytes: number): void {
     const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>
       isPinned || isBrief ? 0 : bytes + keptBytes;
-    if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > limitBytes) this.closeLargest(sizeOf);
+    if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > maxBytes) this.closeLargest(sizeOf);
   }
 
   /** Copies a cell's state for each open snapshot that has no image of it. Must be called before the state changes. */
   save(cell: number): void {
     const newest = this.#newest;
-    if (newest !== undefined && !newest.has(cell)) this.#save(cell);
+    if (newest !== undefined && !newest.has(cell)) this.#addImages(cell);
   }
 
   /** Must be called before a cell is dropped. */
@@ -113,16 +117,18 @@ export class BeforeImages {
     return this.#open.some(refers) || this.#closed.some(refers);
   }
 
-  /** Releases the copies of about this many cells of closed snapshots. */
+  /** Frees about `cells` images of closed snapshots, one segment (block of cells) at a time. */
   cleanUp(cells: number): void {
     for (let left = cells; left > 0; left -= CELLS_PER_SEGMENT) {
       const [oldest] = this.#closed;
       if (oldest === undefined) return;
-      if (!oldest.releaseSegment()) this.#closed.shift();
+      const hasMoreSegments = oldest.releaseSegment();
+      if (!hasMoreSegments) this.#closed.shift();
     }
   }
 
-  #save(cell: number): void {
+  /** The slow path of `save`. Also enforces `limitBytes`. */
+  #addImages(cell: number): void {
     const merged = this.mergedOverlay;
     for (let i = 0; i < this.#open.length; i++) {
       const images = this.#open[i] as SnapshotImages;

@@ -1,5 +1,6 @@
 /**
- * Counts and limits the copies that snapshots make of the keys that they read (snapshot-view.ts).
+ * Counts and limits the memory of snapshot copies. To read a key, a snapshot first copies the key as it was at the time
+ * of the snapshot (snapshot-view.ts). `SnapshotCopy` is one copy, and `SnapshotCopies` tracks all copies of a node.
  *
  * Copies only borrow free memory: a node does not count them when it decides whether to refuse writes. When copies and
  * data together no longer fit, copies are released, in this order:
@@ -12,14 +13,16 @@
  * clients export a set of 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the
  * first has ended by then.
  *
- * Invariant: this file and the snapshot keep no reference to a released copy, not even in a read that has paused. Code
- * that keeps the content outside of `use`, such as a handle of an embedded program, can still read it. Such a copy
- * counts like data from its release on.
+ * Invariant: this file and the snapshot keep no reference to the content of a released copy, not even in a paused read,
+ * so the garbage collector can free it. A program that embeds the store may still hold the content through a handle.
+ * The content then stays readable, and its memory counts as ordinary data.
  */
 import { MerganserError } from '../../base/error.js';
 
 /** The free memory is checked after copies have grown by so many bytes. */
 const BYTES_PER_CHECK = 1 << 20;
+/** The order of release, as in the file header. */
+const RANK = { idle: 1, growing: 2, other: 3 } as const;
 
 export class SnapshotCopies {
   /** The memory of all copies. */
@@ -51,15 +54,16 @@ export class SnapshotCopies {
     // Release idle copies based on the cheap estimate. A garbage collection might save them, but it would have to be
     // repeated whenever new garbage accumulates.
     const idle = this.#largestFirst().filter(({ isInUse }) => !isInUse);
-    this.#release(idle, missingWithGarbage);
+    this.#releaseUntilFreed(idle, missingWithGarbage);
     if (this.bytes <= this.guaranteedBytes) return;
     // Running reads may have to fail now, so use the exact shortfall. The sort is stable: largest first within a rank.
     const rank = (copy: Releasable): number => {
-      if (!copy.isInUse) return 0;
-      return copy === growing && this.#sizeOf(copy) > this.guaranteedBytes ? 1 : 2;
+      if (!copy.isInUse) return RANK.idle;
+      const isLargeAndGrowing = copy === growing && this.#sizeOf(copy) > this.guaranteedBytes;
+      return isLargeAndGrowing ? RANK.growing : RANK.other;
     };
     const all = this.#largestFirst().sort((a, b) => rank(a) - rank(b));
-    this.#release(all, this.missingBytes(this.bytes + neededBytes));
+    this.#releaseUntilFreed(all, this.missingBytes(this.bytes + neededBytes));
   }
 
   /**
@@ -85,18 +89,19 @@ export class SnapshotCopies {
     this.makeRoom(0, copy);
   }
 
-  /** Whether a copy is too large to receive further keys. */
+  /** Whether a copy takes over half of the guaranteed memory. Its snapshot then puts further keys into a new copy. */
   isLarge(copy: Releasable): boolean {
     return this.#sizeOf(copy) > this.guaranteedBytes / 2;
   }
 
+  /** Stops counting a copy. Called by the copy when it is released. */
   remove(copy: Releasable): void {
     this.bytes -= this.#sizeOf(copy);
     this.#sizes.delete(copy);
   }
 
   /** Releases `copies` in order, until `bytes` are freed or the total is within `guaranteedBytes`. */
-  #release(copies: readonly Releasable[], bytes: number): void {
+  #releaseUntilFreed(copies: readonly Releasable[], bytes: number): void {
     const allowedBytes = Math.max(this.bytes - bytes, this.guaranteedBytes);
     for (const copy of copies) {
       if (this.bytes <= allowedBytes) return;
@@ -117,6 +122,7 @@ export class SnapshotCopies {
 /** The snapshot to which a copy belongs. */
 interface Owner {
   readonly isClosed: boolean;
+  /** Whether the snapshot must survive a memory shortage, for example because it is needed to undo a failed write. */
   readonly isPinned: boolean;
 }
 
@@ -127,7 +133,14 @@ interface Read<Yield = unknown, Result = unknown> {
   steps: Generator<Yield, Result, undefined> | undefined;
 }
 
-/** The copy of one or more keys. */
+/**
+ * The copy of one or more keys. It is in one of three states:
+ *
+ *   state      entered by    new reads   running reads
+ *   live       constructor   may begin   continue
+ *   retired    `retire`      must not    continue; the last one to end releases the copy
+ *   released   `release`     must not    fail with OUT_OF_MEMORY at their next step
+ */
 export class SnapshotCopy<Content extends object> {
   readonly owner: Owner;
   /** The keys that were copied completely. */
@@ -162,17 +175,17 @@ export class SnapshotCopy<Content extends object> {
   *use<Yield, Result>(
     begin: (content: Content) => Generator<Yield, Result, undefined>,
   ): Generator<Yield, Result, undefined> {
-    const read = this.#begin(begin);
+    const read = this.#beginRead(begin);
     try {
       for (;;) {
-        const step = this.#continue(read);
+        const step = this.#runStep(read);
         if (step.done === true) return step.value;
         yield step.value;
       }
     } finally {
-      end(read);
+      abortRead(read);
       this.#reads.delete(read);
-      if (this.#isRetired) this.retire();
+      if (this.#isRetired && !this.isInUse) this.release();
     }
   }
 
@@ -186,20 +199,20 @@ export class SnapshotCopy<Content extends object> {
   release(): void {
     this.#content = undefined;
     this.keys.clear();
-    for (const read of this.#reads) end(read);
+    for (const read of this.#reads) abortRead(read);
     this.#copies.remove(this);
   }
 
-  // `#begin` and `#continue` must not be inlined into `use`. A paused generator keeps its temporary values alive, so
+  // `#beginRead` and `#runStep` must not be inlined into `use`. A paused generator keeps its temporary values alive, so
   // `use` would hold on to the content after its release.
 
-  #begin<Yield, Result>(begin: (content: Content) => Generator<Yield, Result, undefined>): Read<Yield, Result> {
+  #beginRead<Yield, Result>(begin: (content: Content) => Generator<Yield, Result, undefined>): Read<Yield, Result> {
     const read = { steps: this.#content && begin(this.#content) };
     this.#reads.add(read);
     return read;
   }
 
-  #continue<Yield, Result>({ steps }: Read<Yield, Result>): IteratorResult<Yield, Result> {
+  #runStep<Yield, Result>({ steps }: Read<Yield, Result>): IteratorResult<Yield, Result> {
     if (steps === undefined) {
       const remedy = 'try again when fewer exports and snapshots are open, or give the node more memory';
       throw new MerganserError('OUT_OF_MEMORY', `the node has no memory for a copy of the key that is read; ${remedy}`);
@@ -213,7 +226,7 @@ export class SnapshotCopy<Content extends object> {
 }
 
 /** Aborts the generator of a read, which runs its `finally` blocks, and drops the reference to it. */
-function end(read: Read): void {
+function abortRead(read: Read): void {
   read.steps?.return(undefined);
   read.steps = undefined;
 }

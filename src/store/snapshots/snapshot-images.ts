@@ -4,6 +4,14 @@
  * Example: a snapshot is opened while cell 7 has a state and cell 8 has none. Both change. Cell 7 now has a copy of its
  * state as its image, and cell 8 an empty one. The snapshot reads all other cells in the replica itself.
  *
+ * A state is a chain of slots, and `head` is its first slot (crdt/slots.ts). An image is stored in one of two pools:
+ *
+ *   - A state that consists only of numbers is copied into the snapshot's own slots, which are freed all at once.
+ *   - A state that refers to bytes or objects is cloned within the replica's slots, and must be freed by its type.
+ *
+ * `BeforeImages` calls `addImage` before the first change of a cell. At the end come `close`, and then `releaseSegment`
+ * until all images are freed.
+ *
  * Cost: 4 bytes per cell in segments with images, 4 to 8 per changed cell, and 20 per copied slot, all off-heap.
  */
 import { MerganserError } from '../../base/error.js';
@@ -18,12 +26,12 @@ const SEGMENT_BITS = 12;
 export const CELLS_PER_SEGMENT: number = 1 << SEGMENT_BITS;
 const MASK = CELLS_PER_SEGMENT - 1;
 /**
- * The entry of a cell in a segment. `head` is the first slot of the copied state (crdt/slots.ts):
+ * The *entry* of a cell in a segment shows where its image is:
  *
  *   UNCHANGED      the cell has no image, because it has not changed
  *   EMPTY          the cell had no state
  *   EMPTY + head   the image begins at `head`, in the slots of the snapshot
- *   −head          the image begins at `head`, in the slots of the replica, because it has JavaScript objects
+ *   −head          the image begins at `head`, in the slots of the replica
  */
 const UNCHANGED = 0;
 const EMPTY = 1;
@@ -39,7 +47,7 @@ const FIRST_CHANGED_CELLS = 16;
 export interface ImagedReplica {
   readonly cells: Cells;
   readonly slots: Slots;
-  /** Large frames that are applied but not yet merged. */
+  /** The *overlay*: large frames that already count as applied, while their cells are still being merged. */
   readonly overlay: { readonly id: number } | undefined;
   type(cell: number): Crdt;
 }
@@ -53,7 +61,7 @@ export interface State {
 export class SnapshotImages {
   readonly #replica: ImagedReplica;
   /** The snapshot's own slots, for images that consist only of numbers. Created on first use, and freed as a whole. */
-  #slots: Slots | undefined;
+  #ownSlots: Slots | undefined;
   /** When the snapshot was opened, in milliseconds since 1970. */
   readonly time: number;
   /**
@@ -65,11 +73,11 @@ export class SnapshotImages {
   /** Cells that have received an image since the last call of `takeChanged`. */
   #changed = NO_CELLS;
   #changedCount = 0;
-  /** Estimated memory in bytes. */
+  /** Estimated memory of the images and of the tables in this class. */
   bytes = 0;
   /**
-   * An upper bound of the memory that the snapshot retains in addition to `bytes`: data that the replica may have
-   * deleted, and the set of changed keys in snapshot-keys.ts.
+   * An upper bound of further memory that closing the snapshot could free: cells and values that the replica may have
+   * deleted, but that images still refer to. snapshot-keys.ts adds the size of its set of changed keys.
    */
   keptBytes = 0;
   /** Whether the snapshot is closed, so that its images must no longer be read. */
@@ -78,7 +86,7 @@ export class SnapshotImages {
   isForcedClosed = false;
   /** Whether the snapshot stays open although memory is short. */
   isPinned = false;
-  /** Whether the snapshot ends as soon as it has copied one key. */
+  /** Whether the snapshot only serves to copy one key. It is then exempt from the limit on `keptBytes`. */
   isBrief = false;
   /** Called when a cell is dropped, after which its number may be reused. */
   onDrop: (cell: number) => void = () => undefined;
@@ -113,7 +121,9 @@ export class SnapshotImages {
     const { cells, slots } = this.#replica;
     const entry = this.#entryOf(cell);
     if (entry === UNCHANGED) return { slots, head: cells.head(cell) };
-    return entry < 0 ? { slots, head: -entry } : { slots: this.#slots ?? slots, head: entry - EMPTY };
+    if (entry < 0) return { slots, head: -entry };
+    // An EMPTY entry gives the head 0 (NO_SLOT). That is valid in any pool, so `#ownSlots` need not exist.
+    return { slots: this.#ownSlots ?? slots, head: entry - EMPTY };
   }
 
   /** Whether the cell has a non-empty image: it had a state when the snapshot was opened, and has changed since. */
@@ -132,7 +142,7 @@ export class SnapshotImages {
   addImage(cell: number): void {
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
-    const segment = this.#segments[cell >>> SEGMENT_BITS] ?? this.#allocate(cell >>> SEGMENT_BITS);
+    const segment = this.#segments[cell >>> SEGMENT_BITS] ?? this.#allocateSegment(cell >>> SEGMENT_BITS);
     if (this.#changedCount === this.#changed.length) this.#growChanged();
     this.#changed[this.#changedCount++] = cell;
     if (head === NO_SLOT) {
@@ -144,18 +154,19 @@ export class SnapshotImages {
     this.keptBytes += RECORD_WORDS * 4 + cells.keyLength(cell);
     // A type without `content` keeps all its data in the slots. Other types refer to bytes or objects outside them.
     if (type.content === undefined) {
-      this.#slots ??= new Slots(slots.actors);
-      segment[cell & MASK] = copyChain(slots, head, this.#slots) + EMPTY;
+      this.#ownSlots ??= new Slots(slots.actors);
+      segment[cell & MASK] = copyChain(slots, head, this.#ownSlots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
-      // Clear `home`, so that `clone` does not allocate the inline slot of a cell's record: the image outlives the
-      // present state of the cell.
+      // `slots.home` names a slot inside a cell's record, which the next allocation may use. Clear it, because the
+      // image must outlive the state in that record.
       slots.home = NO_SLOT;
       const image = type.clone(slots, head);
       segment[cell & MASK] = -image;
       this.bytes += OBJECT_BYTES;
+      // Count the content that the image keeps alive. Bytes have a known size, and pairs of numbers ('pair per BASE')
+      // are negligible. Any other content is JavaScript objects, which can be as large as a whole log.
       if (type.content === 'bytes per slot') this.keptBytes += slots.valueBytes(image);
-      // A pair of numbers is negligible. But JavaScript objects have an unknown size, up to that of a whole log.
       else if (type.content !== 'pair per BASE') this.keptBytes = Number.POSITIVE_INFINITY;
     }
   }
@@ -186,7 +197,7 @@ export class SnapshotImages {
       if (entry < 0) this.#replica.type(first + i).free(slots, -entry);
     });
     // Drop the slots explicitly, because a client can keep this object alive for minutes after the snapshot is closed.
-    if (this.#segments.length === 0) this.#slots = undefined;
+    if (this.#segments.length === 0) this.#ownSlots = undefined;
     return this.#segments.length > 0;
   }
 
@@ -201,7 +212,7 @@ export class SnapshotImages {
     return this.#segments[cell >>> SEGMENT_BITS]?.[cell & MASK] ?? UNCHANGED;
   }
 
-  #allocate(i: number): Int32Array {
+  #allocateSegment(i: number): Int32Array {
     while (this.#segments.length <= i) this.#segments.push(undefined);
     const segment = new Int32Array(CELLS_PER_SEGMENT);
     this.#segments[i] = segment;

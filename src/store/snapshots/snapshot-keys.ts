@@ -5,8 +5,13 @@
  * Example: a snapshot is taken with the keys `a` and `b`. Then `b` is deleted, and `c` is created. Of the present keys
  * `a` and `c`, only `a` is unchanged. Of the changed keys `b` and `c`, only `b` existed. So the list is `a`, `b`.
  *
+ * Before a cell first changes, the store saves its old state as an *image*. `noteChanges` follows these images: it
+ * queues their cells in `#pendingCells`, and adds the key of each cell to `#changedKeyCells`. If the key existed in the
+ * snapshot, its name also goes into `#changedThatExisted`. The cell of a deleted key can later be *dropped*: it is
+ * freed, and its number is reused.
+ *
  * Several listings of one snapshot can take turns, and a caller can abandon one at any pause. Invariant: at every
- * pause, each key in `#changed` that existed in the snapshot is also in `#changedThatExisted`.
+ * pause, each key in `#changedKeyCells` that existed in the snapshot is also in `#changedThatExisted`.
  *
  * Cost: a cell for each changed key that existed.
  */
@@ -38,11 +43,11 @@ export class SnapshotKeys {
   readonly #images: SnapshotImages;
   readonly #existsInCopy: (key: string) => Steps<boolean>;
   /** The cells of the keys that have changed since the snapshot was taken. */
-  readonly #changed = new Set<number>();
+  readonly #changedKeyCells = new Set<number>();
   /** Changed cells, including elements and fields, that `noteChanges` has yet to map to their keys. */
-  readonly #pending: number[] = [];
+  readonly #pendingCells: number[] = [];
   /** Backs the getter `#changedThatExisted`. */
-  #changedNames: SortedNames | undefined;
+  #lazyChangedThatExisted: SortedNames | undefined;
 
   /**
    * @param images the states from before the changes
@@ -53,11 +58,11 @@ export class SnapshotKeys {
     this.#images = images;
     this.#existsInCopy = existsInCopy;
     // Forget a dropped cell, because another key may reuse its number.
-    images.onDrop = (cell) => this.#changed.delete(cell);
+    images.onDrop = (cell) => this.#changedKeyCells.delete(cell);
     images.onClose = () => {
-      this.#changed.clear();
-      this.#pending.length = 0;
-      this.#changedNames = undefined;
+      this.#changedKeyCells.clear();
+      this.#pendingCells.length = 0;
+      this.#lazyChangedThatExisted = undefined;
     };
   }
 
@@ -66,7 +71,7 @@ export class SnapshotKeys {
     const keys: string[] = [];
     let next: string | undefined = after;
     while (next !== undefined && keys.length < limit) {
-      const page: Page = yield* this.#shortPage(prefix, next, Math.min(limit - keys.length, PAGE_KEYS));
+      const page: Page = yield* this.#mergedPage(prefix, next, Math.min(limit - keys.length, PAGE_KEYS));
       for (const key of page.keys) keys.push(key);
       next = page.next;
     }
@@ -74,7 +79,7 @@ export class SnapshotKeys {
   }
 
   /** Reads one page of present keys and one of changed keys, and merges them into a page of at most `size` keys. */
-  *#shortPage(prefix: string, after: string, size: number): Steps<Page> {
+  *#mergedPage(prefix: string, after: string, size: number): Steps<Page> {
     this.#images.checkOpen();
     // Wait until large frames from peers are fully merged, because `keyOrder` lacks their keys until then.
     while (this.#present.overlay !== undefined) yield LATER;
@@ -88,11 +93,12 @@ export class SnapshotKeys {
     const mayHaveDropped = cells.lookupVersion !== lookupVersion;
     const isInSnapshot = (name: string): boolean =>
       !mayHaveDropped || cells.cellsOfKey(name).some((c) => this.#wasLive(c));
-    // Filter before the next pause, during which another listing could add to `#changed`.
+    // Filter before the next pause, during which another listing could add to `#changedKeyCells`.
     const unchanged = present.filter((name) => !this.hasChanged(name) && isInSnapshot(name));
     const existed = yield* this.#changedThatExisted.page(prefix, after, size);
     // A list whose page is full may have more names. So the result is complete only up to `end`, the earliest name at
-    // which a full page ends.
+    // which a full page ends. Example with size 2: the pages [a, c] and [b, f] are complete up to c, because the first
+    // list may continue with d.
     const fullPages = [present, existed].filter((names) => names.length >= size);
     const [end] = fullPages.map((names) => utf8(names.at(-1) as string)).sort(compareBytes);
     const merged = sortedUpTo([...unchanged, ...existed], end);
@@ -111,22 +117,25 @@ export class SnapshotKeys {
   /** Whether the key has changed, as far as `noteChanges` has found. Errors: SNAPSHOT_CLOSED. */
   hasChanged(key: string): boolean {
     this.#images.checkOpen();
-    return this.#present.cells.cellsOfKey(key).some((cell) => this.#changed.has(cell));
+    return this.#present.cells.cellsOfKey(key).some((cell) => this.#changedKeyCells.has(cell));
   }
 
   get changeCount(): number {
-    return this.#changed.size;
+    return this.#changedKeyCells.size;
   }
 
   /** Finds the keys that have changed since the last call. Errors: SNAPSHOT_CLOSED. */
   *noteChanges(): Steps<void> {
     const { cells } = this.#present;
-    for (const cell of this.#images.takeChanged()) this.#pending.push(cell);
-    for (let i = 1; this.#pending.length > 0; i++) {
-      // A cell stays pending until its key is noted, so that another listing finds it during a pause.
-      const cell = this.#pending.at(-1) as number;
+    for (const cell of this.#images.takeChanged()) this.#pendingCells.push(cell);
+    for (let i = 1; this.#pendingCells.length > 0; i++) {
+      // Peek instead of popping, because `#noteKey` can pause, and another listing must still find the cell meanwhile.
+      // A later iteration pops the cell, once its key is noted.
+      const cell = this.#pendingCells.at(-1) as number;
       const keyCell = cells.exists(cell) ? this.#present.keyCellOf(cell) : NO_CELL;
-      if (keyCell === NO_CELL || this.#changed.has(keyCell) || cells.hasFlag(keyCell, INTERNAL)) this.#pending.pop();
+      // Dropped cells and the store's internal keys are never listed, so they need no note.
+      const isDone = keyCell === NO_CELL || this.#changedKeyCells.has(keyCell) || cells.hasFlag(keyCell, INTERNAL);
+      if (isDone) this.#pendingCells.pop();
       else yield* this.#noteKey(keyCell);
       if (i % ITEMS_PER_STEP === 0) yield;
     }
@@ -141,16 +150,17 @@ export class SnapshotKeys {
     const cellsOfKey = cells.cellsOfKey(key);
     const needsCopy = cellsOfKey.some((cell) => this.#dependsOnTime(cell));
     const hasExisted = needsCopy ? yield* this.#existsInCopy(key) : cellsOfKey.some((cell) => this.#wasLive(cell));
+    // Count the entry towards the snapshot's memory.
     this.#images.keptBytes += CHANGED_KEY_BYTES;
     if (hasExisted) this.#changedThatExisted.add(utf8(key));
     // Copying pauses, so the cell may have been dropped meanwhile, and its number reused for another key.
     const isStillCellOfKey = !needsCopy || (cells.exists(keyCell) && cells.name(keyCell) === key);
-    if (isStillCellOfKey) this.#changed.add(keyCell);
+    if (isStillCellOfKey) this.#changedKeyCells.add(keyCell);
   }
 
   /** The names of the changed keys that existed in the snapshot. Created lazily: most snapshots are never listed. */
   get #changedThatExisted(): SortedNames {
-    return (this.#changedNames ??= new SortedNames());
+    return (this.#lazyChangedThatExisted ??= new SortedNames());
   }
 
   /**
@@ -182,6 +192,7 @@ class SortedNames {
   readonly #order = new KeyOrder(this.#cells, new OrderTrees(this.#cells));
 
   add(name: Uint8Array): void {
+    // `encodeBytes` puts the name into a scratch buffer, from which `find` and `create` read it.
     const length = this.#cells.encodeBytes(name, NO_PARENT);
     if (this.#cells.find(ANY_TAG, length, NO_PARENT) !== NO_CELL) return;
     this.#order.noteChange(this.#cells.create(ANY_TAG, length, NO_PARENT, LIVE));

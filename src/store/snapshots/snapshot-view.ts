@@ -9,9 +9,12 @@
  *   `#copies`   small read-only replicas, at first none: a cache of the keys that were read through the view.
  *               The node releases them when it needs the memory (snapshot-copies.ts)
  *
- * A read calls `accessTo`, which copies the key into one of them: each cell from its before-image if it has one, and
- * otherwise from the live replica. The handles of the store (`counter`, `map` and so on) then read the copy like any
- * replica, and a handle can still read its key after `close`. Listings of keys are in snapshot-keys.ts.
+ * A read calls `accessTo`, which copies the key into one of the small replicas: each cell from its before-image if it
+ * has one, and otherwise from the live replica. The result is an `Access`, the object through which handles (`counter`,
+ * `map` and so on) read a replica. A handle can still read its key after `close`.
+ *
+ * A `SnapshotCopy` wraps each small replica. Its `content` is the `Access`, or undefined once the copy is given up.
+ * `use` runs a read on the copy, and `retire` releases the copy as soon as no read is running.
  *
  * In the view, the clock stands still and no node goes down or returns, because the values of windows, gauges and
  * presences depend on the time and on which nodes are up.
@@ -43,7 +46,7 @@ import { writeToken } from '../tokens/session-token.js';
 import { versionOf } from '../key-version.js';
 
 /** An empty causal context. With it, `merge` treats no write as removed, so a merge into an empty cell is a copy. */
-const NOTHING = new VersionVector();
+const EMPTY_CONTEXT = new VersionVector();
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
 /** Copying pauses after so many bytes of values, which may come from the disk. */
@@ -66,6 +69,7 @@ export class SnapshotView {
   /** Oldest first. Only the last one receives further keys. */
   #copies: SnapshotCopy<Access>[] = [];
   readonly #cachesValues: boolean;
+  /** Lists the keys of the view, and tracks which keys have changed since its creation. */
   readonly #keys: SnapshotKeys;
 
   /**
@@ -107,9 +111,9 @@ export class SnapshotView {
    */
   *copyOnlyKey(key: string): Steps<Access> {
     this.#images.isBrief = true;
-    const copy = yield* this.accessInSteps(key);
+    const access = yield* this.accessInSteps(key);
     this.present.guard.closeSnapshot(this.#images);
-    return copy;
+    return access;
   }
 
   /** A session token that covers everything in the view. */
@@ -140,9 +144,9 @@ export class SnapshotView {
 
   /** Like `accessTo`, in steps, for a key that is known to be valid. */
   *accessInSteps(key: string): Steps<Access> {
-    const copy = this.#copyFor(key);
+    const copy = this.#findOrCreateCopy(key);
     if (copy.keys.has(key)) return copy.content as Access;
-    return yield* copy.use((access) => this.#fill(access, copy, key));
+    return yield* copy.use((access) => this.#ensureKeyCopied(access, copy, key));
   }
 
   /**
@@ -154,14 +158,14 @@ export class SnapshotView {
     key: string,
     read: Reader<Yield, Result>,
   ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
-    const copy = this.#copyFor(key);
-    return yield* copy.use((access) => this.#fillAndRead(access, copy, key, read));
+    const copy = this.#findOrCreateCopy(key);
+    return yield* copy.use((access) => this.#copyKeyAndRead(access, copy, key, read));
   }
 
   /** Like `readInSteps`, for a caller that reads each key once: a large copy is released afterwards. */
   *listInSteps<T>(key: string, list: (access: Access, key: string) => Batches<T>): Batches<T> {
-    const copy = this.#copyFor(key);
-    yield* copy.use((access) => this.#fillAndRead(access, copy, key, list));
+    const copy = this.#findOrCreateCopy(key);
+    yield* copy.use((access) => this.#copyKeyAndRead(access, copy, key, list));
     if (this.present.replica.snapshotCopies.isLarge(copy)) copy.retire();
   }
 
@@ -209,12 +213,12 @@ export class SnapshotView {
   }
 
   *#existsInSteps(key: string): Steps<boolean> {
-    const copy = yield* this.accessInSteps(key);
-    return copy.typeOf(key) !== undefined;
+    const access = yield* this.accessInSteps(key);
+    return access.typeOf(key) !== undefined;
   }
 
   /** The copy that has the key, or that will receive it. Errors: SNAPSHOT_CLOSED. */
-  #copyFor(key: string): SnapshotCopy<Access> {
+  #findOrCreateCopy(key: string): SnapshotCopy<Access> {
     this.#images.checkOpen();
     const { snapshotCopies } = this.present.replica;
     const cached = this.#copies.find((copy) => copy.content !== undefined && copy.keys.has(key));
@@ -234,22 +238,23 @@ export class SnapshotView {
   }
 
   /** Copies a key into `access`, the content of `copy`, unless it is there. Errors: SNAPSHOT_CLOSED. */
-  *#fill(access: Access, copy: SnapshotCopy<Access>, key: string): Steps<Access> {
+  *#ensureKeyCopied(access: Access, copy: SnapshotCopy<Access>, key: string): Steps<Access> {
     if (copy.keys.has(key)) return access;
     // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
-    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(access.replica, name);
+    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyCellsNamed(access.replica, name);
     copy.keys.add(key);
+    // The `arena` stores the values. It shares long values with the live replica instead of copying their bytes.
     copy.sharesValues = access.replica.slots.arena.sharedBytes > 0;
     return access;
   }
 
-  *#fillAndRead<Yield, Result>(
+  *#copyKeyAndRead<Yield, Result>(
     access: Access,
     copy: SnapshotCopy<Access>,
     key: string,
     read: Reader<Yield, Result>,
   ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
-    return yield* read(yield* this.#fill(access, copy, key), key);
+    return yield* read(yield* this.#ensureKeyCopied(access, copy, key), key);
   }
 
   /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
@@ -259,21 +264,21 @@ export class SnapshotView {
     const recordMemory = ArrayBuffer;
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
-    this.#limitDocs(replica);
+    this.#inheritMemoryChecks(replica);
     replica.slots.mayExpire = slots.mayExpire;
     replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
-    const copy = new Access(replica);
+    const access = new Access(replica);
     const isPermanent = true;
-    copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), isPermanent);
-    return copy;
+    access.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), isPermanent);
+    return access;
   }
 
   /**
    * Gives a copy the memory checks of the live replica. Reading a key of the type `doc` builds a Yjs document, which
    * takes far more memory than `ownBytesOf` shows. A pinned view is refused only once the process exceeds its limit.
    */
-  #limitDocs(copy: Replica): void {
+  #inheritMemoryChecks(copy: Replica): void {
     const { replica } = this.present;
     copy.checkRoomForCommand = (held, needed) =>
       this.#images.isPinned ? replica.checkLastRoomForCommand(held, needed) : replica.checkRoomForCommand(held, needed);
@@ -285,28 +290,31 @@ export class SnapshotView {
   }
 
   /** Copies the cells of all types that have this name. */
-  *#copyKey(to: Replica, name: string): Steps<void> {
-    yield* this.#copyTrees(to, this.present.replica.cells.cellsOfKey(name), NO_PARENT);
+  *#copyCellsNamed(to: Replica, name: string): Steps<void> {
+    yield* this.#copySiblings(to, this.present.replica.cells.cellsOfKey(name), NO_PARENT);
   }
 
   /** Calls `#copyTree` for each cell, with pauses. */
-  *#copyTrees(to: Replica, cells: CellNumbers, parent: number): Steps<void> {
+  *#copySiblings(to: Replica, cells: CellNumbers, parent: number): Steps<void> {
     if (cells.length === 0) return;
     const dropped = this.present.replica.watchDrops();
     const { arena } = to.slots;
+    // Count only the bytes that are really copied, and not the shared ones.
     let valueBytesAtLastPause = arena.bytes - arena.sharedBytes;
     try {
       for (let i = 0; i < cells.length; i++) {
         const cell = cells[i] as number;
         const valueBytes = arena.bytes - arena.sharedBytes;
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - valueBytesAtLastPause > VALUE_BYTES_PER_STEP) {
+        const isPauseDue =
+          i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - valueBytesAtLastPause > VALUE_BYTES_PER_STEP;
+        if (isPauseDue) {
           valueBytesAtLastPause = valueBytes;
           yield;
           // Fail if the view was closed during the pause. Without before-images, the remaining cells would be copied
           // with their present states.
           this.#images.checkOpen();
         }
-        // A cell can be dropped during a pause, and its number reused. Such a cell was empty when the view was created.
+        // A cell can be dropped during a pause, and its number reused. Skip it: it was empty at the view's creation.
         if (!dropped.cells.has(cell)) yield* this.#copyTree(to, cell, parent);
       }
     } finally {
@@ -320,7 +328,7 @@ export class SnapshotView {
     // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
     if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
-    else yield* this.#copyTrees(to, this.#childrenToCopy(cell), this.#createEmptyCell(to, cell, parent));
+    else yield* this.#copySiblings(to, this.#childrenToCopy(cell), this.#createEmptyCell(to, cell, parent));
   }
 
   /**
@@ -338,11 +346,11 @@ export class SnapshotView {
   #copyState(to: Replica, cell: number, parent: number): void {
     const { slots, head } = this.#images.stateOf(cell);
     if (head === NO_SLOT) return;
-    const copy = this.#createEmptyCell(to, cell, parent);
+    const newCell = this.#createEmptyCell(to, cell, parent);
     // Lets `merge` use the slot inside the new cell's own record (crdt/slots.ts).
-    to.slots.home = homeOf(copy);
-    to.cells.setHead(copy, to.type(copy).merge(to.slots, NO_SLOT, NOTHING, slots, head, NOTHING));
-    to.reindex(copy);
+    to.slots.home = homeOf(newCell);
+    to.cells.setHead(newCell, to.type(newCell).merge(to.slots, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT));
+    to.reindex(newCell);
   }
 
   /** Creates an empty cell with the same name and type. */

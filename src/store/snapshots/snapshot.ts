@@ -1,6 +1,7 @@
 /**
- * A snapshot of the store for users: all reads belong to one moment, however long it is kept (snapshot-view.ts). Its
- * handles are those of the store; writes fail with READ_ONLY.
+ * The public API of a snapshot: all reads show the store as it was at one moment, however long the snapshot is kept.
+ * This class validates arguments, and delegates to a `SnapshotView`, which copies each key in its earlier state when it
+ * is first read. Handles, such as `counter(key)`, work as in the store, but their writes fail with READ_ONLY.
  */
 import { checkWhole } from '../../base/argument.js';
 import { checkWellFormed } from '../../base/element.js';
@@ -53,8 +54,8 @@ export class Snapshot extends HandleSource {
   }
 
   /**
-   * Milliseconds from the time of the snapshot until the key expires; otherwise as `store.ttl`. Errors: BAD_KEY,
-   * SNAPSHOT_CLOSED, OUT_OF_MEMORY.
+   * Milliseconds from the time of the snapshot until the key expires; Infinity if it does not, undefined if there was
+   * no such key. Errors: BAD_KEY, SNAPSHOT_CLOSED, OUT_OF_MEMORY.
    */
   ttl(key: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
@@ -84,13 +85,15 @@ export class Snapshot extends HandleSource {
     return new SnapshotCollection<T>(this.#view, name);
   }
 
-  /** A session token for everything that this snapshot shows, as `store.token()`. */
+  /** A session token for the writes that this snapshot shows. Another node can wait for them with `waitFor`. */
   token(options?: NoOptions): string {
     refuseOptions(options);
     return this.#view.token();
   }
 
-  /** Releases the memory that the snapshot takes. Handles that were opened before remain readable. */
+  /**
+   * Releases the memory of the snapshot. Handles that are already open stay readable, as they keep their key's copy.
+   */
   close(options?: NoOptions): void {
     refuseOptions(options);
     UNCLOSED.unregister(this.#view);

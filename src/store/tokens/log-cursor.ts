@@ -10,7 +10,10 @@
  * Successive incarnations (runs) of a node can write as one actor; they are its *issuers* (base/issuers.ts). A later
  * incarnation may reuse the dots of lost writes, so a dot identifies an entry only together with its incarnation. The
  * cursor therefore stores the last dot of each incarnation, and a node accepts it only up to the last dot which that
- * incarnation is known to have issued. Entries for unknown incarnations and lost writes are passed on unchanged.
+ * incarnation is known to have issued. Dots of unknown incarnations and of lost writes are passed on unchanged.
+ *
+ * Example: a reader has received us:7. `us` crashes, loses the dots 6 and 7, and issues them again for other entries.
+ * The cursor now counts only up to us:5, so the reader receives the new 6 and 7.
  *
  * A reader that misses more than MAX_ISSUERS reuses of one actor may receive entries again; it never misses any.
  * Cost: about 20 characters per node that ever wrote to the log.
@@ -24,6 +27,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 
+/** An arbitrary hash seed: "curs" in ASCII. */
 const SEED = 0x63757273;
 /**
  * `knownLoss` is encoded as a pseudo-dot with this node name, which no real node has. Earlier releases treat it as the
@@ -82,7 +86,7 @@ export function writeCursor({ covered, foreign, knownLoss }: LogCursor, key: str
   return writeDots(dots, seedOf(key));
 }
 
-/** Binds the cursor to its log, so that other logs reject it. */
+/** The seed for the checksum of a cursor. It depends on the key, so that other logs reject the cursor. */
 function seedOf(key: string): number {
   const name = utf8(key);
   return hashBytes(name, 0, name.length, SEED);

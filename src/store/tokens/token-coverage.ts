@@ -5,6 +5,10 @@
  * The node calls `check` for every waiting client in each of its steps, and a forged token can list thousands of
  * nodes. So a check examines only a few of the missing writes, and the next check continues round-robin.
  *
+ * A token names a write by node, incarnation (one run of the node) and number `n`. The incarnation matters because
+ * numbers can be reused. Example: `us` makes the writes 1 to 10, and crashes when only 8 are replicated. Its next
+ * incarnation continues the same actor with a new write 9. A token with the old write 9 is then `lost`.
+ *
  * Invariant: writes that were visible once are not examined again, because they stay visible.
  * Cost of a check: up to `MAX_EXAMINED` look-ups, and one for each write that has arrived.
  */
@@ -24,7 +28,10 @@ export class TokenCoverage {
   readonly #missing: TokenDot[];
   /** Index of the missing write that is examined next. */
   #next = 0;
-  /** Whether the last check has found a missing write of an incarnation (run of a node) that has ended. */
+  /**
+   * Set by `check`: whether a missing write belongs to an incarnation that has ended. Such a write may be lost, so the
+   * caller then requests the version vectors of the other members.
+   */
   lacksWriteOfEndedIncarnation = false;
 
   /** Errors: BAD_TOKEN. */
@@ -52,7 +59,8 @@ export class TokenCoverage {
       }
       // The write can never arrive in two cases: its node has restarted without it and continued from an earlier dot,
       // or the incarnation is *final*, which means that no replica has further writes of it.
-      if (dot.n > this.#lastDotOf(dot) || this.#replica.cluster.isFinal(dot.node, dot.incarnation)) return 'lost';
+      if (dot.n > this.#lastSurvivingDot(dot) || this.#replica.cluster.isFinal(dot.node, dot.incarnation))
+        return 'lost';
       this.lacksWriteOfEndedIncarnation ||= dot.incarnation <= actors.nodes.endedUpTo(dot.node);
       this.#next++;
       examined++;
@@ -60,17 +68,15 @@ export class TokenCoverage {
     return this.#missing.length === 0 ? 'yes' : 'not yet';
   }
 
-  /**
-   * Whether this replica has the write. Beyond `#lastDotOf`, the same number belongs to a later incarnation's write.
-   */
+  /** Whether this replica has the write itself, and not merely a later write that has reused its number. */
   #isVisible(dot: TokenDot): boolean {
     const { actors, vv } = this.#replica;
     const actor = actors.actorOfIncarnation(dot.node, dot.incarnation);
-    return dot.n <= (actor === undefined ? 0 : Math.min(vv.get(actor), this.#lastDotOf(dot)));
+    return dot.n <= (actor === undefined ? 0 : Math.min(vv.get(actor), this.#lastSurvivingDot(dot)));
   }
 
   /** The dot after which a later incarnation took over the actor; infinite if none is known to have done so. */
-  #lastDotOf({ node, incarnation }: TokenDot): number {
+  #lastSurvivingDot({ node, incarnation }: TokenDot): number {
     const { actors } = this.#replica;
     const actor = actors.actorOfIncarnation(node, incarnation);
     return (

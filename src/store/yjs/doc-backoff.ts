@@ -1,6 +1,7 @@
 /**
- * Delays new attempts to read a document that has exhausted the memory. Subscribers and editors retry every few
- * seconds, and each attempt fills the node, so that all regions refuse writes for a moment.
+ * Delays new attempts to read a Yjs document after a read has failed with OUT_OF_MEMORY. Subscribers and editors retry
+ * every few seconds, and each attempt fills the node's memory again. While one node is full, all regions refuse writes
+ * for a moment.
  *
  * One failure causes no delay, because other work may have taken the memory. The delay after the second failure doubles
  * with each further one (exponential backoff). It ends early if the document has shrunk.
@@ -24,8 +25,8 @@ interface Failure {
 }
 
 /**
- * Repeats the last error during a delay. Calls of `run` can be nested: a conversion to JSON first builds the document.
- * This class lets the outer call recognise that the inner read was only delayed, which is not a new failure.
+ * Thrown instead of running a read during its delay. Calls of `run` can be nested: a conversion to JSON first builds
+ * the document. By this error type, the outer call recognises that the inner read was skipped, and records no failure.
  */
 class RepeatedError extends MerganserError {}
 
@@ -50,6 +51,7 @@ export class DocBackoff {
    * Runs a read, or repeats its last error during the delay. Errors: those of the read.
    * @param id names the document and the kind of read
    * @param sizeOf returns the stored size of the document
+   * @param read a generator that performs the read, and yields wherever it can pause
    */
   *run<T>(id: string, sizeOf: () => number, read: Steps<T>): Steps<T> {
     const known = this.#failures.get(id);
@@ -67,7 +69,7 @@ export class DocBackoff {
     } catch (error) {
       if (error instanceof RepeatedError) throw error;
       if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY' && !wasFull) {
-        const delayMs = last === undefined ? 0 : Math.min(Math.max(2 * last.delayMs, FIRST_DELAY_MS), MAX_DELAY_MS);
+        const delayMs = nextDelayMs(last);
         this.#remember(id, { message: error.message, bytes: sizeOf(), at: this.#now(), delayMs });
       }
       throw error;
@@ -81,4 +83,10 @@ export class DocBackoff {
     const [oldest = id] = this.#failures.keys();
     if (this.#failures.size > MAX_FAILURES) this.#failures.delete(oldest);
   }
+}
+
+/** The delays after consecutive failures are 0, 10 s, 20 s, 40 s, and so on up to `MAX_DELAY_MS`. */
+function nextDelayMs(previous: Failure | undefined): number {
+  if (previous === undefined) return 0;
+  return Math.min(Math.max(2 * previous.delayMs, FIRST_DELAY_MS), MAX_DELAY_MS);
 }

@@ -6,6 +6,10 @@
  *
  * Each size class (8 to 64 KB, 64 to 512 KB, and so on) has its own queue, so that no document waits for a far larger
  * one.
+ *
+ * Builds are generators that their callers advance. A waiting build *polls*: it yields LATER, which lets other work
+ * run, and then checks the queue again. A build is *abandoned* if its caller stops advancing it without closing it.
+ * Such a build never leaves the queue by itself, so the waiting builds remove it.
  */
 import { LATER, type Steps } from '../../base/steps.js';
 
@@ -13,7 +17,7 @@ import { LATER, type Steps } from '../../base/steps.js';
 const SMALL_BYTES = 8 << 10;
 /** The sizes in a class differ by up to this factor. */
 const CLASS_FACTOR = 8;
-/** The first build of a queue counts as abandoned by its caller after this many polls in a row without progress. */
+/** A waiting build considers the first build abandoned after this many consecutive polls without progress. */
 const MAX_IDLE_POLLS = 1000;
 
 interface Queue {

@@ -29,10 +29,12 @@ export class ChangeRecorder {
     if (this.#first === undefined || this.#laterDeletions.length === 0) return this.#first?.update;
     // Encode everything that was inserted since the first transaction began, and the deletions of all transactions.
     const { beforeState, deleteSet } = this.#first.transaction;
+    // Each Yjs client (editor) numbers its insertions with a clock. `starts` has the first clock to encode per client.
     const changes: DocChanges = { starts: new Map(), deletions: new Map() };
     for (const client of this.#doc.store.clients.keys()) changes.starts.set(client, beforeState.get(client) ?? 0);
     for (const [client, ranges] of Y.mergeDeleteSets([deleteSet, ...this.#laterDeletions]).clients)
       for (const { clock, len } of ranges) addRange(changes.deletions, client, clock, clock + len);
+    // `encodeChanges` is a generator that can pause. `finish` runs it to its end.
     return finish(encodeChanges(this.#doc, changes));
   }
 

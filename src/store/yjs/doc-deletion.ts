@@ -6,15 +6,22 @@
  * To avoid this, doc-integration.ts calls `detachContent` first, so that Yjs deletes an empty type. `deleteContent`
  * then deletes each item of the content and replaces it with a placeholder (`Y.GC`), as Yjs would do. No other
  * operation may be integrated until `deleteContent` has finished.
+ *
+ * In Yjs, an *item* is a run of characters or values. Its id is its `client` (editor) and its `clock` (a sequence
+ * number). `DocTransactions` runs the generators of this file in a series of short Yjs transactions. The work is
+ * reported with `charge`, and a transaction ends at the next `yield` once its budget is used up.
  */
 import * as Y from 'yjs';
 import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import type { DocTransactions } from './doc-transactions.js';
 
-/** The cost of one step of `listInOrder`. A transaction has a budget of work, which is counted in insertions. */
+/** The cost of one step of `collectSortedIds`, relative to inserting one item. */
 const LISTING_COST = 4;
 
-/** The first item of the sequence of a type, and the last item of each field. */
+/**
+ * The content of a type, as linked lists of items. `_start` is the first item of its sequence. `_map` has the newest
+ * item of each field, whose `left` neighbours are the overwritten values.
+ */
 export type TypeContent = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
 
 /**
@@ -35,7 +42,7 @@ export function detachContent(item: Y.Item): TypeContent | undefined {
 /** Deletes all items of detached content, at any depth. Must run within `transactions.run`. */
 export function* deleteContent(content: TypeContent, transactions: DocTransactions): Steps<void> {
   const ids: Y.ID[] = [];
-  for (const _ of listInOrder(content, ids)) {
+  for (const _ of collectSortedIds(content, ids)) {
     transactions.charge(LISTING_COST);
     yield;
   }
@@ -62,7 +69,7 @@ export function* deleteContent(content: TypeContent, transactions: DocTransactio
  * client in an array. Deleting in this order lets Yjs merge the placeholders of a step at once, and shifts the fewest
  * array entries.
  */
-function* listInOrder(content: TypeContent, ids: Y.ID[]): Steps<void> {
+function* collectSortedIds(content: TypeContent, ids: Y.ID[]): Steps<void> {
   yield* forEachInSteps(detachAll(content), ({ id }) => ids.push(id));
   yield* sortInSteps(ids, (a, b) => a.client - b.client || b.clock - a.clock);
 }

@@ -6,6 +6,10 @@
  * `array.push([x]); x.n = 2`, only the local document would show the 2. Second, encoding changes some values: a lone
  * surrogate becomes U+FFFD.
  *
+ * The terms of Yjs: an *item* is a run of inserted values. Its id consists of a *client* (the editor) and a *clock*
+ * (the sequence number of its first value). A *root* is a named top-level type, and `parentSub` is an item's key in a
+ * map.
+ *
  * Cost: decoding the update, and copying the value array of each item to which the change has added values.
  */
 import * as Y from 'yjs';
@@ -15,8 +19,8 @@ import { checkUpdate, decodeUpdate } from '../../crdt/doc-checks.js';
 import { FlawError } from '../../crdt/doc-flaws.js';
 
 /**
- * Replaces the values that a change has inserted by those of its update. Errors: BAD_VALUE if the update has a flaw, or
- * if its encoding has changed a name.
+ * Replaces the values that a change has inserted with the values decoded from its update. Errors: BAD_VALUE if encoding
+ * has changed a name, or if Yjs could not safely encode the update again (a *flaw*, such as too deep nesting).
  */
 export function adoptEncodedValues(doc: Y.Doc, update: Uint8Array): void {
   checkUpdate(update);
@@ -46,6 +50,7 @@ function checkNames(doc: Y.Doc, { parent, parentSub, content }: Y.Item, decoded:
   const root: unknown = decoded.parent;
   const isRootRenamed = typeof root === 'string' && doc.share.get(root) !== parent;
   const type = content instanceof Y.ContentType ? content.type : undefined;
+  // An entry is a string only if the item has that kind of name.
   const names = [
     isRootRenamed && Y.findRootTypeKey(parent as Y.AbstractType<unknown>),
     parentSub,

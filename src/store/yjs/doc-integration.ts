@@ -8,7 +8,7 @@
  * The terms of Yjs: a *client* is one editor, and its *clock* numbers the units (such as characters) that it inserts. A
  * *struct* is one operation: an *item* with content, or a placeholder for deleted content. The *origin* and *right
  * origin* of an item were its neighbours when it was inserted. The *state* of a client is the next clock that the
- * document expects.
+ * document expects. A *type* is a shared text, array or map, and is the `parent` of its items.
  *
  * An insertion or deletion waits here until the operations that it refers to have arrived. Example: client 1 writes
  * `a`, and client 2 inserts `b` after it. If `b` arrives first, it waits for `a`.
@@ -16,6 +16,18 @@
  * Example of concurrent insertions: in the text "xy", client 1 inserts `a` between the letters, and client 2 inserts
  * `b` there. The lower client number comes first on every replica: "xaby". If client 1 has also inserted `c` after its
  * `a`, `b` does not separate the two: "xacby".
+ *
+ * A caller prepares an update with `sortUpdate`, queues it with `add`, and then drives `run`, which calls:
+ *
+ *   `#integrateAll`           for each update: first the insertions, then the deletions
+ *     `#insertAll`            chooses the order of the operations, by their dependencies
+ *       `#tryInsertNext`      integrates one operation, or reports the client for which it waits
+ *         `#linkNeighbours`   resolves its origins to items
+ *         `#insertItem`       orders it among concurrent insertions (`#place`), and hands it to Yjs
+ *     `#deleteAll`            applies the deleted ranges of one client
+ *
+ * A `yield` in these methods only offers a pause. `run` continues until the budget of the current *step* is used up,
+ * and only then lets other work run.
  *
  * Source: YATA (Nicolaescu et al., GROUP 2016), with the rules of Yjs 13 for concurrent insertions.
  */
@@ -67,6 +79,7 @@ export function* sortUpdate(update: DecodedUpdate): Steps<SortedUpdate> {
     valueBytes: yield* valueBytes([update.structs]),
   };
   yield* forEachInSteps(update.structs, (struct) => {
+    // A skip only marks a gap in the clocks.
     if (struct instanceof Y.Skip) return;
     sorted.structCount++;
     const structs = sorted.structs.get(struct.id.client);
@@ -114,6 +127,7 @@ function* addSorted<T>(
 
 export class DocIntegration {
   readonly #doc: Y.Doc;
+  /** Runs each step as one Yjs transaction, and keeps its budget. `charge` spends some of that budget. */
   readonly transactions: DocTransactions;
   /** Updates that are not yet in `#structs` and `#deletions`. */
   readonly #arrived: SortedUpdate[] = [];
@@ -130,7 +144,10 @@ export class DocIntegration {
   #onError!: OnError;
   /** Yjs map → field → the last result of `#firstSibling`. The next search in that field begins there. */
   readonly #firstValues = new WeakMap<object, Map<string, Y.Item>>();
-  /** The starting points for searches, while one update is integrated (doc-landmarks.ts). */
+  /**
+   * Items of the current update that were expensive to place. `#place` starts at such a *landmark* if it precedes the
+   * new item, instead of repeating all comparisons before it.
+   */
   #landmarks: Landmarks | undefined;
   /** Number of operations and ranges that are not integrated yet. */
   remaining = 0;
@@ -138,7 +155,7 @@ export class DocIntegration {
   comparisons = 0;
   /** The maximum of `comparisons`. live-doc.ts sets it only for an editor's update; stored updates have no limit. */
   maxComparisons: number = Number.POSITIVE_INFINITY;
-  /** Number of surrogate pairs that became U+FFFD because an operation arrived again with U+FFFD in their place. */
+  /** The number of surrogate pairs that `#tryInsertNext` has replaced with U+FFFD. */
   replacedPairs = 0;
 
   constructor(doc: Y.Doc) {
@@ -170,7 +187,8 @@ export class DocIntegration {
 
   /** Integrates the added updates, except for operations that must wait. Each step is one Yjs transaction. */
   *run(onError: OnError): Steps<void> {
-    const proceed = (): boolean => {
+    // Runs `#work` up to its next `yield`, and returns whether work remains. `transactions.run` calls this repeatedly.
+    const advanceWork = (): boolean => {
       this.#work ??= this.#integrateAll();
       if (this.#work.next().done === true) this.#work = undefined;
       return this.#work !== undefined;
@@ -178,7 +196,7 @@ export class DocIntegration {
     for (;;) {
       this.#onError = onError;
       try {
-        this.transactions.run(proceed);
+        this.transactions.run(advanceWork);
       } catch (error) {
         onError(error);
       }
@@ -207,6 +225,10 @@ export class DocIntegration {
    * An operation may depend on one of another client, which may depend on a third one. The search follows these
    * dependencies to the first operation that can be integrated. If it finds a missing operation or a cycle, all clients
    * on the path are blocked.
+   *
+   * Example: the next operation of client 9 needs one of client 4. Client 9 goes onto `path`, and one operation of
+   * client 4 is integrated. Then client 9 is tried again. If client 4 has no pending operation, client 9 is blocked
+   * until the next update.
    */
   *#insertAll(): Steps<void> {
     const clients = yield* sortInSteps(yield* collectInSteps(this.#structs.keys()), (a, b) => a - b);
@@ -222,8 +244,8 @@ export class DocIntegration {
         if (client === clients.at(-1)) clients.pop();
         client = undefined;
       } else {
-        const required: number | undefined = yield* this.#insertNext(structs);
-        if (required === undefined) {
+        const requiredClient: number | undefined = yield* this.#tryInsertNext(structs);
+        if (requiredClient === undefined) {
           // The operation is done. Return to the client that was waiting for this client, if there is one.
           if (structs.length === 0) this.#structs.delete(client);
           client = path.pop();
@@ -231,10 +253,10 @@ export class DocIntegration {
         } else {
           // Follow the dependency. If that is impossible, give up the path: its clients stay in `waiting`.
           waiting.add(client);
-          const isBlocked: boolean = waiting.has(required) || !this.#structs.has(required);
+          const isBlocked: boolean = waiting.has(requiredClient) || !this.#structs.has(requiredClient);
           if (isBlocked) path.length = 0;
           else path.push(client);
-          client = isBlocked ? undefined : required;
+          client = isBlocked ? undefined : requiredClient;
         }
       }
       yield;
@@ -245,19 +267,24 @@ export class DocIntegration {
    * Integrates the next operation of one client, removes it from `structs`, and returns undefined. If the operation
    * depends on one that the document lacks, it stays in `structs`, and the result is the client of that dependency.
    */
-  *#insertNext(structs: Struct[]): Steps<number | undefined> {
+  *#tryInsertNext(structs: Struct[]): Steps<number | undefined> {
     const struct = structs.at(-1) as Struct;
     /** How many units of the operation are integrated already; negative if earlier operations are missing. */
     const integrated = Y.getState(this.#doc.store, struct.id.client) - struct.id.clock;
     if (integrated < 0) return struct.id.client;
     try {
+      // If the document already has the beginning of this item, the two texts can differ, because Yjs turns a split
+      // surrogate pair into U+FFFD. Let U+FFFD win, so that replicas agree regardless of which version arrived first.
       if (integrated > 0 && struct instanceof Y.Item)
         this.replacedPairs += yield* splitReplacedPairs(struct, integrated, this.transactions);
       if (integrated < struct.length && struct instanceof Y.Item) {
-        const missing = this.#findNeighbours(struct, integrated);
+        const missing = this.#linkNeighbours(struct, integrated);
         if (missing !== null) return missing;
         yield* this.#insertItem(struct);
-      } else if (integrated < struct.length) this.transactions.insert(struct, integrated);
+      } else if (integrated < struct.length) {
+        // A placeholder for deleted content has no neighbours.
+        this.transactions.insert(struct, integrated);
+      }
     } catch (error) {
       this.#onError(error);
     }
@@ -271,7 +298,7 @@ export class DocIntegration {
    * lacks one of these ids, returns the client of that id instead.
    * @param integrated the number of leading units that the document has already. They are cut off the item
    */
-  #findNeighbours(item: Y.Item, integrated: number): number | null {
+  #linkNeighbours(item: Y.Item, integrated: number): number | null {
     const { store } = this.#doc;
     const transaction = this.transactions.current;
     // After decoding, the parent may be the name of a root instead of the type.
@@ -279,6 +306,8 @@ export class DocIntegration {
     // Despite its name, `getMissing` also sets the neighbours and the parent, and splits items at the origins.
     const missing = item.getMissing(transaction, store);
     if (missing !== null || integrated === 0) return missing;
+    // Cut off the known units, and attach the rest directly after them. `getItemCleanEnd` returns the item that ends at
+    // an id, and splits a longer item if necessary.
     item.id.clock += integrated;
     const integratedPart = Y.getItemCleanEnd(transaction, store, Y.createID(item.id.client, item.id.clock - 1));
     item.left = integratedPart;
@@ -288,19 +317,21 @@ export class DocIntegration {
     return null;
   }
 
-  /** Inserts an item into the document. `#findNeighbours` must have succeeded for it in the same step. */
+  /** Inserts an item into the document. `#linkNeighbours` must have succeeded for it in the same step. */
   *#insertItem(item: Y.Item): Steps<void> {
     const { transactions, comparisons: comparisonsBefore } = this;
     // Run the search for the item's place up to its first pause. A short search is finished by then.
     const isPlaced = !hasConcurrentInsertions(item) || this.#place(item).next().done === true;
     if (!isPlaced) {
-      // The search needs several steps. But Yjs merges adjacent items at the end of a step, which would invalidate the
-      // items that the search holds. So end this step by using up its budget, and restart the search in a new step, in
-      // which `keepSplits` leaves Yjs nothing to merge.
+      // The search needs several steps, and holds references to items across them. But at the end of a step, Yjs merges
+      // adjacent items that the step has inserted or split, which would invalidate these references. So:
+      //   1. Discard this attempt, and end the step by using up its budget. Yjs does its merges now.
+      //   2. In the new step, find the neighbours again. That can split items, so forbid merging them (`keepSplits`).
+      //   3. Search again, this time with pauses.
       this.comparisons = comparisonsBefore;
       transactions.charge(Number.POSITIVE_INFINITY);
       yield;
-      this.#findNeighbours(item, 0);
+      this.#linkNeighbours(item, /* integrated */ 0);
       transactions.keepSplits();
       if (hasConcurrentInsertions(item)) yield* this.#place(item);
     }
@@ -309,7 +340,7 @@ export class DocIntegration {
     // value is a nested type, detach its content first, and delete the content in steps.
     const replacesValue = parent !== null && parentSub !== null && left?.right === null && !left.deleted;
     const replacedContent = replacesValue ? detachContent(left) : undefined;
-    transactions.insert(item, 0);
+    transactions.insert(item, /* skipped */ 0);
     if (this.comparisons - comparisonsBefore > MANY_COMPARISONS) {
       this.#landmarks ??= new Landmarks();
       this.#landmarks.add(item);
@@ -327,9 +358,10 @@ export class DocIntegration {
     const first = landmark ?? (left === null ? yield* this.#firstSibling(item) : left.right);
     /** Concurrent insertion → its index among them. */
     const indexes = new Map<Y.Item, number>();
-    /** The last insertion that precedes the item, and the number of insertions up to it. */
-    let place = left;
-    let preceding = 0;
+    /** The last insertion that is known to precede the item. */
+    let predecessor = left;
+    /** The number of visited insertions up to and including `predecessor`. */
+    let precedingCount = 0;
     for (let other = first, index = 0; other !== null && other !== right; other = other.right, index++) {
       this.#countComparison();
       if ((index + 1) % COMPARISONS_PER_PAUSE === 0) yield;
@@ -338,19 +370,21 @@ export class DocIntegration {
       if (Y.compareIDs(origin, other.origin)) {
         // Of insertions at the same position, the one by the client with the lower number comes first.
         precedes = other.id.client < item.id.client;
+        // If the right origins are equal too, the client numbers alone decide, so the item belongs before `other`.
         if (!precedes && Y.compareIDs(rightOrigin, other.rightOrigin)) break;
       } else {
-        // `other` was inserted after another concurrent insertion, its origin, and stays on the same side of the item.
+        // If the origin of `other` is a visited insertion, `other` stays on the same side of the item as that origin,
+        // like `c` in the header's example. Any other origin lies further left, which ends the search.
         const originIndex = other.origin === null ? undefined : indexes.get(Y.getItem(this.#doc.store, other.origin));
         if (originIndex === undefined) break;
-        precedes = originIndex < preceding;
+        precedes = originIndex < precedingCount;
       }
       if (!precedes) continue;
-      place = other;
-      preceding = index + 1;
+      predecessor = other;
+      precedingCount = index + 1;
     }
-    item.left = place;
-    item.right = place === null ? first : place.right;
+    item.left = predecessor;
+    item.right = predecessor === null ? first : predecessor.right;
   }
 
   /** Errors: TOO_MANY_CONFLICTS. */
@@ -382,14 +416,15 @@ export class DocIntegration {
   /** Deletes ranges of one client's units. Deletions of units that have not arrived yet stay in `ranges`. */
   *#deleteAll(client: number, ranges: Range[]): Steps<void> {
     const state = Y.getState(this.#doc.store, client);
-    /** The end of the ranges that extend to operations which have not arrived yet. */
-    let laterEnd = state;
+    /** The parts of ranges beyond `state` cannot be deleted yet. They are put back as one range that ends here. */
+    let deferredEnd = state;
     /** The next clock to delete. It carries over from range to range, because the ranges can overlap. */
     let next = 0;
+    // Take each range that begins at a unit which the document has.
     while ((ranges.at(-1)?.clock ?? state) < state) {
       const { clock, end } = ranges.pop() as Range;
       this.remaining--;
-      laterEnd = Math.max(laterEnd, end);
+      deferredEnd = Math.max(deferredEnd, end);
       const arrivedEnd = Math.min(end, state);
       try {
         for (next = Math.max(next, clock); next < arrivedEnd;) {
@@ -401,8 +436,8 @@ export class DocIntegration {
       }
       yield;
     }
-    if (laterEnd > state) {
-      ranges.push({ clock: state, end: laterEnd });
+    if (deferredEnd > state) {
+      ranges.push({ clock: state, end: deferredEnd });
       this.remaining++;
     }
     if (ranges.length === 0) this.#deletions.delete(client);
@@ -417,6 +452,7 @@ export class DocIntegration {
     // Splits the item if the range ends within it.
     if (clock + item.length > end) Y.getItemCleanStart(transaction, Y.createID(client, end));
     const next = clock + item.length;
+    // Yjs would delete a nested type in one go. Detach its content, so that it can be deleted in steps.
     const content = detachContent(item);
     item.delete(transaction);
     this.transactions.chargeDeletion(item);
@@ -429,5 +465,7 @@ export class DocIntegration {
 function hasConcurrentInsertions({ left, right, parent }: Y.Item): boolean {
   // An item that was inserted into a deleted type has no parent, and needs no place.
   if (parent === null || (parent as unknown) === undefined) return false;
-  return left === null ? right === null || right.left !== null : left.right !== right;
+  if (left !== null) return left.right !== right;
+  // The item was inserted at the beginning. Only a right neighbour that is still the first item rules out a conflict.
+  return right === null || right.left !== null;
 }

@@ -1,12 +1,18 @@
 /**
  * Converts a Yjs document into plain data, which shares no objects with the document.
  *
- * A Map becomes an object and an Array an array. A Text becomes a string; with embedded objects (pictures, the
- * paragraphs of Lexical and Slate) it becomes an array of its pieces, and with attributes `{ attributes, content }`.
+ * In Yjs, a *type* is a shared container: a Map, Array, Text or XML node. It can have named fields, and a *sequence*, a
+ * linked list of *items*. Each item holds a run of content, and stays in the list as a tombstone when it is deleted.
+ *
+ * A Map becomes an object and an Array an array. A Text becomes a string; with embedded objects (pictures, or the
+ * paragraphs of some editors) it becomes an array of its pieces, and with attributes `{ attributes, content }`.
  * XML elements become markup. A subdocument becomes `{ guid }`, because its content is a separate document.
  *
- * The *roots* are the named top-level values of a document. An update states the types of nested values, but not the
+ * The *roots* are the named top-level values of a document. A Yjs update states the types of nested values, but not the
  * types of roots, so `rootToJson` infers them from the content. Character formats such as bold appear in markup only.
+ *
+ * The functions are generators, so that a large document does not block the node. Each bare `yield` is a pause that
+ * ends a *step*. Two counters trigger pauses: `itemsUntilPause` for converted items, and `tagLengthInStep` for markup.
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
@@ -26,8 +32,10 @@ type Formats = Map<string, unknown>;
  * run of characters repeats its tags, so a small document can produce a huge amount of markup. Concurrent conversions
  * share this counter: `docToJsonInSteps` resets it before each step, and reads it afterwards.
  */
-let formatLength = 0;
-const FORMAT_LENGTH_PER_STEP = 2048;
+let tagLengthInStep = 0;
+const TAG_LENGTH_PER_STEP = 2048;
+/** The nesting depth of a root. */
+const ROOT_DEPTH = 1;
 
 /**
  * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
@@ -38,11 +46,11 @@ const FORMAT_LENGTH_PER_STEP = 2048;
  */
 export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
   const steps = rootsToJson(doc);
-  for (let total = 0; total <= MAX_DOC_BYTES;) {
-    formatLength = 0;
+  for (let totalTagLength = 0; totalTagLength <= MAX_DOC_BYTES;) {
+    tagLengthInStep = 0;
     const step = steps.next();
     if (step.done === true) return step.value;
-    total += formatLength;
+    totalTagLength += tagLengthInStep;
     yield;
   }
   throw new MerganserError(
@@ -69,24 +77,27 @@ function* rootsToJson(doc: Y.Doc): Steps<Record<string, unknown>> {
  * text; any other sequence is XML or an array.
  */
 function* rootToJson(root: AnyType): Steps<unknown> {
-  if ((root.constructor as unknown) !== Y.AbstractType) return yield* typeToJson(root, 1);
+  if ((root.constructor as unknown) !== Y.AbstractType) return yield* typeToJson(root, ROOT_DEPTH);
   const contents = yield* contentsOf(root);
-  if (contents.length === 0) return (yield* hasFields(root)) ? yield* mapToJson(root, 1) : undefined;
-  if ((yield* hasFields(root)) || (yield* some(contents, isOfText))) return yield* textToJson(root, contents, 1);
-  return yield* (yield* isPlainXml(contents)) ? childrenMarkup(contents, 1) : arrayToJson(contents, 1);
+  const rootHasFields = yield* hasFields(root);
+  if (contents.length === 0) return rootHasFields ? yield* mapToJson(root, ROOT_DEPTH) : undefined;
+  const isText = rootHasFields || (yield* some(contents, isTextContent));
+  if (isText) return yield* textToJson(root, contents, ROOT_DEPTH);
+  if (yield* isPlainXml(contents)) return yield* childrenMarkup(contents, ROOT_DEPTH);
+  return yield* arrayToJson(contents, ROOT_DEPTH);
 }
 
 /** The items left to convert before the next pause. All conversions share this counter, which affects only timing. */
-let untilPause = ITEMS_PER_STEP;
+let itemsUntilPause = ITEMS_PER_STEP;
 /** A *visit* inspects an item without converting it. That is cheaper, so it counts as a fraction of an item. */
 const VISITS_PER_STEP = 2048;
 const VISIT_COST = ITEMS_PER_STEP / VISITS_PER_STEP;
 
 /** Charges work, counted in converted items, to the present step. Returns true if the caller must pause now. */
 function chargeAndCheckPause(work = 1): boolean {
-  untilPause -= work;
-  if (untilPause > 0) return false;
-  untilPause = ITEMS_PER_STEP;
+  itemsUntilPause -= work;
+  if (itemsUntilPause > 0) return false;
+  itemsUntilPause = ITEMS_PER_STEP;
   return true;
 }
 
@@ -104,7 +115,7 @@ function* convertEach<T, Result>(
   return results;
 }
 
-/** A deleted type loses its content, so its conversion may be incomplete. */
+/** Whether the value is a deleted Yjs type. If it was deleted during a pause, its conversion may be incomplete. */
 function isDeletedType(value: unknown): boolean {
   return value instanceof Y.AbstractType && value._item?.deleted === true;
 }
@@ -113,11 +124,11 @@ function* typeToJson(type: AnyType, depth: number): Steps<unknown> {
   if (type instanceof Y.Map) return yield* mapToJson(type, depth);
   if (type instanceof Y.Array) return yield* arrayToJson(yield* contentsOf(type), depth);
   if (type instanceof Y.Text) return yield* textToJson(type, yield* contentsOf(type), depth);
-  return yield* markup(type, depth);
+  return yield* valueMarkup(type, depth);
 }
 
 /** Converts any content of a type: a nested type, a subdocument or a plain value. */
-function* toJson(value: unknown, depth: number): Steps<unknown> {
+function* valueToJson(value: unknown, depth: number): Steps<unknown> {
   // Return a BigInt as a string. JSON and client messages cannot carry a BigInt, and a number could lose precision.
   if (typeof value === 'bigint') return value.toString();
   if (typeof value !== 'object' || value === null) return value;
@@ -125,8 +136,8 @@ function* toJson(value: unknown, depth: number): Steps<unknown> {
   if (value instanceof Y.AbstractType) return yield* typeToJson(value as AnyType, depth);
   if (value instanceof Y.Doc) return { guid: value.guid };
   if (value instanceof Uint8Array) return new Uint8Array(value);
-  if (Array.isArray(value)) return yield* convertEach(value, (item) => toJson(item, depth + 1));
-  const values = yield* convertEach(Object.values(value), (item) => toJson(item, depth + 1));
+  if (Array.isArray(value)) return yield* convertEach(value, (item) => valueToJson(item, depth + 1));
+  const values = yield* convertEach(Object.values(value), (item) => valueToJson(item, depth + 1));
   return yield* objectInSteps(Object.keys(value), values);
 }
 
@@ -136,8 +147,9 @@ function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<stri
   for (const name of fields.keys()) {
     // If a nested type is replaced during its conversion, the new value is converted instead.
     for (let item = fields.get(name); item?.deleted === false; item = fields.get(name)) {
+      // The value of a field is the last element of its item.
       const value: unknown = item.content.getContent()[item.length - 1];
-      const converted = yield* toJson(value, depth + 1);
+      const converted = yield* valueToJson(value, depth + 1);
       if (isDeletedType(value)) continue;
       names.push(name);
       values.push(converted);
@@ -150,7 +162,8 @@ function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<stri
 
 function* arrayToJson(contents: readonly Content[], depth: number): Steps<unknown[]> {
   const values: unknown[] = [];
-  for (const content of contents) yield* convertEach(valuesOf(content), (value) => toJson(value, depth + 1), values);
+  for (const content of contents)
+    yield* convertEach(valuesOf(content), (value) => valueToJson(value, depth + 1), values);
   return values;
 }
 
@@ -162,7 +175,7 @@ function* textToJson(type: AnyType, contents: readonly Content[], depth: number)
     else if (!(content instanceof Y.ContentFormat)) {
       if (text !== '') pieces.push(text);
       text = '';
-      yield* convertEach(valuesOf(content), (embedded) => toJson(embedded, depth + 1), pieces);
+      yield* convertEach(valuesOf(content), (embedded) => valueToJson(embedded, depth + 1), pieces);
     }
     if (chargeAndCheckPause(VISIT_COST)) yield;
   }
@@ -174,10 +187,10 @@ function* textToJson(type: AnyType, contents: readonly Content[], depth: number)
 }
 
 /** Converts to markup like Yjs, but escapes special characters. */
-function* markup(value: unknown, depth: number): Steps<string> {
+function* valueMarkup(value: unknown, depth: number): Steps<string> {
   checkDepth(depth);
   if (value instanceof Y.Text) return yield* textMarkup(value, depth);
-  if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* toJson(value, depth));
+  if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* valueToJson(value, depth));
   const children = yield* childrenMarkup(yield* contentsOf(value), depth + 1);
   if (!(value instanceof Y.XmlElement)) return children;
   const name = value.nodeName.toLowerCase();
@@ -187,14 +200,14 @@ function* markup(value: unknown, depth: number): Steps<string> {
 function* childrenMarkup(contents: readonly Content[], depth: number): Steps<string> {
   let children = '';
   for (const content of contents)
-    children += (yield* convertEach(valuesOf(content), (child) => markup(child, depth))).join('');
+    children += (yield* convertEach(valuesOf(content), (child) => valueMarkup(child, depth))).join('');
   return children;
 }
 
 function* textMarkup(text: AnyType, depth: number): Steps<string> {
   const formats: Formats = new Map();
   function* contentMarkup(content: Content): Steps<string> {
-    if (typeof content === 'string') return yield* formatted(content, formats);
+    if (typeof content === 'string') return yield* formattedRunMarkup(content, formats);
     if (!(content instanceof Y.ContentFormat)) return yield* childrenMarkup([content], depth + 1);
     // A format item switches a format on for the following characters, or off if its value is null.
     if (content.value === null) formats.delete(content.key);
@@ -207,14 +220,14 @@ function* textMarkup(text: AnyType, depth: number): Steps<string> {
 }
 
 /** The markup of a run of characters. */
-function* formatted(text: string, formats: Formats): Steps<string> {
+function* formattedRunMarkup(text: string, formats: Formats): Steps<string> {
   const [opening, closing]: [string[], string[]] = [[], []];
   for (const [name, attributes] of [...formats].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const tags = [openingTag(name, attributes), `</${name}>`] as const;
     opening.push(tags[0]);
     closing.push(tags[1]);
-    formatLength += tags[0].length + tags[1].length;
-    if (formatLength >= FORMAT_LENGTH_PER_STEP) yield;
+    tagLengthInStep += tags[0].length + tags[1].length;
+    if (tagLengthInStep >= TAG_LENGTH_PER_STEP) yield;
   }
   return [...opening, escapeMarkup(text), ...closing.reverse()].join('');
 }
@@ -268,11 +281,12 @@ function* contentsOf({ _start, doc }: AnyType): Steps<Content[]> {
     // A placeholder instead of an item means that the whole type was deleted.
     if (!(found instanceof Y.Item)) break;
     item = found;
-    // If a merge has appended elements to the item, list them too. `splice` returns the elements from `listed` on.
+    // If a merge has appended elements to the item, list them too. The elements of an item have consecutive `clock`
+    // numbers, so `listed` counts those up to `last`. `splice` returns the elements after them.
     const listed = last.clock + 1 - item.id.clock;
     if (!item.deleted && listed < item.length) contents.push(snapshotOf(item.content.copy().splice(listed)));
   }
-  untilPause -= visits * VISIT_COST;
+  itemsUntilPause -= visits * VISIT_COST;
   return contents;
 }
 
@@ -291,7 +305,7 @@ function valuesOf(content: Content): readonly unknown[] {
 }
 
 /** Whether the content can occur only in a Text. */
-function isOfText(content: Content): boolean {
+function isTextContent(content: Content): boolean {
   return typeof content === 'string' || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
 }
 

@@ -1,10 +1,10 @@
 /**
- * Limits the memory of Yjs documents. An operation of five bytes takes 400 in memory, so the limit for the encoded size
- * of a document is not enough.
+ * Limits the heap memory of Yjs documents. Limiting their encoded size is not enough, because a Yjs operation that is
+ * encoded in five bytes takes 400 bytes on the heap.
  *
- * An update of a client is refused if it would take its document beyond `limit`. The same limit applies to the sum of
- * all updates in progress, across documents. For an update that only deletes, handles/doc.ts passes a document size of
- * 0, so that a document beyond the limit can still shrink.
+ * An update of a client is refused if it would take its document beyond `limit`. Updates run as generators (`Steps`)
+ * that pause for other work, so several can be in progress at once. The same limit applies to their sum, across
+ * documents.
  *
  * This file must not import Yjs. The package's public type declarations include it, and the declarations of Yjs compile
  * only with the DOM types.
@@ -21,7 +21,8 @@ export class DocMemory {
   /**
    * Runs `work`, which must call `reserve` before it allocates memory. The reservations are released when it ends.
    * Errors: VALUE_TOO_LARGE; OVER_BUDGET (transient) if other updates have reserved the memory; any error of `work`.
-   * @param usedBytes the memory that the document takes before the update
+   * @param usedBytes the memory that the document takes before the update. Callers pass 0 for an update that only
+   *   deletes, so that a document beyond the limit can still shrink
    */
   *run(usedBytes: number, work: (reserve: (bytes: number) => void) => Steps<void>): Steps<void> {
     let reservedByWork = 0;

@@ -10,6 +10,9 @@
  * Yjs keeps the text that arrives first, so the regions would diverge. `splitReplacedPairs` lets U+FFFD win in any
  * order of arrival. `markSplitPairs` and `replaceLoneHalves` run after a local edit, so that the local document has the
  * same text as the replicas that receive its update.
+ *
+ * Yjs identifies each code unit by `client` (its author) and `clock` (the author's count of earlier units). The id of
+ * an item is the id of its first unit, and its `origin` is the unit to its left at the time of the insertion or split.
  */
 import * as Y from 'yjs';
 import type { Steps } from '../../base/steps.js';
@@ -55,8 +58,10 @@ export function markSplitPairs(transaction: Y.Transaction): void {
     if (!(right instanceof Y.Item) || right.deleted || !textOf(right).startsWith(REPLACEMENT)) continue;
     const { left, origin, parent } = right;
     // Skip the split if a deletion or an insertion at this place already conveys it.
+    // After an insertion, the left neighbour no longer ends at `origin`.
     if (left === null || left.deleted || !Y.compareIDs(left.lastId, origin)) continue;
     const id = Y.createID(clientID, Y.getState(store, clientID));
+    // Insert one deleted unit between `left` and `right`. It has no map key (null), and is integrated from offset 0.
     new Y.Item(id, left, origin, right, right.id, parent, null, new Y.ContentDeleted(1)).integrate(transaction, 0);
   }
 }
@@ -68,6 +73,7 @@ export function markSplitPairs(transaction: Y.Transaction): void {
 export function replaceLoneHalves({ store, clientID }: Y.Doc, clock: number): void {
   if (Y.getState(store, clientID) <= clock) return;
   const structs = store.clients.get(clientID) as (Y.Item | Y.GC)[];
+  // `findIndexSS` finds the item that contains `clock`. That item can begin with older text, which needs no check.
   for (const struct of structs.slice(Y.findIndexSS(structs, clock))) {
     const text = textOf(struct);
     if (isWellFormed(text.slice(Math.max(0, clock - struct.id.clock)))) continue;

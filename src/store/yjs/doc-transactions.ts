@@ -1,17 +1,31 @@
 /**
- * Runs each step of an integration (applying updates, doc-integration.ts) as one Yjs transaction, and keeps the step
- * short. Yjs does hidden work in a transaction, which grows with the document and not with the update:
+ * Applies updates to a Yjs document in short *steps*, so that a large update does not block the node. Each step is one
+ * Yjs transaction with a cost budget. doc-integration.ts supplies the work, and calls `run` once per step.
  *
- *   - It reads the state of all clients at the start and at the end. `run` hides the clients at these two moments.
- *   - It reports each change to all enclosing types. `dropEvents` prevents that.
- *   - It copies a text or array to split or merge its item. `limitMerging` keeps long items from growing.
- *   - A split or merge shifts all later operations in the client's array. `#chargeMove` counts that work, so that the
- *     step ends earlier.
+ * The terms of Yjs:
  *
- * The first two shortcuts are taken only while the application cannot observe the document (`isExposed`).
+ *   client      one editor. `doc.store.clients` has an array of operations for each client
+ *   operation   (or "struct") an item, or the placeholder of a garbage-collected item
+ *   item        a run of units, such as characters, that one client has inserted
+ *   clock       the sequence number of a unit among the units of its client
+ *   state       the next clock of a client, which equals the number of its units
+ *   type        a shared text, array or map
  *
- * The terms of Yjs: a *client* is one editor, an *item* is a run of units (such as characters) that it has inserted,
- * and its *state* is the number of its units in the document.
+ * In each transaction, Yjs does work that grows with the document and not with the update:
+ *
+ * - It reads the state of all clients at the start and at the end. `run` hides the clients at these two moments.
+ * - It reports each change to all enclosing types. `dropEvents` prevents that.
+ * - It copies a text or array to split or merge its item. `limitMerging` keeps long items from growing.
+ * - A split or merge shifts all later operations in the client's array. `#chargeMove` counts that work, so that the
+ *   step ends earlier.
+ *
+ * The first two shortcuts are taken only until the application gets access to the document (`isExposed`). With them, a
+ * step runs as follows:
+ *
+ *   1. `run` hides the clients, so Yjs opens the transaction with an empty `beforeState`.
+ *   2. `run` restores the clients and does the work. `insert` fills in `beforeState` for each client that it changes.
+ *   3. `run` hides the clients again, so Yjs computes an empty `afterState`.
+ *   4. The listener in the constructor restores the clients, and fills in `afterState` for the changed clients.
  */
 import * as Y from 'yjs';
 import { addRange, type DocChanges } from '../../crdt/doc-encoder.js';
@@ -31,14 +45,16 @@ export class DocTransactions {
   readonly #doc: Y.Doc;
   /** The real `doc.store.clients`: client → its operations. */
   readonly #clients: Y.Doc['store']['clients'];
-  /** Whether the application has had access to the document. Its observers need ordinary transactions. */
+  /** Set by live-doc.ts once the application has access to the document. Its observers need ordinary transactions. */
   isExposed = false;
-  /** Each step adds its changes to every entry. live-doc.ts registers an entry for the duration of an integration. */
+  /**
+   * Each recorder collects the insertions and deletions of all steps. live-doc.ts adds one while it applies updates.
+   */
   readonly recorders: Set<DocChanges> = new Set();
   /** The transaction of the present step. */
   current!: Y.Transaction;
   /** Client → its state before the present step, if the step has inserted something for it. */
-  readonly #starts = new Map<number, number>();
+  readonly #statesBefore = new Map<number, number>();
   /** The part of COST_PER_STEP that the present step has used. */
   #cost = 0;
   /** The number of splits in the present step that are counted already. */
@@ -54,7 +70,7 @@ export class DocTransactions {
     doc.on('beforeObserverCalls', ({ afterState }) => {
       if (doc.store.clients !== NO_CLIENTS) return;
       doc.store.clients = this.#clients;
-      for (const client of this.#starts.keys()) afterState.set(client, Y.getState(doc.store, client));
+      for (const client of this.#statesBefore.keys()) afterState.set(client, Y.getState(doc.store, client));
     });
   }
 
@@ -66,7 +82,7 @@ export class DocTransactions {
     const doc = this.#doc;
     this.#cost = this.#chargedSplits = 0;
     this.#lastDeleted = undefined;
-    this.#starts.clear();
+    this.#statesBefore.clear();
     // Declare the transaction local. After a remote one, Yjs would search the whole text for redundant formats.
     const isLocal = true;
     const hideClients = (): void => {
@@ -93,7 +109,7 @@ export class DocTransactions {
       throw error;
     } finally {
       doc.store.clients = this.#clients;
-      for (const changes of this.recorders) this.#record(changes);
+      for (const changes of this.recorders) this.#recordStepIn(changes);
     }
   }
 
@@ -102,17 +118,24 @@ export class DocTransactions {
     this.#cost += insertions;
   }
 
-  /** Keeps the end of the step from merging the items that the step has split. */
+  /**
+   * Keeps Yjs from merging the items that this step has split so far. The caller needs this if it holds references to
+   * items across steps, because a merge would invalidate them.
+   */
   keepSplits(): void {
-    this.current._mergeStructs.length = this.#chargedSplits = 0;
+    this.#chargedSplits = 0;
+    this.current._mergeStructs.length = 0;
   }
 
-  /** Inserts an operation whose position is known. @param skipped the number of its units that exist already */
+  /**
+   * Inserts an operation whose neighbours the caller has determined.
+   * @param skipped the number of its leading units that the document already has
+   */
   insert(struct: Y.Item | Y.GC, skipped: number): void {
     const { client, clock } = struct.id;
     struct.integrate(this.current, skipped);
-    if (!this.#starts.has(client)) {
-      this.#starts.set(client, clock + skipped);
+    if (!this.#statesBefore.has(client)) {
+      this.#statesBefore.set(client, clock + skipped);
       if (!this.isExposed) this.current.beforeState.set(client, clock + skipped);
     }
     if (!(struct instanceof Y.Item)) return;
@@ -129,7 +152,8 @@ export class DocTransactions {
   chargeDeletion(item: Y.Item): void {
     const last = this.#lastDeleted;
     this.#lastDeleted = item;
-    if (last === undefined || !(follows(item, last) || follows(last, item))) this.#chargeMove(item);
+    const continuesRun = last !== undefined && (follows(item, last) || follows(last, item));
+    if (!continuesRun) this.#chargeMove(item);
   }
 
   /** Charges for the items that were split since the last call. Yjs lists their right parts in `_mergeStructs`. */
@@ -150,8 +174,9 @@ export class DocTransactions {
     this.#cost += (structs.length - Y.findIndexSS(structs, id.clock)) / MOVED_PER_INSERTION;
   }
 
-  #record({ starts, deletions }: DocChanges): void {
-    for (const [client, clock] of this.#starts) if (!starts.has(client)) starts.set(client, clock);
+  /** Adds the changes of this step to a recorder: the first new clock of each client, and the deleted ranges. */
+  #recordStepIn({ starts, deletions }: DocChanges): void {
+    for (const [client, clock] of this.#statesBefore) if (!starts.has(client)) starts.set(client, clock);
     for (const [client, ranges] of this.current.deleteSet.clients)
       for (const { clock, len } of ranges) addRange(deletions, client, clock, clock + len);
   }
@@ -164,6 +189,7 @@ function dropEvents({ doc, changed, subdocsRemoved }: Y.Transaction): void {
   subdocsRemoved.clear();
 }
 
+/** Whether the item has the same client as `earlier`, and begins at the clock where `earlier` ends. */
 function follows({ id }: Y.Item, earlier: Y.Item): boolean {
   return id.client === earlier.id.client && id.clock === earlier.id.clock + earlier.length;
 }

@@ -1,6 +1,8 @@
 /**
  * Estimates the memory of the values in a Yjs document. The encoded size is a poor guide: an empty array takes two
  * bytes in an update, but up to 200 in memory.
+ *
+ * `decodedBytes` measures only the items of an array or object, so a single value is passed to it as `[value]`.
  */
 import * as Y from 'yjs';
 import { decodedBytes, ITEM_BYTES } from '../../base/limited-decoding.js';
@@ -21,11 +23,13 @@ export function* valueBytes(lists: Iterable<readonly Y.AbstractStruct[]>): Steps
   let pauseAt = BYTES_PER_STEP;
   for (const operations of lists)
     for (const operation of operations) {
+      // An operation has one kind of content: a list of plain values, a text, or something else. The code below
+      // measures all three, and the absent kinds add nothing.
       const content = operation instanceof Y.Item ? operation.content : undefined;
       const values = content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : [];
       // Each operation brings the pause closer, so that a long run of operations without values pauses too.
       pauseAt -= ITEM_BYTES;
-      bytes += bytesOfSingle(content);
+      bytes += bytesOfOtherContent(content);
       const text = content instanceof Y.ContentString ? content.str : '';
       for (let at = 0; at < text.length; at += BYTES_PER_STEP) {
         if (at > 0) yield;
@@ -44,7 +48,7 @@ export function* valueBytes(lists: Iterable<readonly Y.AbstractStruct[]>): Steps
 }
 
 /** The memory of binary content, an embedded object, a format or a subdocument; 0 for any other content. */
-function bytesOfSingle(content: Y.Item['content'] | undefined): number {
+function bytesOfOtherContent(content: Y.Item['content'] | undefined): number {
   if (content instanceof Y.ContentBinary) return lengthOf(content.content);
   if (content instanceof Y.ContentEmbed) return decodedBytes([content.embed], lengthOf);
   if (content instanceof Y.ContentFormat) return decodedBytes([content.key, content.value], lengthOf);

@@ -13,9 +13,13 @@ import { forEachInSteps, type Steps } from '../../base/steps.js';
 import { disjoint, encodeOperations, type Range } from '../../crdt/doc-encoder.js';
 import type { DocIntegration } from './doc-integration.js';
 
+/** An item is an insertion with its content. A "GC" stands for garbage-collected units, and has only a length. */
 type Struct = Y.Item | Y.GC;
 
-/** Returns the update. The caller must integrate nothing until the last step, because that would change `waiting`. */
+/**
+ * Returns the update. While this generator is paused, the caller must not apply other updates to the document, because
+ * that would change `waiting`.
+ */
 export function* encodeWaiting({ store }: Y.Doc, waiting: DocIntegration['waiting']): Steps<Uint8Array> {
   const deletions = new Map<number, Range[]>();
   for (const [client, ranges] of waiting.deletions) {
@@ -33,30 +37,35 @@ export function* encodeWaiting({ store }: Y.Doc, waiting: DocIntegration['waitin
 /**
  * Yields the operations of one client in ascending order and without overlaps. Deleted content is replaced with a
  * placeholder, and a gap between two operations is filled with a `Y.Skip`.
+ *
+ * Example: operations cover the clocks 5–9 and 12–13, and 7–8 are deleted. The result is content for 5–6, a placeholder
+ * for 7–8, content for 9, a skip for 10–11, and content for 12–13.
  * @param structs in descending order of their clocks; they may overlap
- * @param state the first clock that the document lacks. Earlier units are omitted
+ * @param firstMissingClock the first clock that the document lacks. Earlier units are omitted
  * @param deleted ascending and disjoint
  */
 function* withoutDeleted(
   structs: readonly Struct[],
-  state: number,
+  firstMissingClock: number,
   deleted: readonly Range[],
 ): Generator<Struct | Y.Skip> {
   // The clock of the next unit to yield.
-  let next = state;
+  let nextClock = firstMissingClock;
   let rangeIndex = 0;
   for (const struct of structs.toReversed()) {
     const { client, clock } = struct.id;
-    const followsGap = next > state && next < clock;
-    if (followsGap) yield new Y.Skip(Y.createID(client, next), clock - next);
+    // An update can begin at any clock, so a gap before the first operation needs no filler.
+    const hasYielded = nextClock > firstMissingClock;
+    const followsGap = hasYielded && nextClock < clock;
+    if (followsGap) yield new Y.Skip(Y.createID(client, nextClock), clock - nextClock);
     // Cut the operation at the boundaries of the deleted ranges.
-    for (next = Math.max(next, clock); next < clock + struct.length;) {
-      while ((deleted[rangeIndex]?.end ?? Infinity) <= next) rangeIndex++;
+    for (nextClock = Math.max(nextClock, clock); nextClock < clock + struct.length;) {
+      while ((deleted[rangeIndex]?.end ?? Infinity) <= nextClock) rangeIndex++;
       const range = deleted[rangeIndex] ?? { clock: Infinity, end: Infinity };
-      const isDeleted = range.clock <= next;
+      const isDeleted = range.clock <= nextClock;
       const end = Math.min(clock + struct.length, isDeleted ? range.end : range.clock);
-      yield partOf(struct, { clock: next, end }, isDeleted);
-      next = end;
+      yield partOf(struct, { clock: nextClock, end }, isDeleted);
+      nextClock = end;
     }
   }
 }
@@ -74,5 +83,6 @@ function partOf(struct: Struct, { clock, end }: Range, isDeleted: boolean): Stru
   }
   // The origin is the left neighbour at the time of insertion. Within an operation, that is the preceding unit.
   const origin = skipped > 0 ? Y.createID(id.client, clock - 1) : struct.origin;
+  // The two nulls are the current left and right neighbours, which an item outside a document does not have.
   return new Y.Item(id, null, origin, null, struct.rightOrigin, struct.parent, struct.parentSub, content);
 }

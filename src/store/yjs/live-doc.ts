@@ -6,6 +6,28 @@
  * Example: the document contains the updates up to us:7. A frame brings us:8 and us:9 to the cell. The next read
  * applies these two, and passes them to the observers.
  *
+ * Terms of Yjs:
+ *
+ *   client      an author of edits, identified by a number
+ *   operation   an insertion (a "struct"), identified by its client and *clock*, a sequence number of that client.
+ *               `Y.getState` returns the next clock that the document expects from a client
+ *   update      encoded operations and deleted clock ranges. Decoded, it is a `SortedUpdate`
+ *   integrate   to insert an operation into the document. An operation *waits* while one that it refers to is missing
+ *
+ * Changes reach the document in three ways:
+ *
+ *   `applyNewUpdates`            updates that are already in the cell, for example from other regions
+ *   `decodeNew`, then `apply`    a new update from an editor
+ *   `change`                     the application edits the document directly
+ *
+ * The last two return a `LocalChange`, which the caller stores in the cell. Yjs cannot roll back, so after a failure
+ * `discard` replaces the document with an empty one, and the next use rebuilds it. That can also happen while a
+ * generator is paused, which is why generators compare `#doc` with the document that they began with.
+ *
+ * The class also tracks memory, because a document is much larger than its encoded updates. `usedBytes` is an estimate:
+ * a fixed amount per operation, plus the content at the last measurement, plus the content added since. `#checkGrowth`
+ * aborts the work if the node runs out of memory.
+ *
  * Invariants: the document has the content of the cell, or is rebuilt. Each document writes as a new Yjs client with a
  * unique number, because Yjs numbers the operations of each client consecutively, like dots.
  *
@@ -28,6 +50,10 @@ import { valueBytes } from './doc-value-bytes.js';
 import { encodeWaiting } from './doc-waiting.js';
 import type { NewUpdate } from './yjs-document.js';
 
+/**
+ * An update in the cell. The cell has a *log* per actor: a list of `UpdateRange`s, oldest first. Each range holds the
+ * updates from the dot `from` to the dot `dot`, merged into one.
+ */
 type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
 
 /**
@@ -42,7 +68,10 @@ export interface LocalChange {
   readonly reported: NewUpdate;
 }
 
-/** Limit of comparisons with concurrent insertions for one update: some hundred milliseconds. */
+/**
+ * To place an insertion, Yjs compares it with the concurrent insertions at the same position. One update may cause this
+ * many comparisons, which take a few hundred milliseconds. Beyond that, it fails with TOO_MANY_CONFLICTS.
+ */
 const MAX_COMPARISONS = 500_000;
 /**
  * Each operation of the update raises the limit by this much. An update can contain a whole document, and then needs
@@ -56,23 +85,27 @@ const MAX_REPEATED_RANGES = 16;
 /** One use of a document may allocate this much without a memory check, so that small documents stay readable. */
 const UNCHECKED_BYTES = 64 << 10;
 
+/** `repeatedBytes` only compares two clocks per operation, so its steps can cover more items than usual. */
+const CLOCK_CHECKS_PER_STEP = 16 * ITEMS_PER_STEP;
+
 export class LiveDoc {
   readonly #nextClient: () => number;
   readonly #checkRoom: () => void;
   #doc: Y.Doc;
+  /** Integrates queued updates into `#doc` in steps, and keeps the operations that wait. */
   #integration: DocIntegration;
   /** Memory of the texts and plain values at the last `#measure`. */
   #measuredBytes = 0;
   /** Memory of the texts and plain values that were added since. Deletions show only at the next measurement. */
   #addedBytes = 0;
   /** Whether an update has arrived since that measurement. */
-  #hasChanged = false;
+  #isMeasurementStale = false;
   /** Estimated memory added by the present use of the document, which `applyNewUpdates` or `decodeNew` begins. */
-  #grownBytes = 0;
+  #growthInThisUse = 0;
   /** Actor → last dot whose update the document contains. */
-  #applied = new Map<number, number>();
+  #appliedDots = new Map<number, number>();
   /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
-  #reported = new Map<number, number>();
+  #reportedDots = new Map<number, number>();
   /** The last update made through this document. `#hasLostUpdates` checks whether it was rolled back. */
   #lastStored: { readonly actor: number; readonly range: StoredUpdate } | undefined;
   /** The number of unfinished `#whileBusy` calls. */
@@ -108,10 +141,10 @@ export class LiveDoc {
 
   /** Whether the document has none of the cell's updates yet. */
   get isUnbuilt(): boolean {
-    return this.#applied.size === 0;
+    return this.#appliedDots.size === 0;
   }
 
-  /** Returns the document for the application. From now on, updates fire Yjs events, because it may observe them. */
+  /** Hands the document to the application, which may add Yjs listeners. So from now on, updates fire Yjs events. */
   expose(): Y.Doc {
     this.#integration.transactions.isExposed = true;
     return this.#doc;
@@ -148,7 +181,7 @@ export class LiveDoc {
   /** Measures the content now, if it has changed. Returns whether `usedBytes` has fallen. */
   *measureAgain(): Steps<boolean> {
     while (this.isBusy) yield LATER;
-    if (!this.#hasChanged) return false;
+    if (!this.#isMeasurementStale) return false;
     const before = this.usedBytes;
     yield* this.#measure();
     return this.usedBytes < before;
@@ -163,7 +196,7 @@ export class LiveDoc {
     if (this.#doc !== doc || this.#addedBytes < added) return;
     this.#measuredBytes = measured;
     this.#addedBytes -= added;
-    this.#hasChanged = this.#addedBytes > 0;
+    this.#isMeasurementStale = this.#addedBytes > 0;
   }
 
   /**
@@ -175,11 +208,11 @@ export class LiveDoc {
     let [splits, examined] = [0, 0];
     for (const [client, ranges] of deletions)
       for (const range of ranges)
-        for (const end of [range.clock, range.end]) {
+        for (const boundary of [range.clock, range.end]) {
           if (++examined % ITEMS_PER_STEP === 0) yield;
-          if (end >= Y.getState(store, client)) continue;
-          const item = Y.getItem(store, Y.createID(client, end));
-          if (!item.deleted && item.id.clock < end) splits++;
+          if (boundary >= Y.getState(store, client)) continue;
+          const item = Y.getItem(store, Y.createID(client, boundary));
+          if (!item.deleted && item.id.clock < boundary) splits++;
         }
     return splits;
   }
@@ -191,7 +224,7 @@ export class LiveDoc {
     for (const [client, operations] of structs)
       for (const operation of operations) {
         if (operation.id.clock + operation.length <= Y.getState(this.#doc.store, client)) repeated.push(operation);
-        if (++count % (16 * ITEMS_PER_STEP) === 0) yield;
+        if (++count % CLOCK_CHECKS_PER_STEP === 0) yield;
       }
     return yield* valueBytes([repeated]);
   }
@@ -207,10 +240,10 @@ export class LiveDoc {
    * @param logs the content of the cell: actor → its updates, oldest first
    */
   *applyNewUpdates(logs: DocLogs): Steps<void> {
-    this.#grownBytes = 0;
+    this.#growthInThisUse = 0;
     if (this.#hasLostUpdates(logs)) {
       this.discard();
-      this.#reported.clear();
+      this.#reportedDots.clear();
       for (const observer of this.onReset) observer();
     }
     // Completes an integration that was interrupted.
@@ -219,14 +252,14 @@ export class LiveDoc {
     // any), then the new ones. In a single pass, a new update could have to wait for an old one. It would then be
     // integrated as a part of the old update, and never be reported.
     const doc = this.#doc;
-    yield* this.#applyLogs(logs, (actor) => this.#reported.get(actor) ?? 0);
-    if (this.#doc === doc) yield* this.#applyLogs(logs, () => Number.POSITIVE_INFINITY);
+    yield* this.#replayLogs(logs, (actor) => this.#reportedDots.get(actor) ?? 0);
+    if (this.#doc === doc) yield* this.#replayLogs(logs, () => Number.POSITIVE_INFINITY);
   }
 
   /** Applies the updates that the document lacks, for each actor up to the dot `lastDotOf(actor)`. */
-  *#applyLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
+  *#replayLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
-      const appliedDot = this.#applied.get(actor) ?? 0;
+      const appliedDot = this.#appliedDots.get(actor) ?? 0;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
       for (const { dot, bytes } of log.slice(firstNew)) {
         if (dot > lastDotOf(actor)) break;
@@ -234,11 +267,11 @@ export class LiveDoc {
         const decoded = yield* this.#whileBusy(this.#decode(bytes));
         // A synchronous call has rebuilt the document meanwhile, from everything that the cell contains.
         if (this.#doc !== docBeforePause) return;
-        const wasAppliedMeanwhile = dot <= (this.#applied.get(actor) ?? 0);
+        const wasAppliedMeanwhile = dot <= (this.#appliedDots.get(actor) ?? 0);
         if (wasAppliedMeanwhile) continue;
-        this.#applied.set(actor, dot);
+        this.#appliedDots.set(actor, dot);
         this.#enqueue(decoded);
-        if (dot > (this.#reported.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
+        if (dot > (this.#reportedDots.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
         else yield* this.#integrate(skipOperation);
       }
     }
@@ -252,7 +285,7 @@ export class LiveDoc {
       const changes = yield* this.#integrate(skipOperation);
       const isObserved = this.onUpdate.size > 0 && !isEmpty(changes);
       const report = isObserved ? yield* this.#whileBusy(encodeChanges(doc, changes)) : undefined;
-      this.#reported.set(actor, dot);
+      this.#reportedDots.set(actor, dot);
       isAbandoned = false;
       if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
     } finally {
@@ -264,21 +297,22 @@ export class LiveDoc {
 
   /** Queues an update for `#integrate`, and adds it to the memory estimates. */
   #enqueue(decoded: SortedUpdate): void {
-    this.#hasChanged = true;
+    this.#isMeasurementStale = true;
     this.#addedBytes += decoded.valueBytes;
-    this.#grownBytes += decoded.valueBytes + (decoded.structCount + decoded.rangeCount) * OPERATION_BYTES;
+    this.#growthInThisUse += decoded.valueBytes + (decoded.structCount + decoded.rangeCount) * OPERATION_BYTES;
     this.#integration.add(decoded);
     this.onGrowth?.();
   }
 
   /** Begins a use of the document by decoding an update for `apply`. Errors: BAD_VALUE, OUT_OF_MEMORY. */
   decodeNew(bytes: Uint8Array): Steps<SortedUpdate> {
-    this.#grownBytes = 0;
+    this.#growthInThisUse = 0;
     return this.#decode(bytes);
   }
 
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
     let [decodedBytes, nextCheck] = [0, 0];
+    // The decoder reports its allocations here. Check the free memory once per UNCHECKED_BYTES.
     const reserve = (more: number): void => {
       decodedBytes += more;
       if (decodedBytes < nextCheck) return;
@@ -294,7 +328,7 @@ export class LiveDoc {
    * @param decodedBytes the memory of an update that is still being decoded
    */
   #checkGrowth(decodedBytes = 0): void {
-    if (this.#grownBytes + decodedBytes < UNCHECKED_BYTES) return;
+    if (this.#growthInThisUse + decodedBytes < UNCHECKED_BYTES) return;
     try {
       this.#checkRoom();
     } catch (error) {
@@ -353,7 +387,7 @@ export class LiveDoc {
       // Replace the inserted objects with decoded copies, because the application may modify the originals later.
       adoptEncodedValues(doc, bytes);
       this.#addedBytes += bytes.length;
-      this.#hasChanged = true;
+      this.#isMeasurementStale = true;
       return {
         result,
         update: { doc, stored: bytes, reported: { bytes, starts: () => Y.parseUpdateMeta(bytes).from } },
@@ -372,7 +406,7 @@ export class LiveDoc {
    * @param limitBytes the memory up to which the update may enlarge the document by splitting its operations
    */
   apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number = Infinity): Steps<LocalChange | undefined> {
-    return this.#whileBusy(this.#apply(update, decoded, limitBytes));
+    return this.#whileBusy(this.#applyEditorUpdate(update, decoded, limitBytes));
   }
 
   /**
@@ -380,13 +414,14 @@ export class LiveDoc {
    * deletion within a text splits one operation into three, so the growth is known only after the integration. A
    * document that is beyond the limit already may keep its size.
    */
-  *#integrateWithin(limitBytes: number, decoded: SortedUpdate): Steps<DocChanges> {
+  *#integrateWithinLimit(limitBytes: number, decoded: SortedUpdate): Steps<DocChanges> {
     const maxBytes = Math.max(limitBytes, this.usedBytes);
     // Each deleted range leaves at least one operation.
     if (decoded.rangeCount * OPERATION_BYTES > maxBytes) throw docTooLarge(limitBytes);
     const bytesWithoutSplits = this.#structureBytes() + decoded.structCount * OPERATION_BYTES;
     this.#enqueue(decoded);
     const changes = yield* this.#integrate(refuseUpdate);
+    // Accept the update if the document still fits, or if splits have not enlarged it.
     if (this.usedBytes <= maxBytes || this.#structureBytes() <= bytesWithoutSplits) return changes;
     // The estimate still includes deleted content, so measure before refusing the update.
     yield* this.#measure();
@@ -394,21 +429,30 @@ export class LiveDoc {
     return changes;
   }
 
-  *#apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number): Steps<LocalChange | undefined> {
+  /**
+   * The work of `apply`. It integrates the update, and then chooses between two encodings: the original `update`, and
+   * `changes`, the part that was new to the document. The first matching case applies:
+   *
+   *   case                                         stored      reported to observers
+   *   effects that `changes` does not record       `update`    `update` (*)
+   *   nothing is new                               nothing     nothing
+   *   the document had a part of the update        `changes`   `changes`
+   *   otherwise                                    `update`    `update` (*)
+   *
+   * (*) `changes` if earlier operations were waiting, because this update may have unblocked them.
+   */
+  *#applyEditorUpdate(update: Uint8Array, decoded: SortedUpdate, limitBytes: number): Steps<LocalChange | undefined> {
     const doc = this.#doc;
     const integration = this.#integration;
-    const { isWaiting: wasWaiting, replacedPairs } = integration;
+    const { isWaiting: wasWaiting, replacedPairs: replacedPairsBefore } = integration;
     let isDone = false;
     try {
       integration.comparisons = 0;
       integration.maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
-      const changes = yield* this.#integrateWithin(limitBytes, decoded);
-      // Normally the update is stored as it arrived. If the document had a part of it already, only `changes` is
-      // stored. That is impossible if the update has effects that `changes` does not record: operations that still wait
-      // for missing ones, or surrogate pairs that were replaced with U+FFFD.
-      const hasUnrecordedEffects = integration.isWaiting || integration.replacedPairs > replacedPairs;
+      const changes = yield* this.#integrateWithinLimit(limitBytes, decoded);
+      // `changes` records neither operations that still wait, nor split surrogate pairs that were replaced with U+FFFD.
+      const hasUnrecordedEffects = integration.isWaiting || integration.replacedPairs > replacedPairsBefore;
       const isStoredWhole = hasUnrecordedEffects || !(yield* isPartlyKnown(decoded, changes));
-      // Observers need `changes` too if earlier operations were waiting, because this update may have unblocked them.
       const needsChanges = !isStoredWhole || (wasWaiting && this.onUpdate.size > 0);
       const bytes = needsChanges && !isEmpty(changes) ? yield* encodeChanges(doc, changes) : update;
       isDone = true;
@@ -429,10 +473,10 @@ export class LiveDoc {
     // The document was rebuilt while the update was paused. The next use applies the update again, from the cell.
     if (doc !== this.#doc) return;
     this.#lastStored = { actor, range };
-    // If another handle has stored an update meanwhile, leave `#applied` as it is, so that the next use applies both.
-    if (previousDot !== (this.#applied.get(actor) ?? 0)) return;
-    this.#applied.set(actor, range.dot);
-    this.#reported.set(actor, range.dot);
+    // If another handle has stored an update meanwhile, do not advance the dots, so that the next use applies both.
+    if (previousDot !== (this.#appliedDots.get(actor) ?? 0)) return;
+    this.#appliedDots.set(actor, range.dot);
+    this.#reportedDots.set(actor, range.dot);
   }
 
   notifyObservers(update: NewUpdate): void {
@@ -447,7 +491,7 @@ export class LiveDoc {
     this.#integration = new DocIntegration(this.#doc);
     this.#isPartial = false;
     this.#measuredBytes = this.#addedBytes = 0;
-    this.#applied = new Map();
+    this.#appliedDots = new Map();
     this.#lastStored = undefined;
   }
 
@@ -459,6 +503,8 @@ export class LiveDoc {
     const changes: DocChanges = { starts: new Map(), deletions: new Map() };
     const doc = this.#doc;
     const { recorders } = this.#integration.transactions;
+    // While `changes` is registered, the integration fills it: `starts` with the first new clock of each client, and
+    // `deletions` with the newly deleted ranges.
     recorders.add(changes);
     this.#isPartial = true;
     try {
@@ -489,14 +535,15 @@ export class LiveDoc {
    * belongs to another update.
    */
   #hasLostUpdates(logs: DocLogs): boolean {
-    for (const [actor, dot] of this.#applied) if (!spans(logs.get(actor), dot)) return true;
+    for (const [actor, dot] of this.#appliedDots) if (!spans(logs.get(actor), dot)) return true;
     // Observers can have updates that a rebuilt document lacks.
-    for (const [actor, dot] of this.#reported) if (!spans(logs.get(actor), dot)) return true;
+    for (const [actor, dot] of this.#reportedDots) if (!spans(logs.get(actor), dot)) return true;
     if (this.#lastStored === undefined) return false;
     const { actor, range } = this.#lastStored;
     if (!spans(logs.get(actor), range.dot)) return true;
     const logged = logs.get(actor)?.findLast(({ dot }) => dot === range.dot);
-    // The bytes can be compared only if the entry is still this single update, and not merged with earlier ones.
+    // After a rollback, another update can reuse the dot, which shows in different bytes. The bytes are comparable only
+    // if the range still holds this single update, and was not merged with earlier ones.
     return logged?.from === range.dot && logged.bytes !== range.bytes;
   }
 }
@@ -511,6 +558,8 @@ function spans(log: readonly UpdateRange[] | undefined, dot: number): boolean {
  * with the changes that the update has caused. Example: an editor that reconnects repeats all its deletions.
  */
 function* isPartlyKnown(update: SortedUpdate, { starts, deletions }: DocChanges): Steps<boolean> {
+  // An operation was known if the update begins at an earlier clock than the changes. A deleted range was known if it
+  // is in the update, but not in the changes.
   let hasKnownOperations = false;
   let repeatedRanges = update.rangeCount;
   yield* forEachInSteps(
