@@ -1,6 +1,6 @@
 /**
  * The outputs of replication. The replicator has no sockets and no log of its own, so it asks its driver to send bytes,
- * to close links, and to report events.
+ * to close links, and to report events. A `link` is the number of a connection to another node.
  *
  * Example: if a peer is silent for longer than `silenceMs`, the outputs are a `close` with the code PEER_SILENT, and
  * the event `lost`.
@@ -75,12 +75,12 @@ type EventOfOtherNode =
   | 'left' // The node has left the cluster.
   | 'evicted' // An operator has evicted the node.
   | 'different' // The node has the same writes as this one, but other data: one replica is damaged.
-  | 'repaired' // Such damage was repaired here.
-  | 'diverged'; // The node (possibly this one) has old writes under dots that a restarted process has reused.
+  | 'repaired' // The damage reported by `different` was repaired here.
+  | 'diverged'; // The node (possibly this one) has writes whose author lost them in a crash and reused their dots.
 
 type EventOfThisNode =
   | 'fenced' // This node was evicted, and accepts no writes.
   | 'duplicate' // Another process runs under the name of this node.
   | 'rejected' // Every other node refuses this process, so it accepts no writes.
   | 'accepted' // After `rejected`, another node has admitted this process again.
-  | 'renumbered'; // This process continues as a later incarnation.
+  | 'renumbered'; // This process has raised its incarnation number above that of an earlier run known to a peer.

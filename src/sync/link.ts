@@ -11,7 +11,7 @@ import type { Hello } from './wire/handshake.js';
 interface Origin {
   /** Whether this node opened the link. */
   readonly dialled: boolean;
-  /** Whether an operator configured the peer's address (a seed). This node requests eviction orders only there. */
+  /** Whether an operator configured this address (a seed). Orders to evict members are fetched only from seeds. */
   readonly isTrusted: boolean;
   /** The node names that the peer's certificate allows it to use; undefined if it may use any name. */
   readonly certifiedNodes: ReadonlySet<string> | undefined;
@@ -27,7 +27,10 @@ export class Link implements Origin {
   readonly memberAddress: string | undefined;
   /** Each node numbers the actors in its own way. This translates the peer's numbers into the local ones. */
   readonly actors: ActorNumbers;
-  /** The identity that the peer claims in its HELLO; undefined before that. It is proven once `member` is set. */
+  /**
+   * The name, incarnation and public key that the peer claims in HELLO, its first message; undefined before that. The
+   * claim is proven once `member` is set.
+   */
   process: Pick<Hello, 'node' | 'incarnation' | 'key'> | undefined;
   /** What this node knows about the peer as a member; undefined until the handshake has admitted the peer. */
   member: Member | undefined;

@@ -101,7 +101,7 @@ export class Links {
     this.noteClosed(link, now);
   }
 
-  /** Records that a link has ended. */
+  /** Queues an ended link for `takeClosed`. Called directly if the peer or the network has closed the link. */
   noteClosed(link: Link, now: number): void {
     if (this.#open.delete(link.id)) this.#closed.push({ link, closedAt: now });
   }
@@ -116,12 +116,15 @@ export class Links {
     this.#outputs.push({ kind: 'event', event, node, message, ...details });
   }
 
-  /** Passes an operator's eviction order on to the peer's administration API. */
+  /**
+   * Has the driver forward an operator's order to evict a member. The order goes to the peer's administration API,
+   * because a node accepts no orders over a link.
+   */
   relayEviction(order: Omit<EvictOutput, 'kind'>): void {
     this.#outputs.push({ kind: 'evict', ...order });
   }
 
-  /** Requests the eviction orders from the peer's administration API. */
+  /** Has the driver fetch the eviction orders from the administration API of a peer that has reported an eviction. */
   fetchEvictions(link: Link): void {
     this.#outputs.push({ kind: 'fetch-evictions', link: link.id });
   }
@@ -141,6 +144,7 @@ export class Links {
   }
 
   #compress(link: Link, message: Uint8Array): Uint8Array {
+    // `member` is undefined until the handshake has admitted the peer, so the handshake is never compressed.
     const { member } = link;
     if (this.#compression === undefined || member === undefined || member.region === this.#region) return message;
     let packer = this.#packers.get(link);

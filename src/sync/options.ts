@@ -42,7 +42,10 @@ export interface ReplicatorOptions {
   readonly joining?: boolean;
   /** Whether the node is *temporary*: its name was generated for this process, so no later process will use it. */
   readonly temporary?: boolean;
-  /** Hashes of the object-storage buckets that this node can upload to a backing store. Only gossiped here. */
+  /**
+   * Hashes of the object-storage buckets that this node can upload to a backing store. The replicator only passes them
+   * on to the other members.
+   */
   readonly buckets?: readonly number[];
   /** The tags of the data types that the application has registered. */
   readonly types?: readonly number[];
@@ -72,7 +75,7 @@ export interface ReplicatorOptions {
   readonly downAfterMs?: number;
   /** Temporary members that are down for this long are evicted. */
   readonly temporaryMs?: number;
-  /** How many departed or evicted nodes stay in the member table. Beyond twice as many, the oldest are dropped. */
+  /** Once the member table has over twice this many departed or evicted nodes, it is trimmed to this many. */
   readonly keptMembers?: number;
 
   // Sending frames (batches of changed cells).
@@ -99,18 +102,21 @@ export interface ReplicatorOptions {
 
   // Receiving frames.
 
-  /** A frame that waits longer than this for changes from other peers is refused. */
+  /** A frame that depends on changes that have not arrived yet is *parked*. After this time, it is refused. */
   readonly parkMs?: number;
   /** The first pause after a frame was refused for lack of memory. The pause doubles while memory stays short. */
   readonly postponeMs?: number;
   /** Maximum memory for the unapplied bulk transfers of one peer. */
   readonly maxStagedBytes?: number;
   /**
-   * Limits the trust in forwarded writes. If a frame claims more writes of a third node than that node has reported, by
-   * more than this number, the third node is asked to confirm them first (replication/frame-claims.ts).
+   * Limits the trust in forwarded writes. Example: `eu` has reported 10 writes, and a frame from `us` claims to cover
+   * more than 10 + `maxAhead` writes of `eu`. This node then has `eu` confirm them first (replication/frame-claims.ts).
    */
   readonly maxAhead?: number;
-  /** For this long, a new member cannot remove keys here by omitting them from a frame (frame-claims.ts). */
+  /**
+   * A *full* frame has all cells of its sender, and can remove a key by omitting it. For this long after joining, a
+   * member is not trusted to remove other nodes' writes in this way (replication/frame-claims.ts).
+   */
   readonly newcomerMs?: number;
 
   // Work in the background.

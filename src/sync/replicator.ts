@@ -18,7 +18,8 @@
  * it came from, with a code, and never changes the data.
  *
  * A *link* is a connection to another node (link.ts). `link.member` is undefined until the handshake has admitted the
- * peer. Any class can close a link; `#releaseClosed` then informs the others, which is why it follows most calls.
+ * peer. `member.acknowledged` is the version vector of the writes that the peer is known to have. Any class can close a
+ * link, so most calls are followed by `#cleanUpClosedLinks`, which informs the other classes.
  *
  * Source: delta-state anti-entropy by Almeida, Shoker, Baquero (JPDC 2018), algorithm 2; DottedDB (SRDS 2017); the
  * shape is that of etcd's raft library.
@@ -63,20 +64,33 @@ import { type MemoryReport, readHeartbeat } from './wire/heartbeat-message.js';
 const STALL_MS = 150;
 
 export class Replicator {
+  /** The gossiped member table, failure detection and evictions. */
   readonly membership: Membership;
+  /** Orders, merges and acknowledges incoming frames. */
   readonly receiver: Receiver;
+  /** Requests the version vectors of all members, and waits until this replica covers them. */
   readonly barriers: Barriers;
+  /** Compares replicas in the background, and repairs damage. */
   readonly scrub: Scrub;
+  /** Decides whether a restarted node may continue to write under its earlier identity (*actor*). */
   readonly actorReuse: ActorReuse;
   readonly #store: Engine;
   readonly #options: Required<ReplicatorOptions>;
   readonly #links: Links;
+  /** Runs the handshake of each new link. */
   readonly #admission: Admission;
   readonly #heartbeats: Heartbeats;
+  /** Encodes outgoing frames. A frame that is too large for one step is sent in chunks, as a *bulk transfer*. */
   readonly #sender: Sender;
+  /**
+   * Maps version vectors to positions in the *changes feed*, which lists the cells in the order of their last change.
+   */
   readonly #checkpoints = new FeedCheckpoints();
+  /** Measures the replication lag of each peer. */
   readonly #progress: Progress;
+  /** Determines whether the member table names every node that has ever written. */
   readonly #completeness: Completeness;
+  /** Answers the store's questions about other nodes, such as whether one of them has a given write. */
   readonly #clusterView: MemberClusterView;
   readonly #ghostCollection: GhostCollection;
   /** The time of the previous `tick`, to detect stalls. */
@@ -120,12 +134,14 @@ export class Replicator {
     this.#clusterView = new MemberClusterView(replica, membership, this.barriers, settings.disk);
     replica.cluster = this.#clusterView;
     replica.checkMemoryForFrame = () => {
+      // Called repeatedly while a frame is decoded. Requesting 0 more bytes tests whether memory is already exhausted.
       if (!settings.memory.hasRoomFor(0)) throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
     };
     replica.onDrop.add((dropped) => {
       this.receiver.noteDropped(dropped);
       sender.noteDropped(dropped);
     });
+    // Keeps the store from dropping a tombstone that an unfinished frame contains.
     replica.isInTransfer = (cell) => sender.isInTransfer(cell);
   }
 
@@ -146,6 +162,7 @@ export class Replicator {
     certifiedNodes?: ReadonlySet<string>,
     address?: string,
   ): void {
+    // A dialled address that no operator has configured came from the member table.
     const memberAddress = isTrusted ? undefined : address;
     const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress }, this.#store.replica);
     this.#links.add(link);
@@ -158,7 +175,8 @@ export class Replicator {
     const link = this.#links.get(id);
     if (link === undefined) return;
     this.#heartbeats.noteReceived(link, now);
-    const isValid = this.#attempt(link, now, () => this.#dispatch(link, this.#links.receive(link, bytes), now));
+    // `#links.receive` counts the traffic and decompresses the message.
+    const isValid = this.#tryPeerInput(link, now, () => this.#dispatch(link, this.#links.receive(link, bytes), now));
     if (!isValid) return;
     this.#applyFrames(now);
     // The message is a sign of life of the member, unless the link has just been closed or replaced.
@@ -169,7 +187,7 @@ export class Replicator {
   closed(id: number, now: number): void {
     const link = this.#links.get(id);
     if (link !== undefined) this.#links.noteClosed(link, now);
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
   }
 
   /** Reports whether the transport of a link accepts data. While it does not, no frame is encoded for the peer. */
@@ -208,16 +226,17 @@ export class Replicator {
     this.#excludeStall(now);
     const { memory } = this;
     for (const link of this.#links.all()) this.#tickPeer(link, memory, now);
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
     this.receiver.finishTick(now);
+    // Discard the interrupted bulk transfers that were not resumed in time.
     this.#sender.expire(now);
-    // Record which position in the changes feed corresponds to the present version vector. The sender uses these
-    // checkpoints to find the position from which a peer needs the feed.
+    // `seal` returns the present end of the changes feed. Record it with the present version vector, so that the sender
+    // can later find the position from which a peer needs the feed.
     this.#checkpoints.note(replica.changes.seal(), replica.vv);
     this.actorReuse.tick(now);
     this.membership.tick(now);
     this.scrub.tick(now);
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
   }
 
   /**
@@ -245,12 +264,12 @@ export class Replicator {
       this.membership.gossip.send(link, now, neverRetry);
       this.#links.close(link, 'PEER_LEFT', `${replica.node} stops`, now);
     }
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
   }
 
   /** Returns the work for the driver since the last call, in order. */
   outputs(): Output[] {
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
     return this.#links.takeOutputs();
   }
 
@@ -259,8 +278,9 @@ export class Replicator {
   /** The memory use that this node reports to its peers. While one member is full, all members refuse writes. */
   get memory(): MemoryReport {
     const { share, isFull } = this.#options.memory;
+    // The receiver *postpones* the frames of a peer when it has no memory to merge them.
     const lacksMemory = isFull || this.receiver.isPostponingAny;
-    // A joining node never reports itself as full. It is too small for the data, which must not stop the cluster.
+    // A joining node never reports itself as full: if it is too small for the data, that must not stop all writes.
     return { share, isFull: lacksMemory && this.membership.own.state !== 'joining' };
   }
 
@@ -350,8 +370,10 @@ export class Replicator {
         return this.#onAck(link, wire.readAck(r, actors), now);
       case wire.NACK:
         return this.#onNack(link, wire.readNack(r, actors), now);
+      // The peer selects the changes that it needs from this node.
       case wire.WANT:
         return this.#sender.receiveWant(link, wire.readWant(r), now);
+      // Continues a bulk transfer that a broken link has interrupted.
       case wire.RESUME:
         return this.#sender.receiveResume(link, readResume(r), now);
       case wire.HEARTBEAT:
@@ -376,7 +398,7 @@ export class Replicator {
   #startReplication(link: Link, peerVector: VersionVector, now: number): void {
     // This link may replace an older link. The older link first releases its bulk transfers, so that this one can
     // resume them.
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
     this.#sender.open(link, peerVector, this.#hasOtherSources(link), now);
     // Send the member table before any frame. A restarted peer must know all members by the time that it has the data,
     // because it needs the answers of all of them to reuse its earlier actor (actor-reuse.ts).
@@ -403,6 +425,7 @@ export class Replicator {
     this.receiver.noteAck(link, ack.vv);
   }
 
+  /** The peer has refused a frame. The sender starts again from the version vector in the NACK. */
   #onNack(link: Link, nack: wire.Nack, now: number): void {
     checkOwnWrites(nack.vv, this.#store.replica);
     link.admittedMember.acknowledged.join(nack.vv);
@@ -420,19 +443,19 @@ export class Replicator {
 
   /** Applies waiting frames, except those of links that have ended, and records the senders' version vectors. */
   #applyFrames(now: number): void {
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
     for (const outcome of this.receiver.apply(now)) {
       const { link } = outcome;
       if (outcome.kind === 'invalid') this.#handleError(link, outcome.error, now);
       if (outcome.kind !== 'applied') continue;
-      // The peer has everything that its own frame covers.
+      // `top` is the version vector that the frame leads to. The peer sent the frame, so it has all of these writes.
       link.admittedMember.acknowledged.join(outcome.top);
       this.#sender.noteReceived(link, outcome.top);
       const traffic = this.#links.traffic(link);
       traffic.receivedFrames++;
       traffic.receivedCells += outcome.cells;
     }
-    this.#releaseClosed();
+    this.#cleanUpClosedLinks();
   }
 
   // Periodic work.
@@ -445,9 +468,9 @@ export class Replicator {
     if (member === undefined) return this.#continueHandshake(link, now);
     // A node that lost its last writes in a crash may have reused their dots. If the peer still has the lost writes,
     // this check throws and the link is closed (diverged-writes.ts).
-    const mayReplicate = this.#attempt(link, now, () => link.actors.recheckDivergedWrites(member.acknowledged));
+    const mayReplicate = this.#tryPeerInput(link, now, () => link.actors.recheckDivergedWrites(member.acknowledged));
     if (!mayReplicate) return;
-    // Barriers are answered before frames are sent, which could make the link unwritable again.
+    // Answer barriers first, because sending frames can fill the link, and backpressure would then delay the answers.
     this.barriers.answer(link);
     this.#sender.tick(link, now);
     this.receiver.tick(link, now);
@@ -456,7 +479,7 @@ export class Replicator {
 
   /** Continues a handshake that waits until the earlier process of the peer's node has ended (admission.ts). */
   #continueHandshake(link: Link, now: number): void {
-    this.#attempt(link, now, () => {
+    this.#tryPeerInput(link, now, () => {
       const peerVector = this.#admission.proveIdentity(link, now);
       if (peerVector !== undefined) this.#startReplication(link, peerVector, now);
     });
@@ -481,7 +504,7 @@ export class Replicator {
   // Closed links and errors.
 
   /** Lets the other classes clean up after links that have ended. */
-  #releaseClosed(): void {
+  #cleanUpClosedLinks(): void {
     for (const { link, closedAt } of this.#links.takeClosed()) {
       this.#sender.closed(link, closedAt);
       this.receiver.closed(link, closedAt);
@@ -496,14 +519,14 @@ export class Replicator {
    * must not be replicated. A failed merge would also leave half-changed data, so `#applyFrames` runs outside this
    * method.
    */
-  #attempt(link: Link, now: number, run: () => void): boolean {
+  #tryPeerInput(link: Link, now: number, run: () => void): boolean {
     try {
       run();
       return true;
     } catch (error) {
       if (this.#store.replica.isRepairing) throw error;
       this.#handleError(link, asMerganserError(error), now);
-      this.#releaseClosed();
+      this.#cleanUpClosedLinks();
       return false;
     }
   }
@@ -517,11 +540,13 @@ export class Replicator {
     const { member } = link;
     if (code === 'OUT_OF_MEMORY' && member !== undefined) return this.receiver.postpone(link, now);
     if (error instanceof DivergedWrites) {
-      // `holder` is the node that has the diverged writes.
+      // A node has reused the dots of writes that it lost in a crash. `holder` is the node that still has the lost
+      // writes.
       const { holder } = error;
       if (holder === this.#store.replica.node) this.membership.divergence = message;
       this.#links.report('diverged', holder, message);
     }
+    // An evicted or outdated peer receives a signed refusal. For other errors, there are no details.
     const details = this.membership.refusalDetails(link, code);
     this.#links.close(link, code, member === undefined ? message : `${member.node}: ${message}`, now, details);
   }

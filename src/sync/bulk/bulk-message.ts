@@ -1,16 +1,20 @@
 /**
- * Messages of a bulk transfer: a frame that is too large to be encoded in one step (bulk-send.ts explains why this is
- * correct).
+ * Encodes and decodes the messages of a bulk transfer. It carries one frame (a batch of changed cells) that is too
+ * large to be encoded in one step, as a series of chunks. bulk-send.ts produces them.
  *
  *   BEGIN   partition, epoch, seq, flags, actor definitions, transfer id, chunks already received, expected cells
  *   CHUNK   epoch, seq, index, actor definitions, reference, cells
  *   COMMIT  number of chunks, then a FRAME with its version vectors but without cells, which were all in the chunks
  *   RESUME  transfer id, number of received chunks
  *
- * The sender writes BEGIN, CHUNK and COMMIT, with the epoch and the sequence number (`seq`) of the frame. The receiver
- * writes RESUME for two purposes: during a transfer it acknowledges chunks, and on a new link it offers to continue an
- * interrupted transfer. The numbers that stand for keys (wire/cell-numbers.ts) are defined within the transfer, and
- * become valid for later frames only with COMMIT.
+ * The sender writes BEGIN, CHUNK and COMMIT. The receiver writes RESUME for two purposes: during a transfer it
+ * acknowledges chunks, and on a new link it offers to continue an interrupted transfer.
+ *
+ *   partition           reserved for sharding, and always 0
+ *   epoch, seq          identify the frame: `seq` counts the frames of an epoch, and a NACK starts a new epoch
+ *   actor definitions   introduce the numbers by which the sender refers to actors (writers) on this link
+ *
+ * Chunks also define numbers for their cells (wire/cell-numbers.ts). Later frames may use these only after COMMIT.
  *
  * The dots in a cell are delta-encoded against a version vector. The version vector of the frame is not known before
  * COMMIT, so each chunk has its own *reference*: the sender's version vector when the chunk was encoded. A reference is

@@ -1,7 +1,8 @@
 /**
- * The receiving side of a bulk transfer (bulk-send.ts). Chunks are decoded on arrival into a staging area, where a
- * later version of a cell replaces the earlier one, and the parts of a long cell are merged. Nothing becomes visible
- * before COMMIT, which turns the content into one frame (hole H6 in docs/replication.md).
+ * The receiving side of a bulk transfer (bulk-send.ts), which carries a frame (an atomic batch of changed cells) that
+ * is too large for one message. Chunks are decoded on arrival into a staging area. There, a later version of a cell
+ * replaces the earlier one, and a long cell that was sent in parts is reassembled. Nothing becomes visible before
+ * COMMIT, because a frame must be applied completely or not at all.
  *
  *   BEGIN                 the constructor, or `resume` if an interrupted transfer continues (receive-sessions.ts)
  *   CHUNK                 `receiveChunk`
@@ -13,9 +14,10 @@
  * spread over the chunks. If the transfer is abandoned, the empty cells are removed again.
  *
  * Invariants:
- *   - chunks are accepted in order only; replication/receiver.ts answers a gap with a NACK;
- *   - the `top` of COMMIT covers all staged dots. Each chunk has a *reference*, the sender's version vector at the time
- *     of its encoding, which covers the dots of the chunk. `finish` checks that `top` covers all references.
+ *   - the caller passes the chunks in order, and refuses a transfer with a gap;
+ *   - `top`, the version vector in COMMIT, covers all staged writes. Each chunk carries a *reference*: the sender's
+ *     version vector when it encoded the chunk. The reference covers the chunk's writes, so `finish` only has to check
+ *     that `top` covers all references.
  */
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -35,7 +37,7 @@ import type { ActorNumbers } from '../wire/actor-numbers.js';
  * but only for a few rounds on each link (bulk-send.ts). Only a faulty sender repeats more.
  */
 const MAX_REPEATS = 64;
-/** Added to the number of cells for that limit, so that small transfers never reach it. */
+/** MAX_REPEATS is applied as if the transfer had this many more cells, so that small transfers never reach it. */
 const SLACK_CELLS = 4096;
 /** One more repetition is allowed per this many received bytes, because each part of a long cell counts as one. */
 const BYTES_PER_REPEAT = 4096;
@@ -56,7 +58,7 @@ export class BulkReceive {
   readonly id: number;
   /** Number of cells that the sender announced. */
   readonly expected: number;
-  /** Epoch and sequence number of the resulting frame. */
+  /** The position of the resulting frame in the sender's stream: `seq` counts from 0 within each `epoch`. */
   epoch: number;
   seq: number;
   /** Number of chunks received so far, which is also the index of the next one. */
@@ -66,7 +68,7 @@ export class BulkReceive {
   confirmedAt: number = Number.NEGATIVE_INFINITY;
   /** Number of bytes received so far. */
   bytes = 0;
-  /** The cells that the transfer has defined on its present link. */
+  /** The numbers of the cells that the transfer has defined on its current link (connection). */
   cellNumbers: CellNumbers = new CellNumbers();
   /** Cells and chunks received so far, repeated ones included. */
   #receivedCount = 0;
@@ -74,6 +76,7 @@ export class BulkReceive {
   #createdCount = 0;
   #enlargeAtCount = 1;
   readonly #replica: Replica;
+  /** Holds the received cells. None is merged before COMMIT, so `unmerged` is the number of distinct cells so far. */
   readonly #staging: StagingArea;
   /** The version vector of the sender when it encoded the last chunk. */
   #reference = new VersionVector();
@@ -95,8 +98,8 @@ export class BulkReceive {
   }
 
   /**
-   * Upper limit of the memory in use, in bytes: the slots, plus keys and values, which take at most as much as was
-   * received.
+   * An upper bound of the memory in use, in bytes. `slots` holds the decoded cell states. Keys and values take at most
+   * as many bytes as were received.
    */
   get stagedBytes(): number {
     return this.#staging.slots.bytes + this.bytes;
@@ -131,7 +134,7 @@ export class BulkReceive {
   /**
    * Handles COMMIT: stages any cells in it, and returns all staged cells as one frame for the caller to apply. Returns
    * undefined if COMMIT uses an undefined cell number. May be called more than once.
-   * @param removesOmitted whether this is a full frame that removes the local cells which it omits
+   * @param removesOmitted whether the frame lists all of the sender's cells, so that omitted cells count as removed
    */
   finish(
     r: Reader,
@@ -166,19 +169,25 @@ export class BulkReceive {
     if (staged === undefined) return false;
     // The message itself counts as one, so that a flood of empty chunks reaches the limit too.
     this.#receivedCount += 1 + staged.cells.length;
-    this.#noteCreated(roomBefore - cells.room);
+    this.#growIndexAfterCreating(roomBefore - cells.room);
     // Pin the containers (such as the cell of a set). They are empty until the frame is applied, and could be dropped.
     for (const cell of staged.containers) this.#staging.pin(cell);
+    // `heads[i]` locates the decoded state of `cells[i]` in `slots`.
     staged.cells.forEach((cell, i) => this.#staging.add(cell, staged.heads[i] as number));
+    this.#checkRepeats();
+    return true;
+  }
+
+  /** Throws if the sender has exceeded MAX_REPEATS, so that a faulty sender cannot keep a transfer going forever. */
+  #checkRepeats(): void {
     const distinctCells = this.#staging.unmerged;
     const maxReceivedCount = MAX_REPEATS * (distinctCells + SLACK_CELLS) + this.bytes / BYTES_PER_REPEAT;
     if (this.#receivedCount > maxReceivedCount)
       throw new MerganserError('MESSAGE_TOO_LARGE', 'a bulk transfer repeats its cells too often');
-    return true;
   }
 
   /** Counts new cells, and enlarges the index in advance (RESERVE_FACTOR). */
-  #noteCreated(count: number): void {
+  #growIndexAfterCreating(count: number): void {
     this.#createdCount += count;
     if (this.#createdCount < this.#enlargeAtCount) return;
     this.#enlargeAtCount = RESERVE_FACTOR * this.#createdCount;

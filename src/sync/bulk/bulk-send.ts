@@ -1,6 +1,9 @@
 /**
  * The sending side of a bulk transfer: a frame with many cells, encoded in slices while the store continues to change.
  *
+ * A frame takes the peer from the version vector `base` to the version vector `top`. The peer *stages* the cells of a
+ * transfer: it keeps them aside, and applies them all when the COMMIT message arrives.
+ *
  *   chunk   one CHUNK message
  *   slice   the number of cells that one step may encode
  *   round   one pass over the cells that have changed
@@ -31,9 +34,9 @@
  *
  * During any transfer, four things can happen:
  *
- *   - The peer receives changes from elsewhere, so the base rises. Example: this node has sent version 1 of a cell,
- *     which the peer *stages*: it keeps the cell aside until COMMIT. The peer then receives version 2 from another
- *     node. This node must send version 2 as well, or COMMIT would undo it.
+ *   - The peer receives changes from elsewhere, so the base rises. Example: the peer has staged version 1 of a cell
+ *     from this node, and then receives version 2 from another node. This node must send version 2 as well, or COMMIT
+ *     would undo it.
  *   - A cell that was sent is removed. Its tombstone stays until COMMIT (`hasSent`). If it were dropped and the key
  *     written again, the new cell would count as never sent, and the older staged state would undo that write.
  *   - A cell that was sent loses its state without a tombstone, because a full frame of another node omits it. No
@@ -41,11 +44,11 @@
  *   - The link is lost. The cells of unconfirmed chunks are then sent again over the next link, in their current
  *     state (`resume`).
  *
- * A long log would take seconds to encode, so it is sent in parts, one per chunk, as is a large `doc` or `top`
- * (`Crdt.divide`). All parts show the cell as it was when the first part was encoded; a later change puts it back into
- * state (a). The receiver merges the versions of such a cell instead of keeping the last one, so later rounds send only
- * the new entries. Example: of a log of 200 MB, the first round sends 8,000 parts, and the second one the 50 entries
- * that were appended meanwhile.
+ * A *long cell*, such as a large log or shared text, would take seconds to encode. So it is sent in parts, one per
+ * chunk (`Crdt.divide`). All parts show the cell as it was when the first part was encoded; a later change puts the
+ * cell back into state (a). The receiver merges the versions of a long cell instead of keeping the last one, so later
+ * rounds send only the new entries. Example: for a log of 200 MB, the first round sends 8,000 parts, and the second
+ * round sends the 50 entries that were appended meanwhile.
  *
  * Source: fuzzy checkpoints (Hagmann, ICDE 1986); pre-copy rounds of live migration (Clark et al., NSDI 2005).
  */
@@ -77,7 +80,10 @@ const ROUNDS = 8;
  */
 const SKIPPED_PER_CHUNK = 20_000;
 
-/** Position of the transfer among the frames of its link. */
+/**
+ * The transfer is frame number `seq` of `epoch` on its link. `confirmedDefinitions` counts the actor definitions that
+ * the peer has confirmed; each message repeats the later ones.
+ */
 export type FramePosition = Pick<FrameHeader, 'epoch' | 'seq' | 'confirmedDefinitions'>;
 
 /** The state of the peer's stream at the start of the transfer. */
@@ -101,7 +107,7 @@ export class BulkSend {
   readonly id: number;
   /** Whether the frame contains all cells, instead of recent changes. */
   readonly full: boolean;
-  /** Selects the actors whose changes the transfer includes (../replication/lazy-push.ts); fixed at the start. */
+  /** The `eagerActors` at the start: the transfer includes their changes, and other nodes send the rest. */
   readonly isIncluded: ActorFilter;
   readonly startedAt: number;
   /** Number of cells to send, counted at the start. */
@@ -123,20 +129,24 @@ export class BulkSend {
   /** Cells that were sent. */
   readonly #sent = new CellBitSet();
   /** The cells in the chunk being encoded. The cursor can return a cell twice, but a chunk may contain it only once. */
-  readonly #inMessage = new CellBitSet();
+  readonly #inChunk = new CellBitSet();
   /** `cells.end` at the start of the transfer. Cells with this number or a higher one were created later. */
   readonly #initialEnd: number;
-  /** Long cells that must be sent in parts before COMMIT, ahead of their turn (`prepareLastStep`). */
-  readonly #longCells: number[] = [];
-  /** Every cell that was ever in `#longCells`. Each is taken only once. */
-  readonly #takenEarly = new CellBitSet();
-  /** The long cell that is being sent in parts, with the parts that remain. */
-  #divided: { readonly cell: number; readonly rest: StateParts } | undefined;
-  /** Long cell → the writes that were sent for it, so that a later round sends only newer writes. */
-  readonly #sentInParts = new Map<number, VersionVector>();
+
+  // The stages of a long cell. A cell that the cursor reaches before the last step skips stage 1.
+
+  /** Stage 1: the long cells that `prepareLastStep` has queued. They are sent before the cursor's next cell. */
+  readonly #longCellQueue: number[] = [];
+  /** Every cell that was queued on the present link, so that no cell is queued twice. */
+  readonly #everQueued = new CellBitSet();
+  /** Stage 2: the one cell that is being sent in parts, with the parts that remain. */
+  #partlySent: { readonly cell: number; readonly rest: StateParts } | undefined;
+  /** From stage 2 on: long cell → the writes that its parts contain, so that a later round sends only newer writes. */
+  readonly #sentWrites = new Map<number, VersionVector>();
+
   /** Reused for all chunks, because a new writer would allocate several times the size of a chunk. */
   readonly #writer = new Writer();
-  /** The version vector of the previous chunk, against which the next chunk is encoded (bulk-message.ts). */
+  /** The version vector in the previous chunk. The next chunk's vector is delta-encoded against it. */
   #reference = new VersionVector();
   /** The chunks in flight, oldest first. `resume` sends their cells again if they were lost with the link. */
   #unconfirmed: UnconfirmedChunk[] = [];
@@ -157,7 +167,7 @@ export class BulkSend {
 
   /** Number of cells still to be processed if nothing else changes. */
   get remaining(): number {
-    return this.#cursor.remaining + (this.#divided === undefined ? 0 : 1);
+    return this.#cursor.remaining + (this.#partlySent === undefined ? 0 : 1);
   }
 
   /** Whether the first round is over, so that only cells remain that have changed during the transfer. */
@@ -166,7 +176,8 @@ export class BulkSend {
   }
 
   /**
-   * Whether writers keep up with the transfer: it has used half of its rounds, or has more cells left than at first.
+   * Whether cells change too fast for the transfer to catch up: it has used half of its rounds, or has more cells left
+   * than at the start.
    */
   get isOutrun(): boolean {
     return this.#cursor.round >= ROUNDS / 2 || (this.isRepeating && this.remaining > this.expectedCells);
@@ -180,34 +191,35 @@ export class BulkSend {
   /**
    * Returns whether the caller should now send all remaining cells and COMMIT in one step.
    *
-   * Cells longer than `chunkBytes` would make that step slow. If any remain, this method queues them in `#longCells`
+   * Cells longer than `chunkBytes` would make that step slow. If any remain, this method adds them to `#longCellQueue`
    * for the next chunks, and returns false. They cannot wait for their turn, because a log that changes all the time
    * keeps moving to the end of the feed. To guarantee that the transfer ends, a cell is queued at most once, and only
    * if it existed at the start.
    */
   prepareLastStep(sliceCells: number, chunkBytes: number): boolean {
-    if (this.#divided !== undefined || this.#longCells.length > 0) return false;
+    if (this.#partlySent !== undefined || this.#longCellQueue.length > 0) return false;
     if (!this.isOutOfRounds && this.remaining > sliceCells) return false;
     const replica = this.#replica;
     const { cells, slots } = replica;
     this.#cursor.forEachRemaining((cell) => {
-      if (cell >= this.#initialEnd || !cells.exists(cell) || this.#takenEarly.has(cell)) return;
+      if (cell >= this.#initialEnd || !cells.exists(cell) || this.#everQueued.has(cell)) return;
+      // `divide` returns undefined if the state fits into one part.
       const isLong = replica.type(cell).divide?.(slots, cells.head(cell), replica.vv, chunkBytes) !== undefined;
       if (!isLong) return;
-      this.#takenEarly.add(cell);
-      this.#longCells.push(cell);
+      this.#everQueued.add(cell);
+      this.#longCellQueue.push(cell);
     });
-    return this.#longCells.length === 0;
+    return this.#longCellQueue.length === 0;
   }
 
   /**
    * Encodes a chunk of about `bytes` from up to `maxCells` cells. Returns undefined if none of them had anything to
    * send.
-   * @param since the peer's version vector
+   * @param peerVector the peer's version vector
    */
   encodeChunk(
     { epoch, seq, confirmedDefinitions }: FramePosition,
-    since: VersionVector,
+    peerVector: VersionVector,
     bytes: number,
     maxCells: number,
   ): Uint8Array | undefined {
@@ -220,25 +232,26 @@ export class BulkSend {
     writeChunkStart(w, start, (to) => writeActors(to, replica.actors, confirmedDefinitions), reference, replica.vv);
     const encoder = new CellEncoder(replica, w, this.definedCells, bytes);
     const cells: number[] = [];
-    if (this.#divided === undefined) {
+    if (this.#partlySent === undefined) {
       const endLength = w.length + bytes;
       const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
       // The encoder sets `rest` if it has written only the first part of a long cell. That ends the chunk.
       for (let left = maxCells; left > 0 && w.length < endLength && encoder.rest === undefined; left--) {
         const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
         if (cell === NO_CELL) break;
-        if (this.#writeCell(encoder, cell, since)) cells.push(cell);
+        if (this.#writeCell(encoder, cell, peerVector)) cells.push(cell);
       }
     } else {
       // Send the next part in a chunk of its own. If the cell has changed, the cursor could return it next, and a chunk
       // must not contain a cell twice.
-      const { cell, rest } = this.#divided;
+      const { cell, rest } = this.#partlySent;
       encoder.writePart(cell, rest);
       cells.push(cell);
-      if (encoder.rest === undefined) this.#divided = undefined;
+      if (encoder.rest === undefined) this.#partlySent = undefined;
     }
-    this.#noteSent(cells);
-    this.base.join(since);
+    this.#markCellsSent(cells);
+    // The encoder may have omitted writes that `peerVector` covers, so the frame now depends on them.
+    this.base.join(peerVector);
     if (cells.length === 0) return undefined;
     this.#reference = reference;
     const message = w.take();
@@ -262,43 +275,48 @@ export class BulkSend {
     return w.finish();
   }
 
-  /** The next of `#longCells`. Those that were removed and dropped while they waited are skipped. */
+  /** Dequeues a long cell, skipping cells that were dropped while they waited. Undefined if the queue is empty. */
   #takeLongCell(): number | undefined {
-    let cell = this.#longCells.pop();
-    while (cell !== undefined && !this.#replica.cells.exists(cell)) cell = this.#longCells.pop();
+    let cell = this.#longCellQueue.pop();
+    while (cell !== undefined && !this.#replica.cells.exists(cell)) cell = this.#longCellQueue.pop();
     return cell;
   }
 
-  /** Adds a cell to the message if the peer needs it. Returns whether it did. */
+  /** Adds a cell to the chunk if the peer needs it. Returns whether it did. */
   #writeCell(encoder: CellEncoder, cell: number, peerVector: VersionVector): boolean {
-    if (this.#inMessage.has(cell)) return false;
-    // Resend a cell even if the peer has its latest change from elsewhere, to replace the version that it has staged.
-    const isRequired = this.#sent.has(cell);
-    if (isRequired && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
-    // The encoder omits what the peer has, and what earlier parts of the cell have contained.
+    if (this.#inChunk.has(cell)) return false;
+    const wasSent = this.#sent.has(cell);
+    // The peer has staged a state of this cell, but the cell no longer has any state that could replace it.
+    if (wasSent && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
+    // Omit the writes that the peer has, unless this is a full frame. For a long cell, also omit the writes that an
+    // earlier round has sent. If `omitted` is undefined, the encoder writes the whole state.
     const peerHas = this.full ? undefined : peerVector;
-    const alreadySent = isRequired ? this.#sentInParts.get(cell) : undefined;
-    if (peerHas !== undefined) alreadySent?.join(peerHas);
-    if (!encoder.write(cell, alreadySent ?? peerHas, isRequired)) return false;
-    this.#inMessage.add(cell);
+    const sentWrites = wasSent ? this.#sentWrites.get(cell) : undefined;
+    if (peerHas !== undefined) sentWrites?.join(peerHas);
+    const omitted = sentWrites ?? peerHas;
+    // Resend a cell even if the peer has its latest change from elsewhere, to replace the version that it has staged.
+    const isWritten = encoder.write(cell, omitted, /* isRequired */ wasSent);
+    if (!isWritten) return false;
+    this.#inChunk.add(cell);
     const { rest } = encoder;
-    if (rest !== undefined) this.#divided = { cell, rest };
-    // A cell is long if it is divided now, was divided before, or was taken early for its length.
-    const isLong = rest !== undefined || alreadySent !== undefined || this.#takenEarly.has(cell);
-    if (isLong) this.#noteSentInParts(cell);
+    if (rest !== undefined) this.#partlySent = { cell, rest };
+    // A cell is long if it is divided now, was divided before, or was queued by `prepareLastStep`.
+    const isLong = rest !== undefined || sentWrites !== undefined || this.#everQueued.has(cell);
+    if (isLong) this.#recordSentWrites(cell);
     return true;
   }
 
-  #noteSentInParts(cell: number): void {
+  /** Records the writes that a long cell has now, all of which its parts will deliver. */
+  #recordSentWrites(cell: number): void {
     const { slots, cells } = this.#replica;
     const changes = new VersionVector();
     joinDotsInto(slots, cells.head(cell), changes);
-    this.#sentInParts.set(cell, changes);
+    this.#sentWrites.set(cell, changes);
   }
 
-  #noteSent(cells: readonly number[]): void {
+  #markCellsSent(cells: readonly number[]): void {
     for (const cell of cells) {
-      this.#inMessage.delete(cell);
+      this.#inChunk.delete(cell);
       this.#sent.add(cell);
     }
   }
@@ -321,12 +339,14 @@ export class BulkSend {
     if (chunks < confirmedChunks || chunks > this.chunks) return false;
     this.noteConfirmed(chunks, now);
     const lost = this.#unconfirmed.map(({ cells }) => cells);
-    if (this.#divided !== undefined) lost.push(Int32Array.of(this.#divided.cell));
-    this.#divided = undefined;
-    this.#longCells.length = 0;
-    this.#takenEarly.clear();
+    if (this.#partlySent !== undefined) lost.push(Int32Array.of(this.#partlySent.cell));
+    this.#partlySent = undefined;
+    this.#longCellQueue.length = 0;
+    this.#everQueued.clear();
     // If any part of a long cell was lost, send the whole cell again.
-    if (this.#sentInParts.size > 0) for (const cells of lost) for (const cell of cells) this.#sentInParts.delete(cell);
+    if (this.#sentWrites.size > 0) {
+      for (const cells of lost) for (const cell of cells) this.#sentWrites.delete(cell);
+    }
     this.#cursor.repeat(lost);
     this.#unconfirmed = [];
     this.unconfirmedBytes = 0;
@@ -337,6 +357,7 @@ export class BulkSend {
     return true;
   }
 
+  /** Whether the peer may have staged the cell. If so, the cell's tombstone must be kept until COMMIT. */
   hasSent(cell: number): boolean {
     return this.#sent.has(cell);
   }

@@ -1,5 +1,6 @@
 /**
- * The cells that a bulk transfer still has to send (bulk-send.ts), in this order:
+ * Iterates over the cells that a bulk transfer still has to send. A bulk transfer (bulk-send.ts) brings a peer up to
+ * date over many steps, while writes continue. The cells come in this order:
  *
  *   1. cells that the peer may not have received before its link was lost (`repeat`);
  *   2. for a full transfer, all cells by number;
@@ -11,7 +12,8 @@
  *
  * The cursor counts rounds. Round 0 has the cells that had changed when the transfer began, and each further round has
  * the cells that changed during the round before. Example: 50,000 cells have changed, which is round 0. While they are
- * sent, 3,000 of them change again. These are round 1.
+ * sent, 3,000 of them change again. These are round 1. The transfer limits its rounds, so that it ends even under
+ * constant writes.
  */
 import { NO_CELL } from '../../store/cells.js';
 import type { Replica } from '../../store/replica.js';
@@ -21,8 +23,9 @@ export class CellCursor {
   /** A stack of the cells to be sent again, and its size. */
   #repeated = new Int32Array(0);
   #repeatedLeft = 0;
-  /** For a full transfer: the last visited cell number (cells begin at 1), and the number after the last cell. */
+  /** For a full transfer: the last visited cell (cells begin at 1). Equals `#endNumber` once the scan is over. */
   #cellNumber = 0;
+  /** For a full transfer: the number after the last cell. Otherwise 0, which skips the scan. */
   #endNumber = 0;
   /** All changes up to this position in the feed were visited. */
   #feedPosition: number;
@@ -77,7 +80,7 @@ export class CellCursor {
    */
   next(skipLimit: number = Number.POSITIVE_INFINITY): number {
     while (this.#skipped < skipLimit) {
-      const cell = this.#nextCandidate();
+      const cell = this.#takeCandidate();
       if (cell === NO_CELL) {
         if (!this.#openPortion()) return NO_CELL;
         continue;
@@ -126,8 +129,8 @@ export class CellCursor {
     return this.#portion !== undefined;
   }
 
-  /** The next cell of the three sources in the header, even if it must be skipped; NO_CELL at the end of a portion. */
-  #nextCandidate(): number {
+  /** Advances to the next cell, even if that cell must be skipped. Returns NO_CELL if a new portion must be opened. */
+  #takeCandidate(): number {
     // 1. Cells to repeat.
     if (this.#repeatedLeft > 0) return this.#repeated[--this.#repeatedLeft] as number;
     // 2. All cells.

@@ -1,7 +1,9 @@
 /**
- * Starts incoming bulk transfers (bulk-receive.ts), and keeps interrupted ones so that they can continue over the next
- * link. Reports the number of received chunks to each sender, in a RESUME message. During a transfer, this report is
- * the acknowledgement of the chunks; on a new link, it offers to continue.
+ * Starts incoming bulk transfers, and keeps interrupted ones so that they can continue over the next link (connection).
+ * A *bulk transfer* carries a frame (a batch of changes) that is too large for one message: BEGIN, chunks, COMMIT.
+ *
+ * This node reports the number of received chunks to the sender in a RESUME message. During a transfer, RESUME
+ * acknowledges the chunks. On a new link, it offers to continue the transfer.
  *
  * A running transfer is stored in the receive stream of its link (`stream.transfer`), and an interrupted one here.
  * replication/receiver.ts calls:
@@ -11,8 +13,9 @@
  *   time passes       `confirm` reports the received chunks, and `expire` drops old interrupted transfers
  *   the link closes   `closed` takes the transfer out of the stream, and keeps it
  *
- * One interrupted transfer per peer is kept for `keepMs`, even if it was complete and waited to be applied. A new
- * incarnation of the peer cannot continue the transfer, because each process numbers its transfers anew.
+ * One interrupted transfer per peer is kept for `keepMs`, even if it was complete and waited to be applied. A restarted
+ * peer (a new *incarnation*) cannot continue the transfer, because each process numbers its transfers anew. Call
+ * `abandon` on each transfer that is dropped, to free the data that it has received.
  *
  * Example: 40 of 100 chunks have arrived when the link breaks. Over the next link, this node reports the 40 chunks, and
  * the sender continues with the others.
@@ -40,7 +43,7 @@ interface Interrupted {
 
 /** The part of a link's `ReceiveStream` (replication/receive-stream.ts) that this file uses. */
 interface Stream {
-  /** Whether this node has refused or postponed the frames of the present epoch. */
+  /** Whether this node has refused or postponed the peer's current series of frames (its *epoch*). */
   readonly isRefused: boolean;
   transfer: BulkReceive | undefined;
   /** Removes and returns the first unapplied transfer, complete or not. */
@@ -65,7 +68,7 @@ export class ReceiveSessions {
   /** Tells a newly connected peer how many chunks of its interrupted transfer are kept here. */
   open(link: Link): void {
     const transfer = this.#interruptedTransferOf(link);
-    if (transfer !== undefined) this.#report(link, transfer);
+    if (transfer !== undefined) this.#sendChunkCount(link, transfer);
   }
 
   /**
@@ -74,13 +77,16 @@ export class ReceiveSessions {
    */
   begin(link: Link, stream: Stream, begin: Begin): boolean {
     const { transfer } = stream;
+    // `epoch` and `seq` identify a frame, and `id` identifies a transfer.
     const isForSameFrame = transfer?.seq === begin.seq && transfer.epoch === begin.epoch;
     if (isForSameFrame) {
       const isRepeated = transfer.id === begin.id;
       if (isRepeated) return true;
       throw new MerganserError('MALFORMED_MESSAGE', 'two bulk transfers for one frame');
     }
-    const next = begin.keptChunks === 0 ? new BulkReceive(this.#replica, begin) : this.#resumeInterrupted(link, begin);
+    // `keptChunks` is the number of chunks that the sender skips, because this node has reported them.
+    const isNew = begin.keptChunks === 0;
+    const next = isNew ? new BulkReceive(this.#replica, begin) : this.#resumeInterrupted(link, begin);
     if (next === undefined) return false;
     transfer?.abandon();
     stream.transfer = next;
@@ -92,10 +98,12 @@ export class ReceiveSessions {
     if (transfer === undefined || transfer.confirmedChunks === transfer.chunks) return;
     if (now - transfer.confirmedAt < CONFIRM_MS) return;
     transfer.confirmedAt = now;
-    this.#report(link, transfer);
+    this.#sendChunkCount(link, transfer);
   }
 
-  /** Keeps the unapplied transfer of a lost link. */
+  /**
+   * Keeps the unapplied transfer of a lost link. `process` identifies the peer; it is undefined before the handshake.
+   */
   closed({ process }: Link, stream: Stream, now: number): void {
     const transfer = stream.releaseTransfer();
     const isWorthKeeping = transfer !== undefined && transfer.chunks > 0 && !stream.isRefused;
@@ -128,7 +136,7 @@ export class ReceiveSessions {
     return transfer;
   }
 
-  #report(link: Link, transfer: BulkReceive): void {
+  #sendChunkCount(link: Link, transfer: BulkReceive): void {
     transfer.confirmedChunks = transfer.chunks;
     this.#links.send(link, writeResume({ id: transfer.id, chunks: transfer.chunks }));
   }

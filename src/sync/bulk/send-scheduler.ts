@@ -2,16 +2,25 @@
  * Schedules the bulk transfers to all peers (bulk-send.ts): when one starts, how much it sends per step, and how long
  * it is kept after its link was lost.
  *
+ * A *frame* is a batch of changed cells that a peer applies atomically; a *full* frame has all cells. A *bulk transfer*
+ * sends a large frame over many steps: BEGIN, CHUNK messages, and COMMIT. Writes continue meanwhile, so a transfer
+ * works in *rounds*: each round resends the cells that changed during the previous round, until the rest fits into one
+ * step. The number of rounds is limited.
+ *
  * Each step encodes chunks for one peer, with a bounded number of cells, so that the event loop is never blocked for
  * long; peers are served round-robin. The transfer to a peer passes through these states:
  *
- *   current       its chunks are being sent. `trySendAsTransfer` or `begin` starts it; `next` selects a peer, and `step` sends
+ *   current       started by `trySendAsTransfer` or `begin`. `next` selects a peer, and `step` sends its chunks
  *   committed     `step` has sent COMMIT. `noteAcked` ends the transfer when the peer acknowledges the frame
  *   interrupted   the link was lost in one of these two states (`closed`). The transfer is kept for `keepMs`
  *
- * On its next link the peer reports which chunks it has (RESUME, `receiveResume`), and `trySendAsTransfer` makes the interrupted
- * transfer current again. All calls come from replication/sender.ts, which owns the `SendStream` of each link: the
- * epoch, the sequence number and the sent writes. `#commit` advances that stream, as sending a usual frame does.
+ * A peer reports which chunks it has with the message RESUME (`receiveResume`): during a transfer for flow control, and
+ * on a new link so that `trySendAsTransfer` can make the interrupted transfer current again.
+ *
+ * All calls come from replication/sender.ts, which owns the `SendStream` of each link. The stream numbers the frames
+ * (`seq`) within an *epoch*, a run of consecutive frames. It also records the writes that were `sent`, the position in
+ * the changes feed, and the cells that the peer knows by number (`definedCells`). `#commit` advances the stream, as
+ * sending a usual frame does.
  *
  * Example: two peers need a million cells each. One step sends some thousand cells to the first peer, the next step
  * sends as many to the second. If the first peer loses its link and returns, its transfer continues after the last
@@ -42,12 +51,16 @@ const LOW_MEMORY_FRACTION = 0.25;
 /** After this many milliseconds without a confirmed chunk, `isSendingSmallerTransfer` ignores a transfer. */
 const STALLED_MS = 2000;
 
-/** ../options.ts explains these options. */
 export interface SendSchedulerOptions {
+  /** The most cells in a chunk, or in a frame that is sent in one step. */
   readonly sliceCells: number;
+  /** How many light cells count as one cell for `sliceCells` (`#fitsOneStep`). */
   readonly lightCells: number;
+  /** A longer message is split into fragments of this size. */
   readonly fragmentBytes: number;
+  /** The limit for the unconfirmed bytes per peer. */
   readonly maxInFlightBytes: number;
+  /** How long an interrupted transfer is kept. */
   readonly keepMs: number;
   readonly memory: MemoryPort;
 }
@@ -103,7 +116,7 @@ export class SendScheduler {
     const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#interrupted.has(nodeOf(link));
     if (mayStillResume) return true;
     const resumed = this.#resumeInterrupted(link, stream, now);
-    if (resumed !== undefined) this.#announce(link, stream, resumed);
+    if (resumed !== undefined) this.#sendBegin(link, stream, resumed);
     else if (this.#fitsOneStep(stream)) return false;
     else this.begin(link, stream, now);
     return true;
@@ -111,11 +124,11 @@ export class SendScheduler {
 
   /** Sends the next frame as a new transfer. */
   begin(link: Link, stream: SendStream, now: number): void {
-    this.#announce(link, stream, new BulkSend(this.#replica, ++this.#lastTransferId, stream, now));
+    this.#sendBegin(link, stream, new BulkSend(this.#replica, ++this.#lastTransferId, stream, now));
   }
 
   /** Makes the transfer the current one, and sends BEGIN. */
-  #announce(link: Link, { epoch, seq }: SendStream, transfer: BulkSend): void {
+  #sendBegin(link: Link, { epoch, seq }: SendStream, transfer: BulkSend): void {
     const { actors } = this.#replica;
     this.#transfers.of(link).current = transfer;
     const begin = {
@@ -126,6 +139,7 @@ export class SendScheduler {
       keptChunks: transfer.chunks,
       expectedCells: transfer.expectedCells,
     };
+    // BEGIN also defines the actor numbers that the peer has not confirmed yet.
     const message = writeBegin(begin, (w) => writeActors(w, actors, link.actors.confirmedDefinitions));
     this.#links.send(link, message);
   }
@@ -142,12 +156,14 @@ export class SendScheduler {
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
     if (count <= sliceCells) return true;
-    // The option is a ratio: so many light cells weigh as much as one other cell.
     const heavyWeight = lightCells;
     const maxWeight = heavyWeight * sliceCells;
     if (full || count > maxWeight) return false;
     let weight = 0;
-    changes.scan(feedPosition, (cell) => (weight += definedCells.has(cell) && this.#isSmall(cell) ? 1 : heavyWeight));
+    changes.scan(feedPosition, (cell) => {
+      const isLight = definedCells.has(cell) && this.#isSmall(cell);
+      weight += isLight ? 1 : heavyWeight;
+    });
     return weight <= maxWeight;
   }
 
@@ -185,11 +201,16 @@ export class SendScheduler {
    */
   step(link: Link, stream: SendStream, now: number): 'sent' | 'must restart' {
     const transfer = this.current(link) as BulkSend;
-    // The writes that the transfer omits: the peer has them, or receives them from another node.
+    // `peerVector` covers the writes that the transfer omits: the peer has them, or receives them from another node.
+    // `isIncluded` selects the actors for which this node sends the writes.
     const peerVector = stream.sent.baseOf(transfer.isIncluded, this.#replica.vv);
-    // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
+    // `ghostFloor` covers all removals with dropped tombstones. If the peer lacks any, only a full frame conveys them.
     if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'must restart';
-    for (let i = 0; i < CHUNKS_PER_STEP && (i === 0 || this.#maySendMore(transfer)); i++) {
+    for (let i = 0; i < CHUNKS_PER_STEP; i++) {
+      // `next` has checked the flow control for the first chunk.
+      if (i > 0 && !this.#maySendMore(transfer)) break;
+      // The last step comes once the remaining cells fit into it, or the transfer is out of rounds. Very large cells
+      // delay it, because they must first be sent in parts.
       const isLastStep = transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes);
       if (isLastStep) {
         const hasSentAll = this.#sendRest(link, stream, transfer, peerVector);
@@ -198,6 +219,7 @@ export class SendScheduler {
       }
       this.#sendChunk(link, stream, transfer, peerVector);
     }
+    // Outdated: a cell that was sent has since vanished without a tombstone, and no message can withdraw it.
     return transfer.isOutdated ? 'must restart' : 'sent';
   }
 
@@ -304,7 +326,8 @@ export class SendScheduler {
     // and has all writes that the transfer omits.
     const suitsPeer = transfer.full || (!stream.full && stream.sent.vv.covers(transfer.base));
     if (!suitsPeer) return undefined;
-    return transfer.resume(resume.chunks, stream.definedCells, now) ? transfer : undefined;
+    const hasResumed = transfer.resume(resume.chunks, stream.definedCells, now);
+    return hasResumed ? transfer : undefined;
   }
 
   get #chunkBytes(): number {
@@ -313,7 +336,7 @@ export class SendScheduler {
 
   #sendChunk(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): void {
     const chunk = transfer.encodeChunk(positionOf(link, stream), since, this.#chunkBytes, this.#options.sliceCells);
-    if (chunk !== undefined) this.#send(link, stream, chunk);
+    if (chunk !== undefined) this.#sendInFragments(link, stream, chunk);
   }
 
   /**
@@ -333,16 +356,17 @@ export class SendScheduler {
     const { vv, changes } = this.#replica;
     const base = stream.sent.baseOf(transfer.isIncluded, vv);
     const bytes = transfer.encodeCommit(stream.lastTop, positionOf(link, stream), base);
+    // The next frame starts at the current end of the changes feed.
     stream.feedPosition = changes.seal();
     stream.definedCells.join(transfer.definedCells);
     const transfers = this.#transfers.of(link);
     transfers.current = undefined;
     transfers.committed = { transfer, seq: stream.seq };
     stream.noteSent(transfer.isIncluded, vv, bytes.length + transfer.unconfirmedBytes, now);
-    this.#send(link, stream, bytes);
+    this.#sendInFragments(link, stream, bytes);
   }
 
-  #send(link: Link, stream: SendStream, message: Uint8Array): void {
+  #sendInFragments(link: Link, stream: SendStream, message: Uint8Array): void {
     for (const fragment of fragmentsOf(message, stream.epoch, stream.messageCount++, this.#options.fragmentBytes))
       this.#links.send(link, fragment);
   }

@@ -2,6 +2,10 @@
  * Applies the messages of a journal (journal-writer.ts) to a replica that has just started, or those of a backup to
  * any replica.
  *
+ * A journal uses the replication protocol. It is a sequence of *frames*, atomic batches of changed cells. A small frame
+ * is one FRAME message. A *large* frame is a BEGIN, several CHUNK messages and a COMMIT. A *full* frame, such as a
+ * checkpoint, has all cells rather than only the changed ones.
+ *
  * Example: a journal has a checkpoint with all cells, two frames with later changes, and the first chunks of a third
  * frame, which a crash has interrupted. The replica gets the state after the second frame.
  *
@@ -32,7 +36,7 @@ export class JournalReader {
    * frame, against which the next frame is delta-encoded.
    */
   readonly #decoder: { readonly actors: ActorNumbers; cells: CellNumbers; top: VersionVector };
-  /** The *large* frame that is being read: one that was written in several messages, BEGIN, CHUNK and COMMIT. */
+  /** Collects the chunks of the large frame that is being read, from BEGIN to COMMIT. */
   #transfer: BulkReceive | undefined;
   /** The sequence number of the next frame. */
   #seq = 0;
@@ -101,15 +105,15 @@ export class JournalReader {
     if (start.seq !== this.#seq) throw missingPart();
     const vectors = readFrameVectors(this.#replica, this.#decoder, r, start.full);
     const { vv, clock } = this.#replica;
-    // A full frame has all cells. Any other builds on the writes of earlier frames.
+    // A frame that is not full builds on earlier writes, which the replica's version vector (`vv`) must cover.
     if (!start.full && !isApplicable(vectors, vv)) throw missingPart();
-    // Refuse diverged writes: a backup may contain writes that a node lost in a crash, under dots that the node has
-    // since reused for other writes (replication/diverged-writes.ts).
+    // `top` is the sequence number of an actor's last write in the frame. `checkRaised` throws if the histories have
+    // diverged: a backup may contain writes that a node lost in a crash, under numbers that the node has since reused.
     for (const { actor, top } of vectors.entries) this.#decoder.actors.checkRaised(actor, top);
-    // A full frame normally removes the local cells that it omits. But a backup also omits values that its node has
-    // evicted from caches, and these must stay. So a backup removes omitted cells only if this replica has missed
-    // removals for which the backup has no tombstones (`ghostFloor`).
-    const removesOmitted = start.full && !(this.#isBackup && vv.covers(vectors.ghostFloor));
+    // A full frame normally removes the local cells that it omits. But a backup also omits evicted cache entries, which
+    // should stay. So a backup removes omitted cells only if that is the only way to convey removals: the backup has no
+    // tombstones for the removals up to `ghostFloor`, and this replica has missed some of these removals.
+    const removesOmitted = start.full && (!this.#isBackup || !vv.covers(vectors.ghostFloor));
     const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();
     const isLarge = transfer !== undefined;

@@ -7,14 +7,17 @@
  *
  * This class does no I/O. node/storage/open-journal.ts calls `next` repeatedly, and appends the messages to the file:
  *
- *   few cells have changed    one FRAME (`#encodeFrame`)
+ *   few cells have changed    one FRAME (`#encodeSingleFrame`)
  *   many cells have changed   a *large* frame: BEGIN (`#beginLargeFrame`), then a CHUNK per call, then COMMIT
- *                             (`#encodeSlice`)
+ *                             (`#continueLargeFrame`)
  *
- * A large frame is a bulk transfer (bulk-send.ts). The store continues to change between the calls. Its last step
- * (`#encodeRest`) encodes all cells that remain, and the next calls return these messages one by one. That step is
- * short, unless clients change cells faster than the file takes them: then it can copy all cells that they change.
- * If the remaining cells turn out to be long, the step ends early, and a later one encodes the rest.
+ * A large frame is encoded by a `BulkSend`, here called the *transfer*, while the store continues to change:
+ *
+ * 1. First pass: each call encodes a *slice*, a limited number of cells, as one CHUNK.
+ * 2. Further passes (`isRepeating`) encode the cells that have changed again meanwhile.
+ * 3. The *last step* encodes all remaining cells and COMMIT at once, so that the frame shows a single moment. It queues
+ *    these messages, and the next calls return them one by one. The last step is short, unless clients change cells
+ *    faster than the file takes them.
  *
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
@@ -36,7 +39,7 @@ import { CellBitSet } from '../wire/cell-bit-set.js';
 import { encodeShortFrame } from '../wire/frame.js';
 
 const EMPTY = new Uint8Array(0);
-/** The disk refuses no frame, so a journal has a single epoch. */
+/** Replication begins a new *epoch* of frames after a refusal. The disk refuses nothing, so one epoch suffices. */
 const EPOCH = 1;
 /** The target for the bytes of one call. `#maxCells` estimates from the average cell, so long values can exceed it. */
 const MESSAGE_BYTES = 4 << 20;
@@ -64,7 +67,7 @@ interface QueuedEnd {
   readonly messages: Uint8Array[];
   /** The values of `top` and `isCheckpointDone` before this frame. The getters report them until the queue is empty. */
   readonly top: VersionVector;
-  readonly isComplete: boolean;
+  readonly isCheckpointDone: boolean;
 }
 
 export class JournalWriter {
@@ -86,16 +89,16 @@ export class JournalWriter {
   #feedPosition = 0;
   /** The sequence number of the next frame. */
   #seq = 0;
-  /** Number of actor definitions that the journal contains. */
+  /** The number of actor definitions (actor number → identity) in the journal. A frame adds only the newer ones. */
   #definedActors = 0;
   /** A large frame that is being encoded in slices. */
   #transfer: BulkSend | undefined;
   #queued: QueuedEnd | undefined;
   /** Whether the next frame, or the one in progress, is a full one. */
-  #isFull: boolean;
+  #isFullFrame: boolean;
   /**
-   * Removals up to this vector are in the journal, or in the frame that is written next. If the replica has dropped the
-   * tombstones of later removals (`ghostFloor`), only a full frame can record them.
+   * Removals up to this vector are in the journal, or in the frame that is written next. The replica's `ghostFloor`
+   * covers all removals that no longer have a tombstone. If it exceeds this vector, only a full frame can record them.
    */
   #recordedRemovals: VersionVector;
   /** The numbers of dropped cells are reused, so the next cell with such a number must be written with its key. */
@@ -105,6 +108,7 @@ export class JournalWriter {
       this.#transfer?.definedCells.delete(cell);
     }
   };
+  /** Whether the transfer has written the cell. For a backup, the replica keeps the tombstones of these cells. */
   readonly #isInTransfer = (cell: number): boolean => this.#transfer?.hasSent(cell) === true;
 
   constructor(
@@ -123,8 +127,9 @@ export class JournalWriter {
     this.#frameBytes = frameBytes;
     this.#isBackup = isBackup;
     this.#top = base?.clone() ?? new VersionVector();
-    this.#isFull = base === undefined;
+    this.#isFullFrame = base === undefined;
     this.#recordedRemovals = this.#top;
+    // Earlier journals have all changes so far, so start at the end of the feed, which `seal` returns.
     if (base !== undefined) this.#feedPosition = replica.changes.seal();
     replica.onDrop.add(this.#forgetDropped);
     if (isBackup) replica.backups.add(this.#isInTransfer);
@@ -164,7 +169,9 @@ export class JournalWriter {
    * tombstones of removed cells must not be dropped.
    */
   get isCheckpointDone(): boolean {
-    return this.#queued?.isComplete ?? (!this.#isFull || this.#seq > 0);
+    if (this.#queued !== undefined) return this.#queued.isCheckpointDone;
+    const isInCheckpoint = this.#isFullFrame && this.#seq === 0;
+    return !isInCheckpoint;
   }
 
   /** The fraction of the large frame in progress that is encoded, from 0 to 1. */
@@ -183,16 +190,18 @@ export class JournalWriter {
     const replica = this.#replica;
     // Wait while a large frame of a peer is being merged, because the changes feed lacks the unmerged cells.
     if (replica.unmergedCells > 0) return undefined;
+    // A transfer `isOutdated` if a cell that it has written was removed without a tombstone.
     const hasUnrecordedRemovals = this.#isBackup
       ? this.#transfer?.isOutdated === true
       : !this.#recordedRemovals.covers(replica.ghostFloor);
-    if (hasUnrecordedRemovals) this.#continueWithFullFrame();
-    if (this.#transfer !== undefined) return this.#encodeSlice(this.#transfer, slices, now);
-    const isUpToDate = !this.#isFull && this.#top.covers(replica.vv);
+    if (hasUnrecordedRemovals) this.#switchToFullFrame();
+    if (this.#transfer !== undefined) return this.#continueLargeFrame(this.#transfer, slices, now);
+    const isUpToDate = !this.#isFullFrame && this.#top.covers(replica.vv);
     if (isUpToDate) return undefined;
-    const count = this.#isFull ? replica.cells.end : replica.changes.countAfter(this.#feedPosition);
+    // An upper bound of the cells to write. All cell numbers are below `cells.end`.
+    const count = this.#isFullFrame ? replica.cells.end : replica.changes.countAfter(this.#feedPosition);
     if (count > this.#maxCells()) return this.#beginLargeFrame(now);
-    return this.#encodeFrame() ?? this.#beginLargeFrame(now);
+    return this.#encodeSingleFrame() ?? this.#beginLargeFrame(now);
   }
 
   /** Unregisters the writer's callbacks from the replica. */
@@ -202,17 +211,17 @@ export class JournalWriter {
   }
 
   /** Makes the next frame a full one, and abandons a large frame in progress. */
-  #continueWithFullFrame(): void {
-    this.#isFull = true;
+  #switchToFullFrame(): void {
+    this.#isFullFrame = true;
     this.#transfer = undefined;
     this.#recordedRemovals = this.#top.clone();
     this.#recordedRemovals.join(this.#replica.ghostFloor);
   }
 
   /** Encodes all changes in one message. Returns undefined if that would be too long. */
-  #encodeFrame(): Uint8Array | undefined {
+  #encodeSingleFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#lastTop, feedPosition: this.#feedPosition };
-    const header = { ...this.#framePosition, full: this.#isFull, base: this.#top };
+    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#noteWritten(state.feedPosition);
@@ -222,19 +231,21 @@ export class JournalWriter {
   /** Begins a frame of many cells, which the next calls continue. */
   #beginLargeFrame(now: number): Uint8Array {
     const state = {
-      full: this.#isFull,
+      full: this.#isFullFrame,
       feedPosition: this.#feedPosition,
       definedCells: this.#definedCells,
       // Unlike a peer, the disk has no other source, so it receives the changes of all actors.
       eagerActors: () => EVERY_ACTOR,
     };
-    const transfer = new BulkSend(this.#replica, this.#seq + 1, state, now);
+    const transferId = this.#seq + 1;
+    const transfer = new BulkSend(this.#replica, transferId, state, now);
     this.#transfer = transfer;
     const begin = {
       epoch: EPOCH,
       seq: this.#seq,
-      full: this.#isFull,
+      full: this.#isFullFrame,
       id: transfer.id,
+      // Only a resumed transfer has kept chunks, and a journal never resumes one.
       keptChunks: 0,
       expectedCells: transfer.expectedCells,
     };
@@ -242,9 +253,9 @@ export class JournalWriter {
   }
 
   /** Encodes the next slice of a large frame, or its end. */
-  #encodeSlice(transfer: BulkSend, slices: number, now: number): Uint8Array {
+  #continueLargeFrame(transfer: BulkSend, slices: number, now: number): Uint8Array {
     const isLastStep = transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes);
-    return isLastStep ? this.#encodeRest(transfer, now) : this.#encodeChunk(transfer, now);
+    return isLastStep ? this.#encodeLastStep(transfer, now) : this.#encodeChunk(transfer, now);
   }
 
   #encodeChunk(transfer: BulkSend, now: number): Uint8Array {
@@ -262,13 +273,17 @@ export class JournalWriter {
    * only during the transfer's first pass over the cells. Stopping in later passes (`isRepeating`) would write
    * frequently changed cells again and again.
    */
-  #encodeRest(transfer: BulkSend, now: number): Uint8Array {
+  #encodeLastStep(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
-    const queued = { messages, top: this.#top, isComplete: this.isCheckpointDone };
-    for (let bytes = 0; transfer.remaining > 0 && (bytes <= this.#frameBytes || transfer.isRepeating);) {
+    const queued = { messages, top: this.#top, isCheckpointDone: this.isCheckpointDone };
+    let bytes = 0;
+    while (transfer.remaining > 0) {
+      const stopsEarly = bytes > this.#frameBytes && !transfer.isRepeating;
+      if (stopsEarly) break;
       const chunk = this.#encodeChunk(transfer, now);
       bytes += chunk.length;
       messages.push(chunk);
+      // Throws OUT_OF_MEMORY if the queued messages do not fit into memory.
       if (this.#isBackup) this.#replica.checkRoomForCommand(bytes);
     }
     // A cell in the backup was removed without a tombstone. Do not commit: the next call restarts the checkpoint.
@@ -310,6 +325,6 @@ export class JournalWriter {
     this.#top = this.#replica.vv.clone();
     this.#recordedRemovals = this.#top;
     this.#definedActors = this.#replica.actors.version;
-    this.#isFull = false;
+    this.#isFullFrame = false;
   }
 }

@@ -129,9 +129,11 @@ export class Admission {
     const { hello, hasProved } = handshake;
     if (hello === undefined || hasProved) return undefined;
     const { ownIncarnation, nameOwnership } = this.#membership;
+    // Throws if this process can have no links any more, or if the peer has the name of this node.
     ownIncarnation.checkMayLink(hello);
-    // If the peer has writes of a later incarnation of this node (the clock was set back), this call may take a new
-    // incarnation. It then closes the other links, and throws to close this one.
+    // An incarnation is the start time of a process. If this node restarted with its clock set back, the peer may have
+    // writes of a previous process with a higher incarnation. This call then tries to take a still higher one. If it
+    // succeeds, it closes the other links, and throws to close this one.
     ownIncarnation.renumberIfSuperseded(link, hello, now);
     // Decide without waiting for the peer's PROOF. If both nodes have restarted, each may have to wait until the
     // other's earlier process is presumed dead, and the two waits should run in parallel.
@@ -145,7 +147,7 @@ export class Admission {
   }
 
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
-    // Only a claim so far. It is proven once `Membership.connect` has set `link.member`.
+    // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = hello;
     checkHello(hello, this.#replica.node, this.#options);
     checkCertificate(link, hello);
@@ -156,9 +158,9 @@ export class Admission {
   }
 
   /**
-   * Refuses an incarnation (the start time of a process) that lies far in the future. The next process with this name
-   * needs a later incarnation, and none would be left. A process in the member table is exempt, because it was admitted
-   * before. Errors: CLOCK_SKEW.
+   * Refuses an incarnation (the start time of a process) that lies far in the future. Each restart needs a higher
+   * incarnation, so a huge one could use up the safe integers and block the node's name. A process in the member table
+   * is exempt, because it was admitted before. Errors: CLOCK_SKEW.
    */
   #checkIncarnation(hello: Hello): void {
     const { node, incarnation } = hello;
@@ -194,6 +196,7 @@ export class Admission {
    * dialled there. Errors: NOT_A_MEMBER.
    */
   #checkAddress({ memberAddress }: Link, row: MemberRow): void {
+    // Incoming links and links to seeds have no `memberAddress`, and need no check.
     if (memberAddress === undefined) return;
     // Verify the row's signature, because a man in the middle could have changed the name or the addresses.
     const isSigned = this.#options.identity.verify(row.key, statementOf(row), row.signature);
@@ -202,7 +205,7 @@ export class Admission {
     throw new MerganserError('NOT_A_MEMBER', `${row.node} answers at ${memberAddress}, but does not advertise it`);
   }
 
-  /** The row of a node in the member table, or else on the disk. */
+  /** The row of a node in the member table, or else among the members that were saved to disk before a restart. */
   #knownRow(node: string): MemberRow | undefined {
     const { table, savedMembers } = this.#membership;
     return table.get(node) ?? savedMembers.unmet.find((row) => row.node === node);
@@ -215,7 +218,7 @@ export class Admission {
     const isRowOfSender = row.node === node && row.incarnation === incarnation && row.key === key;
     const hasPeerDialled = !link.dialled;
     const text = proofText(challenge, identity.key, hasPeerDialled);
-    // The marks `suspect` and `evicted` are not signed, so they are ignored here.
+    // Strip the marks `suspect` and `evicted` from the row, because the row's signature does not cover them.
     if (isRowOfSender && identity.verify(key, text, signature)) return withoutMark(row);
     throw new MerganserError('MALFORMED_MESSAGE', `the peer is not the process of ${node} that it claims to be`);
   }
@@ -255,6 +258,7 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
     challenge: options.identity.challenge(),
     wall: Math.max(0, Math.floor(options.wall())),
     hlc: replica.clock.last,
+    // Whether this node's member table names every node that has ever written.
     complete: replica.cluster.knowsAllNodes(),
     vv,
   };
@@ -308,6 +312,7 @@ function importVersionVector(hello: Hello, replica: Replica): VersionVector {
     actors.addIssuers(local, issuers);
     vv.set(local, n);
   }
+  // Throws if the peer claims to have writes of this node that this node has never sent.
   checkOwnWrites(vv, replica);
   return vv;
 }

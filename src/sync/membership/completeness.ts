@@ -12,12 +12,11 @@
  * Links to all configured addresses are not enough. Example: A, B and C are members. A and B restart together and find
  * each other, but not C, which has writes that they lack. Both stay incomplete until they have the member table of C.
  *
- * Way 2 requires that the table was complete when it was saved. If the cluster was never declared new, the saved table
- * is incomplete. Its members are then added to the table only once an operator makes that declaration (`isFirst`). A
- * node to which no other node can connect (`isAlone`) ignores an incomplete saved table.
+ * Way 2 requires that the table was complete when it was saved. So some node must once have used way 3.
  *
- * An incomplete node gets no initial rights of bounded counters. While any member is incomplete, no write counts as
- * known to all (replication/cluster-view.ts).
+ * Completeness guards decisions that an unknown node could invalidate. An incomplete node gets no initial rights of
+ * bounded counters (its quota for changing them). And while any member is incomplete, no write counts as known to all
+ * members (replication/cluster-view.ts).
  */
 import type { Link } from '../link.js';
 import type { Links } from '../links.js';
@@ -26,7 +25,9 @@ import type { Membership } from './membership.js';
 
 /** The two cases of way 3. Each function tells whether its case applies at the moment. */
 interface CompletenessOptions {
+  /** Whether an operator has declared this node the first of a new cluster. */
   readonly isFirst: () => boolean;
+  /** Whether no other node can ever connect to this one. */
   readonly isAlone: () => boolean;
 }
 
@@ -41,7 +42,7 @@ export class Completeness {
     this.#options = options;
   }
 
-  /** Announces that this node has become complete, or is complete no longer. */
+  /** Called periodically. Updates `complete` in this node's row if the node has become, or ceased to be, complete. */
   tick(now: number): void {
     const { own } = this.#membership;
     if (hasLeftOrWasEvicted(own)) return;
@@ -52,12 +53,16 @@ export class Completeness {
 
   /** Tries the three ways in order. Can add the saved members to the table. Returns whether one succeeded. */
   #tryToComplete(now: number): boolean {
+    // Way 1.
     if ([...this.#links.all()].some((link) => this.#confirmsTable(link))) return true;
     const { savedMembers } = this.#membership;
+    // Way 2: the saved table was complete (`areAll`). `addToTable` returns false while this node is still joining, or
+    // if the table has no room. The next `tick` then tries again.
     if (savedMembers.areAll) return savedMembers.addToTable(now);
+    // Way 3. A node that is alone ignores an incomplete saved table, but a first node must add the saved members.
     if (this.#options.isAlone()) return true;
-    // Even the first node of a new cluster must add its saved members to the table (`addToTable`), if it has any.
-    return this.#options.isFirst() && (savedMembers.isEmpty || savedMembers.addToTable(now));
+    if (!this.#options.isFirst()) return false;
+    return savedMembers.isEmpty || savedMembers.addToTable(now);
   }
 
   /** Whether the peer is complete and has the same member table. */
@@ -66,10 +71,14 @@ export class Completeness {
     return link.member !== undefined && table.get(link.member.node)?.complete === true && gossip.hasSameTable(link);
   }
 
-  /** Whether completeness rested only on way 3, which no longer applies. It stays if the table names another node. */
+  /**
+   * Whether completeness rested only on way 3, which no longer applies. A node stays complete once its table names
+   * another node, or it has added the members from its disk (`hasResumed`).
+   */
   #mustRevoke(): boolean {
     const { table, savedMembers } = this.#membership;
     const { isFirst, isAlone } = this.#options;
-    return table.size === 1 && !isFirst() && !isAlone() && !savedMembers.hasResumed;
+    const knowsOnlyItself = table.size === 1;
+    return knowsOnlyItself && !isFirst() && !isAlone() && !savedMembers.hasResumed;
   }
 }

@@ -1,9 +1,10 @@
 /**
  * Evictions: an operator declares that the current incarnation of a node will not return. The other members then stop
- * keeping removals and other data that only this node still lacks.
+ * keeping tombstones and other data that only the evicted node still lacks. An incarnation, or *process*, is one run of
+ * a node. The gossiped member table has one *row* for the newest process of each node.
  *
- * Example: `eu-1` was destroyed. While it counts as a member, every removal is kept for it. An operator evicts it, and
- * the removals can be dropped.
+ * Example: `eu-1` was destroyed. While it counts as a member, every tombstone is kept for it. An operator evicts it,
+ * and the tombstones can be dropped.
  *
  * An eviction takes these steps:
  *
@@ -15,9 +16,10 @@
  * The order travels over HTTP, with the permissions of an administrator, and never over a link: otherwise one faulty
  * member table could evict all members. The marks in a table only show that one side has missed an order:
  *
- *   - If the peer lacks it, this node repeats step 2.
- *   - If this node lacks it and the peer is a seed, `fetchOrders` requests the orders from the seed's administration
- *     API. Nodes without a listener, or behind a NAT, receive orders only in this way.
+ *   - If the peer lacks the order, this node repeats step 2.
+ *   - If this node lacks the order, `fetchOrders` requests it from the peer's administration API. It does so only if
+ *     the peer is a *seed*: an operator has configured its address. Nodes without a listener, or behind a NAT, receive
+ *     orders only in this way.
  *
  * The table drops the rows of ended processes after a while (forgetting.ts), but an order can still be needed later: a
  * new node may meet the evicted process first, and would replicate with it for ever. So `#history` remembers the
@@ -49,7 +51,7 @@ const CONFLICT_MS = 60_000;
 /** If the member table is more than half full, temporary members are evicted this many times sooner. */
 const CROWDED_SPEEDUP = 100;
 /** The grace period in which temporary members can reconnect after a permanent member returns (`evictTemporary`). */
-const ANSWER_MS = 60_000;
+const RECONNECT_GRACE_MS = 60_000;
 
 /** The evictions that a node has carried out. */
 export interface EvictionOrders {
@@ -97,6 +99,7 @@ export class Evictions {
     if (hasLeftOrWasEvicted(row))
       throw new MerganserError('BAD_ARGUMENT', `incarnation ${row.incarnation} of ${node} is ${row.state}`);
     const member = this.#members.get(node);
+    // The node seems to run if it has a link to this node, or if no member has marked it as silent (`suspect`).
     const isRunning = (member !== undefined && isLinked(member)) || row.state !== 'suspect';
     if (isRunning && !force) throw new MerganserError('MEMBER_ALIVE', `${node} is ${row.state}`);
     for (const link of this.#links.all()) this.relay(link, row);
@@ -176,6 +179,7 @@ export class Evictions {
 
   /** Passes an eviction on to the administration API of a peer. */
   relay(link: Link, { node, incarnation, key }: ProcessId): void {
+    // The peer has not identified itself yet, so its addresses are unknown.
     if (link.process === undefined) return;
     const addresses = this.#table.get(link.process.node)?.addresses ?? [];
     this.#links.relayEviction({ link: link.id, addresses, node, incarnation, key, by: this.#self });
@@ -187,9 +191,11 @@ export class Evictions {
   }
 
   /**
-   * Evicts temporary members that have been down for long. Each start generates another name, so no later process will
-   * replace them. Waits while a member with a permanent name is down too, and shortly after that, because the temporary
-   * members may be reachable only through that member.
+   * Evicts temporary members that have been down for `#temporaryMs`. A temporary node generates a new name at each
+   * start, so no later process will replace its row.
+   *
+   * Evicts nothing while a permanent member is down too, because the temporary members may be reachable only through
+   * that member. After it returns, they get a grace period to reconnect.
    */
   evictTemporary(now: number): void {
     const isCrowded = this.#table.size > MAX_MEMBERS / 2;
@@ -200,7 +206,7 @@ export class Evictions {
       this.#permanentDownAt = now;
       return;
     }
-    if (now - this.#permanentDownAt < Math.min(waitMs, ANSWER_MS)) return;
+    if (now - this.#permanentDownAt < Math.min(waitMs, RECONNECT_GRACE_MS)) return;
     // No force is needed, because all of them are down.
     const force = false;
     for (const member of down) if (isDownFor(member, waitMs, now)) this.order(member.node, force, now);

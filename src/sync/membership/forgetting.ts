@@ -7,13 +7,17 @@
  * are forgotten. An incarnation is the start time of its process, so T separates old processes from new ones:
  *
  *   1. When there are too many ended rows, a node proposes T in its own row, with a digest of all processes that
- *      started up to T and still run. From then on it admits no unknown process that started up to T; such a process
- *      takes a later incarnation. The next process of a member that has not proposed T is still admitted.
+ *      started up to T and still run. From then on it admits no unknown process that started up to T; that process
+ *      must take a later incarnation. `refusedUpTo` makes an exception for restarted members.
  *   2. Each other member publishes the same T, with the digest of its own table. Gossip makes the digests equal.
  *   3. Once all digests are equal, the members agree on every process up to T: those that are not in the table have
  *      ended. Each member publishes T as `forgotten`, and drops the ended rows up to T.
  *
- * In a row, `forgetting.upTo` is the T that its node proposes, and `forgotten` the last agreed T.
+ * The member table is gossiped, and has one row per node. The agreement uses these fields of a row:
+ *
+ *   forgetting.upTo      the T that the node proposes
+ *   forgetting.running   the digest that belongs to this proposal
+ *   forgotten            the last agreed T
  *
  * Example: the processes that started at the times 5 and 8 have left, and one that started at 6 still runs. The members
  * agree on T = 8, and drop the rows of 5 and 8. Later, a process that started at 5 returns. It is not in the table, and
@@ -21,19 +25,7 @@
  *
  * A joining node takes over `forgotten` when its table equals that of a connected member.
  *
- * In two cases, a peer still has a row up to T that this node lacks after the agreement. This node accepts such a row
- * if the peer has agreed on T too (`excludes`).
- *
- * First, an old process can end just after the agreement. Its row must stay in all tables until the next agreement, but
- * this node may have dropped it already.
- *
- * Second, the peer can learn of an old process from a new node between steps 2 and 3, after this node has compared the
- * digests. Both then agree on T with different tables, and the process remains a member.
- *
- * New nodes that cannot reach the cluster yet form a group of their own. It knows none of the cluster's members, so its
- * agreement says nothing about them. A node of such a group is not *complete*: its table may lack nodes that have
- * written (completeness.ts). If it meets a complete node that has not taken part in the agreement, it
- * revokes the agreement and accepts the cluster's members.
+ * `excludes` handles races with the agreement, and `revokeIfContradicted` an agreement of only a part of the cluster.
  *
  * Invariant: nothing is forgotten without the agreement of every member, because each node signs its own row. While a
  * member is away, the rows stay until it returns or is evicted.
@@ -61,12 +53,14 @@ export interface ForgettingOptions {
 /** This node's part in the agreement on T. */
 export class Forgetting {
   readonly #table: MemberTable;
+  /** This node's local state for each member. It needs the agreed T, to treat unknown older processes as ended. */
   readonly #members: Members;
+  /** This node's row. `announce` signs a new version of the row, which gossip then spreads. */
   readonly #own: OwnRow;
   readonly #options: ForgettingOptions;
-  /** The hash of the table at the last `tick`, and whether a peer had the same table then. */
+  /** The inputs of the last `tick`. While both are unchanged, `tick` has nothing to do. */
   #lastHash: number | undefined;
-  #wasShared = false;
+  #peerHadSameTable = false;
 
   constructor(table: MemberTable, members: Members, own: OwnRow, options: ForgettingOptions) {
     this.#table = table;
@@ -77,14 +71,14 @@ export class Forgetting {
 
   /**
    * Takes the next step of the agreement, and drops the rows of ended members when all members agree.
-   * @param isShared whether a connected member has the same table
+   * @param peerHasSameTable whether a connected member has the same table
    */
-  tick(isShared: boolean, now: number): void {
+  tick(peerHasSameTable: boolean, now: number): void {
     const own = this.#own.current;
     const { hash } = this.#table;
-    const isUnchanged = this.#lastHash === hash && this.#wasShared === isShared;
+    const isUnchanged = this.#lastHash === hash && this.#peerHadSameTable === peerHasSameTable;
     if (hasLeftOrWasEvicted(own) || isUnchanged) return;
-    const change = this.#nextStep(own, isShared);
+    const change = this.#nextChange(own, peerHasSameTable);
     if (change !== undefined) {
       this.#own.announce(change, now);
       if (change.forgotten > own.forgotten) {
@@ -95,7 +89,7 @@ export class Forgetting {
       }
     }
     this.#lastHash = this.#table.hash;
-    this.#wasShared = isShared;
+    this.#peerHadSameTable = peerHasSameTable;
   }
 
   /**
@@ -110,8 +104,14 @@ export class Forgetting {
 
   /**
    * Whether to ignore the received row of an unknown process, because the process started up to T and so counts as
-   * ended. The row is accepted nevertheless if its sender has agreed on T too. The sender would have dropped the row if
-   * the process had ended before the agreement.
+   * ended. The row is accepted nevertheless if its sender has agreed on T too, and has still kept the row. Two races
+   * lead to that:
+   *
+   * - The process ended just after the agreement. Its row must stay in all tables until the next agreement, but this
+   *   node may have dropped it already.
+   * - The sender learned of the process from a new node between steps 2 and 3, after this node had compared the
+   *   digests. Both then agree on T with different tables, and the process remains a member.
+   *
    * @param forgottenByPeer `forgotten` in the sender's row in the same message; 0 if the message lacks that row
    */
   excludes(row: MemberRow, forgottenByPeer: number): boolean {
@@ -122,6 +122,10 @@ export class Forgetting {
 
   /**
    * Revokes the agreement if a received row shows that only a part of the cluster has made it.
+   *
+   * Scenario: new nodes cannot reach the cluster yet, and agree on a T among themselves. That T would exclude the
+   * cluster's older members. The new nodes are not `complete`: their tables may lack nodes that have written. So when
+   * one of them meets a complete node that has not taken part, it revokes T, and accepts the cluster's members.
    * @param known the row of the same node in this node's table
    */
   revokeIfContradicted(row: MemberRow, known: MemberRow | undefined, now: number): void {
@@ -131,7 +135,7 @@ export class Forgetting {
   }
 
   /** The change that this node must make to its row next; undefined if there is none. */
-  #nextStep(own: MemberRow, isShared: boolean): Change | undefined {
+  #nextChange(own: MemberRow, peerHasSameTable: boolean): Change | undefined {
     const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasLeftOrWasEvicted(row));
     const { forgotten, forgetting } = own;
 
@@ -140,7 +144,7 @@ export class Forgetting {
     const wall = this.#options.wall();
     const agreed = agreedBy(others);
     const isCredible = agreed <= Math.max(wall, own.incarnation);
-    if (isShared && isCredible && agreed > forgotten) return { forgotten: agreed, forgetting: undefined };
+    if (peerHasSameTable && isCredible && agreed > forgotten) return { forgotten: agreed, forgetting: undefined };
 
     // Steps 1 and 2: the node proposes a T of its own, or the latest one of the others. A T in the future is ignored.
     const proposedByOthers = others.map((row) => row.forgetting?.upTo ?? 0).filter((time) => time <= wall);

@@ -19,7 +19,7 @@ import type { MemberRow, MemberTable } from './member-table.js';
 import { type TableMessage, writeTable } from './table-message.js';
 
 /** The longest time until the whole table is sent again. */
-const LONGEST_WAIT_MS = 60_000;
+const MAX_BACKOFF_MS = 60_000;
 
 /** The exchange with one peer. */
 interface Exchange {
@@ -31,9 +31,10 @@ interface Exchange {
   receivedHash: number;
   /** Whether the peer lacks the hash of the local table. */
   isReplyDue: boolean;
-  /** When the last message was sent, and how long to wait before the whole table is sent again. */
+  /** When the last message was sent. */
   sentAt: number;
-  waitMs: number;
+  /** The backoff: how long after `sentAt` the whole table is resent if the hashes still differ. */
+  backoffMs: number;
 }
 
 export class Gossip {
@@ -45,7 +46,7 @@ export class Gossip {
     receivedHash: 0,
     isReplyDue: true,
     sentAt: 0,
-    waitMs: 0,
+    backoffMs: 0,
   }));
 
   constructor(table: MemberTable, links: Links) {
@@ -68,11 +69,12 @@ export class Gossip {
     const exchange = this.#exchanges.of(link);
     for (const { node, signature, state } of rows) {
       const known = this.#table.get(node);
+      // Do not echo a row to the peer that sent it. A row's signature identifies its content, except for `state`.
       const hasPeerSameRow = known?.signature === signature && known.state === state;
       if (hasPeerSameRow) exchange.dueRows.delete(node);
     }
     // Reset the backoff if the peer's table has changed, because the peer may now accept rows that it refused before.
-    if (senderHash !== exchange.receivedHash) exchange.waitMs = 0;
+    if (senderHash !== exchange.receivedHash) exchange.backoffMs = 0;
     exchange.receivedHash = senderHash;
     if (receiverHash !== this.#table.hash) exchange.isReplyDue = true;
   }
@@ -89,19 +91,19 @@ export class Gossip {
     const areTablesEqual = receivedHash === hash;
     if (areTablesEqual) {
       dueRows.clear();
-      exchange.waitMs = retryMs;
+      exchange.backoffMs = retryMs;
     }
     const hasNews = dueRows.size > 0 || exchange.isReplyDue || exchange.sentHash !== hash;
     if (!hasNews) {
-      const isRetryDue = !areTablesEqual && now - exchange.sentAt >= exchange.waitMs;
+      const isRetryDue = !areTablesEqual && now - exchange.sentAt >= exchange.backoffMs;
       if (!isRetryDue) return;
       // All rows were sent, but the peer's table is still different, so the whole table is sent again.
       for (const { node } of this.#table.all()) dueRows.add(node);
-      exchange.waitMs = Math.min(2 * Math.max(exchange.waitMs, retryMs), LONGEST_WAIT_MS);
+      exchange.backoffMs = Math.min(2 * Math.max(exchange.backoffMs, retryMs), MAX_BACKOFF_MS);
     }
     const rows = [...dueRows].map((node) => this.#table.get(node)).filter((row) => row !== undefined);
     dueRows.clear();
-    exchange.waitMs = Math.max(exchange.waitMs, retryMs);
+    exchange.backoffMs = Math.max(exchange.backoffMs, retryMs);
     exchange.isReplyDue = false;
     exchange.sentHash = hash;
     exchange.sentAt = now;
@@ -109,8 +111,9 @@ export class Gossip {
   }
 
   /**
-   * Sends the peer a row that is not in the table: that of a second process with the peer's name. The peer can then
-   * continue as a later incarnation (own-incarnation.ts).
+   * Sends the peer a row that is not in the table, because it describes a second process that claims the peer's name.
+   * The peer may really be the newer process, started after its clock was set back. The row lets the peer choose a
+   * higher incarnation number than its rival (own-incarnation.ts).
    */
   forward(link: Link, row: MemberRow): void {
     const { receivedHash } = this.#exchanges.of(link);

@@ -1,20 +1,24 @@
 /**
- * Decides whether this node can stop without taking data with it: as long as all data is in memory, another member must
- * have everything first.
+ * Decides whether this node can shut down without losing data. It must first find a member to *rely on*: a connected
+ * member that has all its writes, and will keep them.
  *
- * Nodes that stop at the same time must not rely on each other. A stopping node announces its stop in the member table,
- * and relies only on a member that has read the announcement, which equal hashes of the two tables prove. Of two
- * stopping nodes, the one with the lower name relies on the other. So of any number of nodes that stop together, one
- * finds no member to rely on. (A node that has already left reads no announcements, so nodes that stop later do not
- * rely on it.)
+ * A node either *stops*, and may return, or *leaves* for good. It announces which in its row of the member table, and
+ * relies only on a member that has read this announcement. Equal hashes of their two tables prove that.
  *
- * A node that *leaves* (for good) never relies on a node that only *stops* (and may return), because the leaving node
- * can stay instead. Nor does the stopping node rely on the leaving node, until the leaving node announces that it
- * stays. Both still send their data to each other.
+ * Nodes that shut down at the same time must not rely on each other:
  *
- * A *temporary* member has a generated name. If it also has no address, it ends with the application that embeds it. A
- * permanent node relies on such a member only when stopping, not when leaving, and only if there is no other permanent
- * member.
+ *   this node   the member   may this node rely on the member?
+ *   either      keeps going  yes
+ *   stops       stops        only if the member has the higher name
+ *   leaves      leaves       only if the member has the higher name
+ *   leaves      stops        no, because this node can cancel its leave and stay
+ *   stops       leaves       not until the member announces that it stays
+ *
+ * In all cases, the two nodes still send their data to each other.
+ *
+ * A *temporary* member has a generated name; all others are *permanent*. A temporary member without an address is
+ * *embedded*: it ends with the application that contains it. A permanent node relies on an embedded member only as a
+ * last resort: when it stops, and there is no other permanent member.
  *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
@@ -26,11 +30,11 @@ import type { Membership } from './membership.js';
 import { endsWithApplication, type MemberRow } from './member-table.js';
 
 export interface Handover {
-  /** Whether a member that stays has everything. */
+  /** Whether this node has found a member to rely on. */
   readonly isDone: boolean;
-  /** Connected members that stay, or may stay. */
+  /** The connected members that are worth waiting for: they still lack writes, or they may keep the data. */
   readonly receivers: readonly Member[];
-  /** The other members: without a link, or about to stop as well. */
+  /** The members that cannot take the data now: they have no link, or they are shutting down too (see the table). */
   readonly absent: readonly Member[];
 }
 
@@ -45,22 +49,23 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
   const absent: Member[] = [];
   let isDone = false;
   const hasPermanentMember = [...members.others()].some(({ node }) => table.get(node)?.temporary === false);
-  const needsPermanent = !own.temporary && (isLeaving || hasPermanentMember);
+  const refusesEmbedded = !own.temporary && (isLeaving || hasPermanentMember);
   for (const member of members.others()) {
     const link = links.to(member);
     const row = table.get(member.node) as MemberRow;
     const { announced } = row;
     const bothStopOrBothLeave = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
-    const stopsDuringLeave = isLeaving && announced === 'stopping';
+    const stopsWhileThisNodeLeaves = isLeaving && announced === 'stopping';
     const hasAllWrites = member.acknowledged.covers(vv);
+    const losesTieBreak = bothStopOrBothLeave && member.node < own.node;
     // A connected member that still lacks writes always counts as a receiver, even if it is about to stop.
-    const reliesOnThisNode = hasAllWrites && ((bothStopOrBothLeave && member.node < own.node) || stopsDuringLeave);
-    if (link === undefined || reliesOnThisNode) {
+    const isRuledOut = hasAllWrites && (losesTieBreak || stopsWhileThisNodeLeaves);
+    if (link === undefined || isRuledOut) {
       absent.push(member);
       continue;
     }
     // An embedded member is no safe place for the data. It is listed neither as a receiver nor as absent.
-    if (hasAllWrites && endsWithApplication(row) && needsPermanent) continue;
+    if (hasAllWrites && endsWithApplication(row) && refusesEmbedded) continue;
     receivers.push(member);
     // A leaving member may still decide to stay, but a stopping node cannot rely on it until then.
     if (announced === 'leaving' && !bothStopOrBothLeave) continue;

@@ -1,6 +1,11 @@
 /**
  * Heartbeats: they keep a quiet link alive, measure the round-trip time and the difference of the clocks, and carry the
- * sender's progress and memory use. A link without any message for `silenceMs` counts as broken.
+ * sender's progress and memory use. replicator.ts polls `silentMs`, and closes a link that has been silent for too
+ * long.
+ *
+ * Each heartbeat echoes the send time of the last one received. Example: this node sends a heartbeat at 1000. The peer
+ * holds it for 300 ms, and then sends its own with `echo` 1000 and `heldMs` 300. If that arrives at 1340, the round
+ * trip took 40 ms.
  */
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
@@ -31,6 +36,7 @@ interface HeartbeatOptions {
 
 export class Heartbeats {
   readonly #links: Links;
+  /** Computes the replication lag for `status` from the reports in heartbeats. */
   readonly #progress: Progress;
   readonly #heartbeatMs: number;
   readonly #wall: () => number;
@@ -90,6 +96,7 @@ export class Heartbeats {
     state.sentAt = now;
     state.reportedFull = memory.isFull;
     const { last } = state;
+    // The report has this node's last write, wall clock and memory use, and the number of keys that the peer lacks.
     const report = this.#progress.takeReading(link.admittedMember, memory, now);
     const echo = last === undefined ? { echo: 0, heldMs: 0 } : { echo: last.beat.sentAt, heldMs: now - last.at };
     this.#links.send(link, writeHeartbeat({ sentAt: now, ...echo, report }));

@@ -1,12 +1,11 @@
 /**
- * Keeps replication safe while only some members know a data type that an application has registered
- * (protocol/register-type.ts). A node cannot merge or forward cells of a type that it does not know, and a frame that
- * omits them would claim writes that the receiver lacks. Three rules keep a single such cell from stopping the
- * replication of all others:
+ * Keeps replication safe while only some members know a custom data type (protocol/register-type.ts). A node cannot
+ * merge cells of an unknown type. Nor can the sender leave them out, because the frame's version vector would then
+ * claim writes that the receiver lacks. So one such cell blocks all replication to that node. Three rules apply:
  *   - no key of a type can be created while any member lacks the type (store/access.ts);
  *   - a node cannot join if the cluster has keys of a type that the node lacks (`checkTypes`);
  *   - if nodes with different types meet after both have written, the one that lacks a type receives nothing until it
- *     is restarted with it. Its own writes are replicated, so the restart loses none.
+ *     is restarted with that type. Its own writes are still replicated, so the restart loses none.
  */
 import { MerganserError } from '../../base/error.js';
 import { typeOfTag } from '../../crdt/registry.js';
@@ -15,14 +14,11 @@ import type { MemberRow } from './member-table.js';
 
 /**
  * The name of a registered type that has data here and that a peer does not know; undefined if there is none.
- * @param known the tags of the types that the peer knows
+ * @param peerTags the tags (numeric ids) of the types that the peer knows
  */
-export function unknownType(
-  { usedCustomTypes: registeredTypes }: Replica,
-  known: readonly number[] = [],
-): string | undefined {
-  // `registeredTypes` lists only the types that have had keys in this replica since the process started.
-  const tag = registeredTypes.find((used) => !known.includes(used));
+export function unknownType({ usedCustomTypes }: Replica, peerTags: readonly number[] = []): string | undefined {
+  // `usedCustomTypes` has the tags of the registered types that have had keys here since the process started.
+  const tag = usedCustomTypes.find((used) => !peerTags.includes(used));
   return tag === undefined ? undefined : typeOfTag(tag)?.name;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The member table: one row per node, for its newest incarnation. Rows spread by gossip and are merged, so all nodes
- * end with the same table, regardless of the order in which rows arrive.
+ * The member table: one row per node, for its newest *incarnation* (one run of its process, numbered by start time).
+ * Rows spread by gossip and are merged, so all nodes end with the same table, in whichever order the rows arrive.
  *
  * A node signs its own row, so no other node can change it. Others can only add two marks: *suspect*, because they
  * receive nothing from the node, and *evicted*, because an operator declared that this incarnation will not return.
@@ -59,10 +59,13 @@ export interface ProcessId extends IncarnationId {
   readonly key: string;
 }
 
-/** A node's proposal to forget the processes that started up to a time and have ended (forgetting.ts). */
+/**
+ * A node's proposal to delete the rows of ended processes that started at or before the time `upTo`. The rows are
+ * deleted once all members have agreed (forgetting.ts).
+ */
 export interface Proposal {
   readonly upTo: number;
-  /** A digest of the processes that started up to then and still run. */
+  /** `digestOfRunning(upTo)` at the proposing node. It shows whether the members agree on which rows stay. */
   readonly running: number;
 }
 
@@ -86,11 +89,14 @@ export interface Statement extends ProcessId {
    * For a stopping or leaving node: whether it has never served clients, and so may lack the data.
    */
   readonly searching: boolean;
-  /** A time, at first 0. Processes that started up to then and are not in the table have ended (forgetting.ts). */
+  /** The cutoff time for deleted rows, at first 0. A process that started by then and has no row has ended. */
   readonly forgotten: number;
   /** The node's proposal of a later `forgotten`, until all members have agreed. */
   readonly forgetting?: Proposal | undefined;
-  /** The actor of an earlier incarnation as which the node writes, or is about to write (actor-reuse.ts). */
+  /**
+   * Set if the node continues, or is about to continue, the sequence of writes (the *actor*) of one of its earlier
+   * incarnations, instead of starting a new sequence (actor-reuse.ts).
+   */
   readonly reuses?: ReusedActor | undefined;
   /** The tags of the registered data types that it knows (known-types.ts). */
   readonly types?: readonly number[] | undefined;
@@ -162,7 +168,7 @@ export class MemberTable {
   readonly #rows = new Map<string, MemberRow>();
   /** Called by `put` after it has stored a row, but not by `drop`. membership.ts sets this callback. */
   onChange: (row: MemberRow, before: MemberRow | undefined, now: number) => void = () => undefined;
-  /** The XOR of the hashes of all rows, 32 bits. */
+  /** The XOR of the hashes of all rows, 32 bits. Peers compare it to find out whether their tables differ. */
   hash = 0;
   /** Number of rows whose process has ended. */
   endedCount = 0;

@@ -2,7 +2,7 @@
  * What this node has observed of one other member of the cluster: its link, its signs of life, and the writes that it
  * has acknowledged. Unlike the member's row in the gossiped table, this record is never sent to another node.
  *
- * A record is changed in place. When the node restarts, the same object describes the new incarnation (members.ts).
+ * A record is changed in place. When the member restarts, the same object describes the new incarnation (members.ts).
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Timeline } from '../replication/timeline.js';
@@ -22,7 +22,7 @@ export interface Member {
   incarnation: number;
   /** The public key of its process. */
   key: string;
-  /** The tags of the registered data types that the member knows. */
+  /** The numeric ids of the custom data types that the member knows. */
   types: readonly number[];
   /** When this incarnation became known; LONG_AGO if it may be an old member that this node has just met. */
   knownAt: number;
@@ -59,7 +59,8 @@ export interface Member {
   /** When the last message or the member's last new row arrived. A row may come through other nodes. */
   aliveAt: number;
 
-  // The stages of failure detection (members.ts).
+  // Failure detection (members.ts). A member without a link is first *silent*. After half of `downAfterMs` it becomes
+  // *suspected*, which is gossiped. Unless it *refutes* the suspicion in time with a newer row, it is then *down*.
 
   /**
    * The start of the timeout after which this node suspects the member. Undefined while no timeout runs: this node has

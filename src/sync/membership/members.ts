@@ -10,17 +10,17 @@
  *   down       after the other half, times `suspicionFactor`. Its shares of gauges and presences are hidden until its
  *              next message or row
  *
- * Not all members have links to each other. If a node without a link to this one refutes a suspicion, it must have a
- * link to some other member, which will notice its failure. So this node stops observing it, instead of suspecting it
- * again and again. It resumes after a message from the node, or when a member that may have had that link goes down or
- * ends.
+ * Not all members have links to each other. If an unlinked member refutes a suspicion, it must have a link to some
+ * other member, which will notice its failure. So this node stops *observing* it: `silentSince` stays undefined, and
+ * the member is not suspected again and again. Observation resumes after a message from the member, or when another
+ * member goes down or ends, because that may have been its only link.
  *
  * Example with a `downAfterMs` of 3 seconds: the link to `eu-1` breaks, although `eu-1` runs. After 1.5 seconds this
  * node suspects it. `eu-1` learns of that through another member, and refutes it. If it had crashed, it would be down
  * after 3 seconds.
  *
- * The acknowledgements decide when the tombstone of a removal may be dropped: once every member has the removal
- * (`seenByAll`).
+ * Each member reports its version vector (`acknowledged`). These acknowledgements decide when the tombstone of a
+ * removal may be dropped: once every member has the removal (`seenByAll`).
  *
  *   - Only acknowledgements that a member sent itself, in its current incarnation, count (hole H9 in
  *     docs/replication.md).
@@ -96,15 +96,15 @@ export class Members {
       this.#actors.nodes.setDown(node, false);
       return linkId;
     }
-    // A changed row without the mark is a new statement of the member, which shows that it runs.
+    // Other nodes mark a row as 'suspect'. Any other changed row comes from the member itself, and shows that it runs.
     if (row.state === 'suspect') member.suspectedAt ??= now;
     else this.#noteRefutation(member, now);
     return undefined;
   }
 
   /**
-   * Removes the nodes that the table has dropped, and records that every unknown process that started up to `upTo` has
-   * ended (forgetting.ts).
+   * Removes the ended nodes that the member table has dropped (forgetting.ts).
+   * @param upTo a start time (incarnation). From now on, every unknown process that started by then counts as ended
    */
   forget(nodes: readonly string[], upTo: number): void {
     for (const node of nodes) {
@@ -165,7 +165,10 @@ export class Members {
     if (member.linkId === undefined && member.suspectedAt === undefined) this.#suspect(member, now);
   }
 
-  /** Records that a message from the member arrived. */
+  /**
+   * Records that a message from the member arrived. Only messages set `receivedAt`. The end of a link also sets
+   * `contactAt`, and a new row of the member also sets `aliveAt`.
+   */
   noteMessage(member: Member, now: number): void {
     member.receivedAt = now;
     member.contactAt = now;
@@ -175,7 +178,10 @@ export class Members {
     if (member.suspectedAt !== undefined || member.down) this.#clearSuspicion(member);
   }
 
-  /** Does not count a stall, in which this process was blocked and read no messages, as silence of the members. */
+  /**
+   * Called after this process was blocked for `stallMs` and read no messages. Moves the timestamps forward, so that the
+   * stall does not count as silence of the members.
+   */
   excludeStall(stallMs: number, now: number): void {
     for (const member of this.#byNode.values()) {
       member.contactAt = Math.min(now, member.contactAt + stallMs);
@@ -203,6 +209,7 @@ export class Members {
 
   /** Marks a member as down without waiting for a timeout, because it has announced its orderly stop. */
   noteStopped(member: Member, now: number): void {
+    // Ignore a node that is no longer a member.
     if (this.#byNode.get(member.node) !== member) return;
     member.stoppedAt = now;
     if (member.down) return;
@@ -214,11 +221,12 @@ export class Members {
 
   /**
    * Updates `isLateJoiner` of each member, so that this node stops waiting for the acknowledgements of a joining member
-   * that does not catch up. A serving member that lacks memory stops the writes of all nodes. A joining member does
-   * not, so it can keep its link and fall behind for ever.
+   * that does not catch up, for example for lack of memory. A serving member needs no such check: if it lacks memory,
+   * all nodes stop writing. They do not stop for a joining member, so it could stay linked and fall behind for ever.
    *
    * Each joining member gets this node's version vector `vv` as a target (`awaited`), and a new target whenever it has
    * reached the last one. It is late if a target stays unacknowledged for LATE_JOIN_MS.
+   * @param hasServed whether a member has finished joining
    */
   checkJoiners(vv: VersionVector, hasServed: (node: string) => boolean, now: number): void {
     for (const member of this.#byNode.values()) {
@@ -285,6 +293,7 @@ export class Members {
     if (known === undefined) return undefined;
     this.#byNode.delete(node);
     this.#former.set(node, known);
+    // The ended member may have been the only link to other members.
     if (known.wasConnected && !known.down) this.#observeUnlinked(now);
     // A node that leaves closes its links itself, after its last messages. membership.ts limits the time for that.
     const closesLinkItself = state !== 'evicted' && known.incarnation === incarnation;
@@ -307,6 +316,7 @@ export class Members {
   }
 
   #suspect(member: Member, now: number): void {
+    // Stop observing the member (see the header).
     member.silentSince = undefined;
     member.suspectedAt ??= now;
     const row = this.#table.get(member.node);

@@ -3,7 +3,19 @@
  * it.
  *
  * Two records describe each node. Its *row* in the table is gossiped, and becomes the same everywhere
- * (member-table.ts). Its `Member` has the observations of this node, and is never sent (members.ts).
+ * (member-table.ts). Its `Member` holds local observations, such as its link and its acknowledgements, and is never
+ * sent (members.ts).
+ *
+ * A row describes one *process* of its node, identified by its start time (the *incarnation*) and its public key. The
+ * process announces its own state in the signed field `announced`:
+ *
+ *   joining ──► alive ──► stopping              it serves clients while alive; a stopped node may return
+ *                   └───► leaving ──► closed    it leaves the cluster for good
+ *
+ * Other nodes can add an unsigned *mark*: `suspect` if the process is silent, or `evicted` if it will not return. The
+ * field `state` is the mark if there is one, and otherwise equals `announced`.
+ *
+ * The entry points:
  *
  *   a handshake is complete    `connect` accepts the peer's row, and attaches the link to the member
  *   a TABLE message arrives    `receive` accepts its rows
@@ -26,8 +38,8 @@
  *   - a *newcomer*, a member that became known recently, can add unknown nodes only until the table is half full. If
  *     the table is full, further rows are skipped, and the link stays open;
  *   - no message evicts a node. Only an operator does, or this node if a temporary member stays down (evictions.ts);
- *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
- *     this process. Nor is a stranger that has just connected to it (rejection.ts).
+ *   - a peer may claim that this process was evicted or replaced. The claim is ignored while another peer stays
+ *     connected, and also if it comes from an unknown peer that has just connected (rejection.ts).
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import type { ReusedActor } from '../../base/node-states.js';
@@ -75,23 +87,28 @@ export class Membership {
   readonly table: MemberTable = new MemberTable();
   readonly members: Members;
   readonly gossip: Gossip;
+  /** Decides which process of a peer may use the peer's name. */
   readonly nameOwnership: NameOwnership;
+  /** Reacts if another process has used the name of this node. */
   readonly ownIncarnation: OwnIncarnation;
   readonly evictions: Evictions;
+  /** The members that an earlier process of this node saved on disk. They are *awaited* until their data arrives. */
   readonly savedMembers: SavedMembers;
   readonly #store: Engine;
   readonly #options: MembershipOptions;
   readonly #links: Links;
   readonly #ownRow: OwnRow;
+  /** Drops the rows of ended processes. All members agree on a start time up to which these are *forgotten*. */
   readonly #forgetting: Forgetting;
+  /** Collects the refusals of peers, and stops the writes of this process if all peers refuse it. */
   readonly #rejection: Rejection;
   /** For each open link to a member that has left, when `#closeLinksOfFormerMembers` first noticed it. */
   readonly #leftAt = new WeakMap<Link, number>();
   /** The last value that was passed to `announceSearching`, so that `announceStaying` can restore it. */
   #isSearching = true;
   /**
-   * An error message if this node has *diverged* writes: old writes under dots that a restarted process has reused
-   * (diverged-writes.ts). replicator.ts sets it.
+   * An error message if this node has *diverged* writes: it holds old writes of a node that has restarted and given the
+   * same write numbers (dots) to new writes. replicator.ts sets the field; this class does not read it.
    */
   divergence: string | undefined;
 
@@ -131,8 +148,9 @@ export class Membership {
   /** Number of this node's writes that no other node is known to have. */
   get unsynced(): number {
     const { dot, replica } = this.#store;
-    // `dot` is the number of this node's last write. If the node has reused an actor, the dots up to `since` are writes
-    // of earlier processes, and do not count.
+    // `dot` is the number of this node's last write. A restarted node can *reuse* its earlier actor (its identity as a
+    // writer), and continue that numbering. The dots up to `since` are then writes of earlier processes, and do not
+    // count.
     let lastElsewhere = replica.actors.since(replica.self);
     for (const { acknowledged } of this.members.currentAndFormer())
       lastElsewhere = Math.max(lastElsewhere, acknowledged.get(replica.self));
@@ -200,7 +218,10 @@ export class Membership {
     this.#ownRow.announce({ complete }, now);
   }
 
-  /** Announces whether this joining node may still find a member that has data. */
+  /**
+   * Announces whether this joining node may still find a member that has data. While any node is searching, no other
+   * node concludes that the cluster is empty.
+   */
   announceSearching(searching: boolean, now: number): void {
     const { announced, searching: before } = this.own;
     this.#isSearching = searching;
@@ -218,6 +239,7 @@ export class Membership {
   /** Whether a node has begun to serve clients, and so has received the data of the cluster. */
   hasServed(node: string): boolean {
     const row = this.table.get(node);
+    // In the row of a stopping or leaving node, `searching` means that the node ends without ever having served.
     return row !== undefined && row.announced !== 'joining' && !row.searching;
   }
 
@@ -229,6 +251,7 @@ export class Membership {
    * @param force evicts the node even if it seems to run
    */
   evict(node: string, force: boolean, now: number): MemberRow {
+    // If the node is known only from the disk, add its row to the table first, so that the row can be marked.
     this.savedMembers.prepareEviction(node, force, now);
     return this.evictions.order(node, force, now);
   }
@@ -251,13 +274,15 @@ export class Membership {
    */
   connect(link: Link, row: MemberRow, now: number): Member | undefined {
     const { node } = row;
+    // Throws if the process is unknown, and so old that it may be a forgotten member.
     this.nameOwnership.refuseForgotten(row, this.table.get(node));
     this.#acceptRow(row, link, now);
     const member = this.members.get(node);
     const known = this.table.get(node);
     if (member === undefined || known === undefined || !isSameProcess(row, known))
       throw new MerganserError('STALE_INCARNATION', `another process has replaced this one as ${node}`);
-    // A seed is never treated as a newcomer, because an operator has configured its address.
+    // A peer is *trusted* if an operator has configured its address. Backdate `knownAt`, so that the peer does not
+    // count as a newcomer.
     if (link.isTrusted) member.knownAt = LONG_AGO;
     const older = this.#links.to(member);
     if (older !== undefined) {
@@ -265,6 +290,7 @@ export class Membership {
         this.#links.close(link, 'DUPLICATE_LINK', `${node} is linked already`, now);
         return undefined;
       }
+      // Detach the older link first, so that `disconnected` does not report a lost connection.
       member.linkId = undefined;
       this.#links.close(older, 'DUPLICATE_LINK', `${node} linked again`, now);
     }
@@ -298,9 +324,10 @@ export class Membership {
     for (const row of message.rows) {
       // A row for which the table has no room is skipped, and the peer sends it again later. An error would end the
       // link, although the peer has only forwarded the row.
-      const isAccepted = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
-      if (isAccepted) this.#acceptRow(row, link, now, forgottenByPeer);
+      const hasPlace = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
+      if (hasPlace) this.#acceptRow(row, link, now, forgottenByPeer);
     }
+    // If the peer shows a current member as evicted, this node may have missed the operator's order. Request it.
     if (message.rows.some((row) => this.evictions.hasMissedOrder(row))) this.evictions.fetchOrders(link);
     this.gossip.noteReceived(link, message);
   }
@@ -324,10 +351,13 @@ export class Membership {
         this.ownIncarnation.receiveDuplicate(link, message, now);
         break;
       case 'STALE_INCARNATION':
+        // The peer knows a later incarnation of this node. The refusal stands unless this process can take an even
+        // later incarnation.
         if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'stands')
           this.#rejection.noteRefusal(link, code, goodbye, now);
         break;
       case 'EVICTED':
+        // The peer's claim evicts nothing by itself. If the peer is trusted, fetch the operator's order from it.
         this.evictions.fetchOrders(link);
         this.#rejection.noteRefusal(link, code, goodbye, now);
         break;
@@ -340,6 +370,7 @@ export class Membership {
   /** The extra fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */
   refusalDetails({ process }: Link, code: ErrorCode): RefusalDetails | undefined {
     if (process === undefined || (code !== 'STALE_INCARNATION' && code !== 'EVICTED')) return undefined;
+    // `process` is the identity that the peer has claimed in its handshake.
     const signature = this.#rejection.sign(process);
     if (code === 'EVICTED') return { newestIncarnation: 0, signature };
     // An outdated process learns the known incarnations of its node, so that it can take a later one.
@@ -351,6 +382,7 @@ export class Membership {
     const { downAfterMs, heartbeatMs } = this.#options;
     for (const { node } of this.members.checkSilence(now, downAfterMs))
       this.#links.report('down', node, `${node} counts as down`);
+    // Stop waiting for the acknowledgements of joining members that do not catch up.
     this.members.checkJoiners(this.#store.replica.vv, (node) => this.hasServed(node), now);
     this.evictions.evictTemporary(now);
     this.savedMembers.tick(now);
@@ -362,8 +394,8 @@ export class Membership {
   }
 
   /**
-   * Closes the link of a member that has left, if it has not done so itself. It could otherwise go on writing, and an
-   * operator cannot evict a member that has left.
+   * Closes the link of a member that has left, but has kept the link open for `silenceMs`. The former member could
+   * otherwise go on writing, and an operator could not stop it, because only current members can be evicted.
    */
   #closeLinksOfFormerMembers(now: number): void {
     for (const link of this.#links.all()) {
@@ -388,6 +420,7 @@ export class Membership {
       this.#ownRow.announce({ announced, searching: state === 'joining' }, now);
   }
 
+  /** Marks a member as down at once, because it has announced its stop. Ignores a member that has left. */
   #noteStopped(member: Member | undefined, message: string, now: number): void {
     if (member === undefined || this.members.get(member.node) !== member) return;
     this.members.noteStopped(member, now);
@@ -405,6 +438,7 @@ export class Membership {
     // Strip the mark `evicted`. It is not signed, so it does not prove that an operator has ordered the eviction.
     const row = received.state === 'evicted' ? withoutMark(received) : received;
     if (row.node === this.own.node) return this.#receiveOwnRow(row, from, now);
+    // The row can reveal that only a part of the cluster has agreed to forget old processes. Revoke the agreement then.
     this.#forgetting.revokeIfContradicted(row, known, now);
     if (known !== undefined && isSameProcess(row, known)) {
       const isEvicted = known.state === 'evicted';
@@ -415,7 +449,9 @@ export class Membership {
       return;
     }
     // The row belongs to an unknown process. Ignore it if the process is so old that it counts as ended and forgotten.
+    // If that process was evicted and the peer has missed the order, send the order again.
     if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);
+    // A new process gets the node's name only if the known process, if any, no longer runs.
     if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
   }
 
@@ -431,6 +467,7 @@ export class Membership {
   #receiveOwnRow(row: MemberRow, from: Link, now: number): void {
     const { own } = this;
     if (isSameProcess(row, own)) {
+      // If a peer has marked the current row as suspect, sign a newer version, which replaces the marked row.
       const isCurrentSuspicion = row.state === 'suspect' && row.version === own.version;
       if (isCurrentSuspicion) this.#ownRow.refuteSuspicion(now);
       return;
@@ -456,8 +493,10 @@ export class Membership {
     // If the process announces that it continues an earlier actor, late writes of that actor are refused from now on.
     const pendingReuse = hasLeftOrWasEvicted(row) || reuses === undefined ? undefined : { ...reuses, incarnation };
     this.#store.replica.actors.nodes.setPendingReuse(node, pendingReuse);
+    // `update` creates, resets or removes the member. If that ends a process, it returns the link of that process.
     const endedLinkId = this.members.update(row, now);
     const member = this.members.get(node);
+    // Stop awaiting the data of a node that will not return.
     if (hasLeftOrWasEvicted(row)) this.savedMembers.noteArrived(node);
     // A joining node learns of all members at once, and cannot know which of them are new. So it treats none of them as
     // a newcomer (see `connect`). The same holds for members that were saved on disk.

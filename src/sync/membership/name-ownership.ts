@@ -2,13 +2,14 @@
  * Decides which process may use the name of another node. After a crash, the same node returns as a new process; by
  * mistake, two running processes can have one name. own-incarnation.ts decides what a refused process does.
  *
- * A new incarnation replaces an earlier one only if that has left, was evicted, or is presumed dead
+ * A new incarnation replaces an earlier one only if the earlier one has left, was evicted, or is presumed dead
  * (`Members.isPresumedDead`). While the earlier one shows signs of life, the new process is refused and accepts no
  * writes. Refusing the new process loses nothing: it has no writes yet, whereas the running one may have writes that no
  * other node has.
  *
- * Two processes are told apart by `key`, the public key that each process generates at its start. A *row* is the entry
- * of a node in the gossiped member table (member-table.ts).
+ * An *incarnation* numbers a process by its start time, but a running process can take a later one. So processes are
+ * told apart by `key`, the public key that each generates at its start. A *row* is the entry of a node in the gossiped
+ * member table (member-table.ts).
  *
  * Each of these events leads to one decision:
  *
@@ -62,6 +63,7 @@ const MAX_FUTURE_ROWS = MAX_MEMBERS / 4;
 export interface NameOwnershipOptions {
   /** The largest accepted difference between the clocks of two nodes. */
   readonly maxSkewMs: number;
+  /** The silence after which a member without a link counts as down. */
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
   /** Wall clock, milliseconds since 1970. */
@@ -134,7 +136,7 @@ export class NameOwnership {
     known: MemberRow | undefined,
   ): void {
     const { node, incarnation, complete } = process;
-    const own = this.#own;
+    const own = this.#ownRow;
     const isKnown = known !== undefined && isSameProcess(process, known);
     // A node is *complete* if its table names every node that has ever written. An incomplete node may have agreed on
     // its cut-off (`refusedUpTo`) without a running member that it did not know. So it does not apply the cut-off to a
@@ -166,7 +168,7 @@ export class NameOwnership {
     if (row.key === known.key) return true;
     // A restart after a crash.
     if (members.isPresumedDead(member, now, this.#refutationMs)) return true;
-    // Undecided: the known process may still run.
+    // Undecided: the known process may still run. If it has no link, `probe` gossips a suspicion, which it must refute.
     members.probe(member, now);
     // Forward the row to the known process. That process may really be the newer one, started after its clock was set
     // back. The row lets it take a later incarnation (own-incarnation.ts).
@@ -180,7 +182,10 @@ export class NameOwnership {
    * (0 for none), and the start time up to which unknown processes are refused.
    */
   knownIncarnations(node: string): Pick<Goodbye, 'newestIncarnation' | 'excludedUpTo'> {
-    return { newestIncarnation: this.#parts.table.get(node)?.incarnation ?? 0, excludedUpTo: excludedUpTo(this.#own) };
+    return {
+      newestIncarnation: this.#parts.table.get(node)?.incarnation ?? 0,
+      excludedUpTo: excludedUpTo(this.#ownRow),
+    };
   }
 
   /** How long a suspected process has to show that it still runs. */
@@ -188,7 +193,7 @@ export class NameOwnership {
     return this.#options.downAfterMs / 2;
   }
 
-  get #own(): MemberRow {
+  get #ownRow(): MemberRow {
     return this.#parts.ownRow.current;
   }
 
@@ -203,7 +208,7 @@ export class NameOwnership {
   /** Refuses a process whose row would exceed MAX_FUTURE_ROWS. Errors: CLOCK_SKEW. */
   #refuseFuture({ node, incarnation }: IncarnationId): never {
     const seconds = Math.round((incarnation - this.#options.wall()) / 1000);
-    const limit = `${this.#own.node} already knows ${MAX_FUTURE_ROWS} such nodes, which is the limit`;
+    const limit = `${this.#ownRow.node} already knows ${MAX_FUTURE_ROWS} such nodes, which is the limit`;
     throw new MerganserError('CLOCK_SKEW', `the start time of ${node} lies ${seconds} s in the future, and ${limit}`);
   }
 

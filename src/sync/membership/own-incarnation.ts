@@ -8,7 +8,7 @@
  *
  *   a peer opens a link                             `checkMayLink`, then `renumberIfSuperseded`
  *   a peer refuses this process as outdated         `receiveRefusal`
- *   a later row of this node arrives                `takeIncarnationAfter`
+ *   gossip reports a later process of this name     `takeIncarnationAfter`
  *   a peer reports a running process of this name   `receiveDuplicate`
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
@@ -42,7 +42,7 @@ export class OwnIncarnation {
   readonly #options: OwnIncarnationOptions;
   readonly #links: Links;
   readonly #parts: Parts;
-  /** The error message if another process runs under the name of this node, which therefore serves no clients. */
+  /** Set by `receiveDuplicate` to the error message. From then on, this process serves no clients and refuses links. */
   duplicate: string | undefined;
 
   constructor(store: Engine, options: OwnIncarnationOptions, links: Links, parts: Parts) {
@@ -70,7 +70,8 @@ export class OwnIncarnation {
   renumberIfSuperseded(link: Link, { vv }: Hello, now: number): void {
     const { node, incarnation } = this.#own;
     for (const actor of vv) {
-      // The issuers are the incarnations that have written as this actor, oldest first.
+      // An actor is a sequence of writes that successive processes of a node can continue. Its `issuers` are the
+      // incarnations of these processes, oldest first.
       const last = actor.issuers.at(-1)?.incarnation ?? actor.incarnation;
       const isLaterProcess = actor.node === node && last > incarnation;
       if (!isLaterProcess) continue;
@@ -85,7 +86,11 @@ export class OwnIncarnation {
    * process has, or can take, a still later incarnation.
    */
   receiveRefusal(link: Link, refusal: Goodbye, now: number): 'resolved' | 'stands' {
+    // The incarnation must exceed two numbers. `newestIncarnation` is the newest one that the peer knows for this node,
+    // or 0. `excludedUpTo` is the start time up to which the peer refuses all unknown processes, because it cannot tell
+    // them from ended processes that it has forgotten.
     const latest = Math.max(refusal.newestIncarnation, refusal.excludedUpTo ?? 0);
+    // This process may have renumbered itself since the peer refused it.
     if (latest < this.#own.incarnation) return 'resolved';
     const isNameUnknown = refusal.newestIncarnation === 0;
     return this.takeIncarnationAfter(latest, link, now, isNameUnknown) ? 'resolved' : 'stands';
@@ -101,7 +106,10 @@ export class OwnIncarnation {
   takeIncarnationAfter(latest: number, link: Link | undefined, now: number, isNameUnknown = false): boolean {
     const { replica } = this.#store;
     const { node } = this.#own;
+    // Ignore a start time absurdly far in the future, with which a faulty peer could use up all incarnations.
     const isCredible = latest <= this.#options.wall() + MAX_START_AHEAD_MS;
+    // Either this process has no writes, or its writes have never left it. An example of the second case is a node that
+    // has run alone, and now joins a cluster that has never heard of its name.
     const hasNoWritesElsewhere = this.#isJoiningWithoutWrites || (isNameUnknown && this.#hasAlwaysBeenAlone);
     if (!isCredible || !hasNoWritesElsewhere) return false;
     replica.adoptIncarnation(latest + 1);
@@ -113,8 +121,9 @@ export class OwnIncarnation {
   }
 
   /**
-   * Processes a peer's report that another process runs under this node's name: if this process is new, it has no
-   * writes to lose, and refuses writes from now on.
+   * Processes a peer's report that another process runs under this node's name. If this process is still joining, with
+   * no writes and no admitted link, it gives way: it *fences* its store (refuses all writes) and closes its links.
+   * Otherwise it ignores the report.
    */
   receiveDuplicate(link: Link, message: string, now: number): void {
     // Ignore the report on an incoming link. Otherwise any process that can reach the port could stop this node.
@@ -127,6 +136,7 @@ export class OwnIncarnation {
     this.#links.report('duplicate', this.#own.node, message);
   }
 
+  /** This node's row of the member table. */
   get #own(): MemberRow {
     return this.#parts.ownRow.current;
   }
@@ -140,7 +150,8 @@ export class OwnIncarnation {
   get #hasAlwaysBeenAlone(): boolean {
     const { self, isActorOnDisk } = this.#store.replica;
     const { forgotten: forgottenUpTo } = this.#own;
-    // Former members are still in the table, unless some were forgotten. The time 0 means that none was.
+    // Any node that this process has met is still in the member table, unless old rows were deleted. `forgottenUpTo` is
+    // the cutoff time of such deletions, and 0 if there were none.
     const hasMetNoNode = this.#parts.table.size === 1 && forgottenUpTo === 0;
     // INITIAL_ACTOR is the new actor with which each process starts. An actor that was reused or saved is known
     // outside this process, so its incarnation must not change.
@@ -148,7 +159,10 @@ export class OwnIncarnation {
     return hasMetNoNode && isActorInMemoryOnly;
   }
 
-  /** Refuses a peer with the name of this node. Errors: SELF_LINK if it is this process; DUPLICATE_NODE, PEER_LEFT. */
+  /**
+   * Refuses a peer with the name of this node. Errors: SELF_LINK if it is this process; DUPLICATE_NODE, PEER_LEFT.
+   * @param key the peer's public key, which identifies its process
+   */
   #refuseNamesake(key: string): never {
     const { node, state } = this.#own;
     if (key === this.#options.identity.key) throw new MerganserError('SELF_LINK', `both ends are ${node}`);

@@ -48,9 +48,12 @@ export class OwnRow {
       region,
       addresses,
       protocol: PROTOCOL,
+      // The node does not know yet whether its table names all members.
       complete: false,
       temporary,
+      // A joining node is looking for a member with data. Meanwhile no other node concludes that the cluster is empty.
       searching: joining,
+      // The cutoff time up to which the rows of ended processes were deleted: none so far.
       forgotten: 0,
       types,
       ...(buckets.length > 0 && { buckets }),
@@ -75,11 +78,18 @@ export class OwnRow {
     this.announce({}, now);
   }
 
-  /** Announces a later incarnation for this process, because peers regard its start time as outdated. */
+  /**
+   * Announces a later incarnation (start time) for this process, because peers regard the current one as outdated. Also
+   * withdraws `reuses`, the announcement that this process continues the write sequence of an earlier process.
+   */
   renumber(incarnation: number, now: number): void {
     this.#put({ ...this.current, incarnation, version: 1, reuses: undefined }, now);
   }
 
+  /**
+   * Signs and stores a row. The `Statement` is its signed part. `state` is not signed: it starts as the announced
+   * state, and other nodes can change it to `suspect` or `evicted`.
+   */
   #put(statement: Statement, now: number): void {
     const signature = this.#identity.sign(statementOf(statement));
     this.#table.put({ ...statement, signature, state: statement.announced }, now);

@@ -25,11 +25,14 @@ import { isSameProcess, type ProcessId } from './member-table.js';
 import { isNewcomer } from './member.js';
 import type { Members } from './members.js';
 
-/** As in options.ts. */
 export interface RejectionOptions {
+  /** Whether the cluster has a secret, which every peer must prove before it can send a message. */
   readonly hasSecret: boolean;
+  /** The key pair of this process. It signs refusals, and verifies the signatures of peers. */
   readonly identity: Identity;
+  /** The silence after which a member counts as down. */
   readonly downAfterMs: number;
+  /** How long a new member counts as a *newcomer*, and is not fully trusted. */
   readonly newcomerMs: number;
 }
 
@@ -70,9 +73,11 @@ export class Rejection {
   isCredible(link: Link, { signature }: Goodbye, now: number): boolean {
     const { hasSecret, identity, newcomerMs } = this.#options;
     if (hasSecret || link.dialled) return true;
+    // `link.process` is the identity that the peer claims, which may be unproven.
     const member = link.process && this.#members.get(link.process.node);
     if (member === undefined || isNewcomer(member, now, newcomerMs)) return false;
-    // An admitted peer has proved its identity in the handshake. Any other peer must have signed the refusal.
+    // The peer of a current link has completed the handshake, and so proved its identity. Any other peer must have
+    // signed the refusal.
     if (link.isCurrent) return true;
     const { node, incarnation } = this.#store.replica;
     const text = refusalText({ node, incarnation, key: identity.key });
@@ -100,6 +105,7 @@ export class Rejection {
   #refuseWrites({ code, message }: Refusal): void {
     const { node } = this.#store.replica;
     this.reason = `${code}: ${message}`;
+    // A fenced store refuses every write with this error.
     this.#store.fence(new MerganserError(code, `all other nodes refuse this process: ${message}`), {
       isTemporary: true,
     });

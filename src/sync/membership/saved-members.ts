@@ -2,20 +2,26 @@
  * The members of the cluster that an earlier process of this node saved on its disk (node/storage/member-file.ts).
  *
  * A restarted node normally learns the members from the cluster. If all nodes had stopped, no running node knows the
- * others, so this one continues with the saved members. Bounded counters depend on this: the rights of a member that
- * has not returned yet must not be granted again.
+ * others, so this one continues with the saved members. Bounded counters depend on this. Each member owns *rights*, a
+ * quota for changing these counters, and the rights of a member that has not returned yet must not be granted again.
  *
  * Example: `a` and `b` have stopped, and `a` is started first. It reads from its disk that `b` is a member, so it does
  * not take over the rights of `b`.
  *
- * If no operator has ever declared the cluster new, the saved table is not *complete*: it may lack members. Its rows
- * then stay out of the member table until this node hears of their nodes. Meanwhile these members are `unmet`: fresh
- * reads and `status` report them as missing, and an operator can evict them.
+ * There are two tables: the *saved table* from the disk, and the live *member table*, which nodes gossip. After `load`,
+ * a saved member that is not in the member table is `unmet`. Fresh reads and `status` report it as missing, and an
+ * operator can evict it. completeness.ts then decides the fate of the saved table:
  *
- * The saved members have another use (`isAwaited`). A member that has just appeared is a *newcomer*, and its full
- * frames cannot remove keys here (replication/frame-claims.ts). After a restart, all members have just appeared, so the
- * saved ones are exempt. Example: `a` crashes before the deletion of a key reaches its disk, and `b` has dropped the
- * tombstone since. Only a full frame of `b` that lacks the key can delete it at `a` again.
+ *   a peer knows all members         `discard`: the saved table is not needed
+ *   the saved table names them all   it is *complete*, and `addToTable` copies its rows into the member table
+ *   the cluster is declared new      `addToTable` as well. Only an operator can declare that
+ *   otherwise                        the saved members stay `unmet` until this node hears of them
+ *
+ * Two kinds of saved members are given up:
+ *
+ *   temporary   the node has a generated name, which changes when it restarts. It is *overdue* after `temporaryMs`
+ *   forgotten   the cluster deletes the rows of ended processes that started up to an agreed time, `forgotten`. An old
+ *               saved table must not bring these rows back
  */
 import { MerganserError } from '../../base/error.js';
 import { hasLeftOrWasEvicted, type MemberRow, type MemberTable, withMark, withoutMark } from './member-table.js';
@@ -32,9 +38,10 @@ export interface SavedTable {
   readonly rows: readonly MemberRow[];
 }
 
-/** As in options.ts. */
 interface Times {
+  /** A member without a link counts as down after this time. */
   readonly downAfterMs: number;
+  /** How long to wait for a temporary member. */
   readonly temporaryMs: number;
 }
 
@@ -49,8 +56,8 @@ export class SavedMembers {
   #areTemporaryOverdue = false;
   /** The member table from the disk. `load` sets it, and `addToTable` or `discard` clears it. */
   #saved: SavedTable | undefined;
-  /** Nodes in the member table that are known from the disk only. */
-  readonly #fromDisk = new Set<string>();
+  /** The nodes with a row that was copied from the saved table into the member table. `#dropForgotten` checks them. */
+  readonly #copiedToTable = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
   readonly #awaited = new Set<string>();
   /** Whether `addToTable` has added the saved members to the member table. */
@@ -69,7 +76,14 @@ export class SavedMembers {
     for (const row of saved.rows) if (!hasLeftOrWasEvicted(row)) this.#awaited.add(row.node);
   }
 
-  /** Whether the node is a saved member, and this process has not received its data yet. */
+  /**
+   * Whether the node is a saved member, and this process has not received its data yet.
+   *
+   * Such a member is trusted to delete keys here by omitting them from a *full frame*, a copy of all its data. Members
+   * that have just appeared usually may not do that (replication/frame-claims.ts), but after a restart, all members
+   * have just appeared. Example: `a` crashes before the deletion of a key reaches its disk, and `b` has dropped the
+   * tombstone since. Only a full frame of `b` can delete the key at `a` again.
+   */
   isAwaited(node: string): boolean {
     return this.#awaited.has(node);
   }
@@ -93,40 +107,42 @@ export class SavedMembers {
     return {
       complete: complete || this.areAll,
       forgotten: Math.max(forgotten, this.#saved?.forgotten ?? 0),
-      rows: [...this.#table.all(), ...this.#onlyOnDisk].filter((row) => row.node !== node),
+      rows: [...this.#table.all(), ...this.#rowsNotInTable].filter((row) => row.node !== node),
     };
   }
 
   /** Members on the disk that are not in the member table yet. */
   get unmet(): readonly MemberRow[] {
-    return this.#onlyOnDisk.filter((row) => !hasLeftOrWasEvicted(row));
+    return this.#rowsNotInTable.filter((row) => !hasLeftOrWasEvicted(row));
   }
 
   /**
-   * The `unmet` members that may still return, which excludes overdue temporary members. Those are still `unmet` if the
-   * saved table is complete, because they must enter the member table to be evicted.
+   * The `unmet` members that may still return: all except the overdue temporary ones. `tick` does not delete overdue
+   * members from a complete saved table, because they must enter the member table to be evicted.
    */
   get expected(): readonly MemberRow[] {
     return this.unmet.filter((row) => !(row.temporary && this.#areTemporaryOverdue));
   }
 
-  /** The `unmet` members, for reports only. They count as silent since the start of this process. */
+  /** The `unmet` rows as `Member` objects, for reports. They count as silent since the start of this process. */
   unmetMembers(now: number): Member[] {
     const since = this.#waitingSince ?? now;
     const downAt = since + this.#times.downAfterMs;
     return this.unmet.map((row) => ({ ...newMember(withMark(row, 'suspect'), since), down: now >= downAt, downAt }));
   }
 
-  get #onlyOnDisk(): readonly MemberRow[] {
-    return this.#validRows.filter(({ node }) => this.#table.get(node) === undefined);
+  get #rowsNotInTable(): readonly MemberRow[] {
+    return this.#unforgottenRows.filter(({ node }) => this.#table.get(node) === undefined);
   }
 
   /**
-   * The saved rows, except for processes that the cluster may have forgotten since the table was saved. The rows are
-   * filtered only if `forgotten` has advanced. The saved value of `forgotten` must not filter them, because a
-   * long-running member can have started before that time.
+   * The saved rows, except for processes that the cluster may have forgotten since the table was saved.
+   *
+   * Example: the table was saved with `forgotten` = 8, and has a member that started at 6. That member was still
+   * running, so its row is valid. If `forgotten` has since advanced to 12, the member may have ended and been
+   * forgotten, so its row is left out.
    */
-  get #validRows(): readonly MemberRow[] {
+  get #unforgottenRows(): readonly MemberRow[] {
     if (this.#saved === undefined) return [];
     const { rows, forgotten: savedForgotten } = this.#saved;
     const { forgotten } = this.#own.current;
@@ -145,7 +161,7 @@ export class SavedMembers {
 
   /** Whether the disk has no rows for `addToTable` to add. */
   get isEmpty(): boolean {
-    return this.#validRows.length === 0;
+    return this.#unforgottenRows.length === 0;
   }
 
   /** Whether the saved table is complete: it names all members. */
@@ -161,11 +177,12 @@ export class SavedMembers {
     const own = this.#own.current;
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;
-    const rows = this.#validRows;
+    const rows = this.#unforgottenRows;
     const newRows = rows.filter(({ node }) => this.#table.get(node) === undefined);
     if (newRows.length > this.#table.room) return false;
     this.#saved = undefined;
     this.hasResumed = true;
+    // Restore the saved cutoff, so that forgotten processes still count as ended.
     if (saved.forgotten > own.forgotten) {
       this.#own.announce({ forgotten: saved.forgotten }, now);
       this.#members.setForgotten(saved.forgotten);
@@ -173,7 +190,7 @@ export class SavedMembers {
     for (const row of rows) {
       if (row.node === own.node) continue;
       // An eviction remains valid, but a suspicion from before the restart is outdated.
-      this.#add(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
+      this.#copyToTable(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
     }
     return true;
   }
@@ -185,7 +202,7 @@ export class SavedMembers {
     // All unmet members count as down from the same moment, `downAfterMs` after the first tick.
     if (!force && this.unmetMembers(now).some(({ down }) => !down))
       throw new MerganserError('MEMBER_ALIVE', `this node has just started, and ${node} may still answer`);
-    this.#add(withMark(row, 'suspect'), now);
+    this.#copyToTable(withMark(row, 'suspect'), now);
   }
 
   /** Drops the saved members that will not return. */
@@ -201,25 +218,25 @@ export class SavedMembers {
     this.#saved = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };
   }
 
-  #add(row: MemberRow, now: number): void {
-    if (this.#table.put(row, now)) this.#fromDisk.add(row.node);
+  #copyToTable(row: MemberRow, now: number): void {
+    if (this.#table.put(row, now)) this.#copiedToTable.add(row.node);
   }
 
   /**
-   * Drops members that are known from the disk only, if other members have forgotten them meanwhile. Those that still
-   * run return with the next table of a peer.
+   * Removes copied rows from the member table again if linked peers have a later `forgotten` that covers them: these
+   * processes may have ended while this node was away. If such a process still runs, gossip brings its row back.
    */
   #dropForgotten(): void {
-    if (this.#fromDisk.size === 0) return;
+    if (this.#copiedToTable.size === 0) return;
     const linked = [...this.#members.others()].filter(isLinked);
     const forgottenByPeers = Math.max(0, ...linked.map(({ node }) => this.#table.get(node)?.forgotten ?? 0));
     if (forgottenByPeers <= this.#own.current.forgotten) return;
-    for (const node of this.#fromDisk) {
+    for (const node of this.#copiedToTable) {
       const row = this.#table.get(node);
       if (row === undefined || row.incarnation > forgottenByPeers) continue;
       // This node has met the member itself, so the row is not just a leftover from the disk.
       if (this.#members.get(node)?.wasConnected === true) continue;
-      this.#fromDisk.delete(node);
+      this.#copiedToTable.delete(node);
       this.#table.drop(row);
       this.#members.forget([node], this.#own.current.forgotten);
     }

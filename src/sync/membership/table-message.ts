@@ -7,7 +7,16 @@
  *   row   = node, incarnation, key, version, state, mark, region, addresses, protocol, flags,
  *           `forgotten`, [`forgetting`], [`reuses`], [`types`], [`buckets`], signature
  *
- * The flags tell which of the fields in brackets are present. member-table.ts explains all fields.
+ * The flags tell which of the fields in brackets are present. The less obvious fields are:
+ *
+ *   key          the public key that verifies the signature
+ *   version      rises with each announcement of the node, such as the refutation of a suspicion
+ *   state        the state that the node has announced itself (`announced` in the code)
+ *   mark         `suspect` or `evicted`, added by other nodes. It overrides the announced state in `row.state`
+ *   forgotten    the start time up to which rows of ended processes were deleted; `forgetting` proposes a later time
+ *   reuses       the write sequence of an earlier process that this process continues
+ *   types        the tags of the registered data types that the node knows, one byte each
+ *   buckets      hashes of the buckets that the node can upload to their backing stores
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -55,7 +64,7 @@ export function readTable(r: Reader): TableMessage {
   const receiverHash = r.uint();
   const rows: MemberRow[] = [];
   const named = new Set<string>();
-  for (let left = bounded(r.count(MIN_ROW_BYTES), MAX_MEMBERS, 'rows'); left > 0; left--) {
+  for (let left = checkAtMost(r.count(MIN_ROW_BYTES), MAX_MEMBERS, 'rows'); left > 0; left--) {
     const row = readRow(r);
     // Repeated rows are refused, because the check of each signature costs a tenth of a millisecond.
     if (named.has(row.node)) throw new MerganserError('MALFORMED_MESSAGE', `the table names ${row.node} twice`);
@@ -113,24 +122,27 @@ export function readRow(r: Reader): MemberRow {
   const node = readName(r);
   const incarnation = r.uint();
   const key = readName(r);
-  const version = bounded(r.uint(), MAX_VERSION, 'refutations');
+  const version = checkAtMost(r.uint(), MAX_VERSION, 'refutations');
   const announced = OWN_STATES[r.byte()];
-  const markCode = bounded(r.byte(), MARKS.length, 'marks');
+  const markCode = checkAtMost(r.byte(), MARKS.length, 'marks');
   if (node === '' || announced === undefined) {
     throw new MerganserError('MALFORMED_MESSAGE', 'a row of the member table has no node name, or an unknown state');
   }
   const region = readName(r);
   const addresses: string[] = [];
-  for (let left = bounded(r.count(1), MAX_ADDRESSES, 'addresses'); left > 0; left--) addresses.push(readAddress(r));
+  for (let left = checkAtMost(r.count(1), MAX_ADDRESSES, 'addresses'); left > 0; left--) addresses.push(readAddress(r));
   const protocol = r.uint();
-  const flags = bounded(r.byte(), ALL_FLAGS, 'flags');
+  const flags = checkAtMost(r.byte(), ALL_FLAGS, 'flags');
   const has = (flag: number): boolean => (flags & flag) !== 0;
   const forgotten = r.uint();
   const forgetting = has(FORGETTING) ? { upTo: r.uint(), running: r.uint() } : undefined;
-  const reuses = has(REUSES) ? { actorIncarnation: r.uint(), since: bounded(r.uint(), MAX_DOT, 'dots') } : undefined;
+  const reuses = has(REUSES)
+    ? { actorIncarnation: r.uint(), since: checkAtMost(r.uint(), MAX_DOT, 'dots') }
+    : undefined;
+  // LAST_TAG, the highest tag, serves as the maximum length of the list.
   const types = has(TYPES) ? [...r.bytes(LAST_TAG)] : undefined;
   const buckets = has(BUCKETS)
-    ? Array.from({ length: bounded(r.count(1), MAX_BACKED_BUCKETS, 'buckets') }, () => r.uint())
+    ? Array.from({ length: checkAtMost(r.count(1), MAX_BACKED_BUCKETS, 'buckets') }, () => r.uint())
     : undefined;
   if (reuses !== undefined && reuses.actorIncarnation >= incarnation)
     throw new MerganserError('MALFORMED_MESSAGE', 'a row of the member table reuses the actor of a later incarnation');
@@ -160,7 +172,7 @@ export function readRow(r: Reader): MemberRow {
 }
 
 /** Returns `count`, or throws MALFORMED_MESSAGE if it exceeds `max`. `unit` names the number in the error message. */
-function bounded(count: number, max: number, unit: string): number {
+function checkAtMost(count: number, max: number, unit: string): number {
   if (count > max)
     throw new MerganserError('MALFORMED_MESSAGE', `${count} ${unit} in the member table; the limit is ${max}`);
   return count;

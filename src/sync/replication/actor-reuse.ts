@@ -18,9 +18,10 @@
  *      an old process wakes up with writes that were believed lost, this list reveals the conflict, and the process is
  *      refused (diverged-writes.ts).
  *
- * The replicator calls `tick` for steps 2 and 3. It requests the version vectors with the messages of barrier.ts. Each
- * answer updates `member.acknowledged`, and has the hash of the member's table, which `Barriers.answeredWithCurrentTable` compares
- * with the table here. Meanwhile node/readiness.ts keeps clients away while `shouldWait` is true.
+ * The replicator calls `tick` for steps 2 and 3. `tick` requests the version vectors through barrier.ts, and each
+ * answer updates `member.acknowledged`. An answer also has the hash of the member's table, so
+ * `Barriers.answeredWithCurrentTable` can tell whether the member had the same table as this node. Meanwhile,
+ * node/readiness.ts keeps clients away while `shouldWait` is true.
  *
  * Example: incarnation 10 of `eu` crashes after its write 9, but no other node has received more than 7. Incarnation 20
  * announces that it continues with the actor `eu@10` above 7. When all members have confirmed that, it writes dot 8.
@@ -39,6 +40,7 @@ import type { Barriers } from './barrier.js';
 import { knowsAllWriters } from './finality.js';
 
 export interface ActorReuseOptions {
+  /** A member that is silent for this long counts as down. */
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
 }
@@ -71,7 +73,7 @@ export class ActorReuse {
    * nothing else delays the first write.
    */
   shouldWait(now: number): boolean {
-    if (!this.#isPossible) return false;
+    if (!this.#mayStillReuse) return false;
     const members = [...this.#membership.members.others()];
     const mayAllAnswer = members.length > 0 && members.every((member) => this.#mayAnswerSoon(member, now));
     if (!mayAllAnswer || !this.#knowsAllWriters) return false;
@@ -81,13 +83,14 @@ export class ActorReuse {
 
   /** Performs steps 2 and 3 of the header, as far as the answers of the members allow. */
   tick(now: number): void {
-    if (!this.#isPossible) return this.#withdrawUnusedAnnouncement(now);
+    if (!this.#mayStillReuse) return this.#withdrawUnusedAnnouncement(now);
     const members = [...this.#membership.members.others()];
     const areAllLinked = members.length > 0 && members.every((member) => this.#links.to(member) !== undefined);
     if (!areAllLinked || !this.#knowsAllWriters) return;
     this.#requestVectors(members, now);
 
     const { actors, vv } = this.#replica;
+    // This node's announcement so far, if any. In the header's example, `actorIncarnation` is 10 and `since` is 7.
     const { actorIncarnation, since: announcedLastDot } = this.#membership.own.reuses ?? {};
     const candidates = this.#earlierActors().filter((actor) => this.#hasAllDots(actor, members));
     const announced = candidates.find((actor) => actors.get(actor).incarnation === actorIncarnation);
@@ -128,7 +131,7 @@ export class ActorReuse {
   }
 
   /** Whether this process is still joining and has not written yet, and an earlier actor exists. */
-  get #isPossible(): boolean {
+  get #mayStillReuse(): boolean {
     return this.#membership.own.state === 'joining' && this.#replica.hasNoWrites && this.#earlierActors().length > 0;
   }
 

@@ -17,9 +17,10 @@
  * requests that arrive while the link is congested, it answers the newest one later. That answer also serves all
  * earlier barriers, because it was made after they began.
  *
- * An answer also contains the hash of the member's table. If it equals the local hash (`answeredWithCurrentTable`), the member already
- * knew which processes have ended, and accepts no more writes directly from them. So the answer covers all writes that
- * the member will ever receive from these processes. finality.ts and actor-reuse.ts rely on this.
+ * An answer also contains the hash of the sender's member table, which records the processes that have ended. If the
+ * hash equals the local one (`answeredWithCurrentTable`), the member knew of the same ended processes, and accepts no
+ * more writes directly from them. So its answer covers all writes that it will ever receive from these processes.
+ * finality.ts and actor-reuse.ts rely on this.
  *
  * Cost: one small message per member in each direction; the delay is a round trip to the farthest member plus the
  * changes in transit.
@@ -97,9 +98,9 @@ export class Barriers {
   readonly #savedMembers: SavedMembers;
   readonly #links: Links;
   /** For each peer, the newest request that it has answered, and the hash of its member table in the last answer. */
-  readonly #answers = new WeakMap<Link, { readonly id: number; readonly tableHash: number }>();
+  readonly #receivedAnswers = new WeakMap<Link, { readonly id: number; readonly tableHash: number }>();
   /** For each peer, its newest request that this node has not answered yet. */
-  readonly #unanswered = new WeakMap<Link, number>();
+  readonly #requestsToAnswer = new WeakMap<Link, number>();
   /** For `hasCaughtUpWith`: the request to each peer, and the peer's version vector once it has answered. */
   readonly #catchUps = new WeakMap<Link, { readonly id: number; vv?: VersionVector }>();
   /** The barriers that have not ended, by id, in ascending order. */
@@ -156,15 +157,20 @@ export class Barriers {
     const member = this.#members.get(node);
     const link = member && this.#links.to(member);
     if (member === undefined || link === undefined) return false;
-    const catchUp = this.#catchUps.get(link) ?? { id: this.request(link) };
-    this.#catchUps.set(link, catchUp);
+    let catchUp = this.#catchUps.get(link);
+    if (catchUp === undefined) {
+      catchUp = { id: this.request(link) };
+      this.#catchUps.set(link, catchUp);
+    }
+    // `acknowledged` covers all writes that the member has reported, in this answer or otherwise. Copy it once, so that
+    // the member's later writes do not move the target.
     if (this.hasAnswered(link, catchUp.id)) catchUp.vv ??= member.acknowledged.clone();
     return catchUp.vv !== undefined && this.#replica.vv.covers(catchUp.vv);
   }
 
   /** Whether a member has answered this request or a later one. */
   hasAnswered(link: Link, id: number): boolean {
-    return (this.#answers.get(link)?.id ?? 0) >= id;
+    return (this.#receivedAnswers.get(link)?.id ?? 0) >= id;
   }
 
   /** Removes a barrier. */
@@ -175,14 +181,14 @@ export class Barriers {
   /** Whether the member had the current member table when it last answered. */
   answeredWithCurrentTable(member: Member): boolean {
     const link = this.#links.to(member);
-    return link !== undefined && this.#answers.get(link)?.tableHash === this.#table.hash;
+    return link !== undefined && this.#receivedAnswers.get(link)?.tableHash === this.#table.hash;
   }
 
   /** Handles a BARRIER message, which is a request or an answer. Errors: MALFORMED_MESSAGE. */
   receive(link: Link, r: Reader): void {
     const message = readBarrier(r, link.actors);
     if (message.kind === 'answer') return this.#receiveAnswer(link, message);
-    this.#unanswered.set(link, Math.max(message.id, this.#unanswered.get(link) ?? 0));
+    this.#requestsToAnswer.set(link, Math.max(message.id, this.#requestsToAnswer.get(link) ?? 0));
     this.answer(link);
   }
 
@@ -190,8 +196,8 @@ export class Barriers {
     // Like an ACK, the answer tells which writes the member has. It must not claim writes that this node never sent.
     checkOwnWrites(message.vv, this.#replica);
     link.member?.acknowledged.join(message.vv);
-    const id = Math.max(message.id, this.#answers.get(link)?.id ?? 0);
-    this.#answers.set(link, { id, tableHash: message.tableHash });
+    const id = Math.max(message.id, this.#receivedAnswers.get(link)?.id ?? 0);
+    this.#receivedAnswers.set(link, { id, tableHash: message.tableHash });
     // The answer serves the barrier with its id, and all earlier ones.
     for (const barrier of this.#open.values()) {
       if (barrier.id > message.id) break;
@@ -201,9 +207,9 @@ export class Barriers {
 
   /** Answers the waiting request of a peer, if its link accepts data. Must be called in each step. */
   answer(link: Link): void {
-    const id = this.#unanswered.get(link);
+    const id = this.#requestsToAnswer.get(link);
     if (id === undefined || !link.writable) return;
-    this.#unanswered.delete(link);
+    this.#requestsToAnswer.delete(link);
     const { vv, actors } = this.#replica;
     const answer: BarrierAnswer = { kind: 'answer', id, vv, tableHash: this.#table.hash };
     this.#links.send(link, writeBarrierAnswer(answer, actors, link.actors.confirmedDefinitions));

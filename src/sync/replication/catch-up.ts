@@ -6,9 +6,9 @@
  * Example: this node has just started. `eu-2` has 50,000 writes that it lacks, and `us-1` has 51,000. Both have nearly
  * all of them, so this node chooses `eu-2`, which is in its own region.
  *
- * The chosen peer is the *source*. One kind of peer is exempt from the hold: a peer with which this node was already up
- * to date. Its new writes should not be delayed by a slow source. The exemption ends once that peer has received the
- * source's writes itself, because it would then send them too, and its own writes depend on them.
+ * The chosen peer is the *source*. A peer with which this node was already up to date is exempt from the hold, so that
+ * a slow source does not delay that peer's new writes. The exemption ends once the peer has itself received many of the
+ * writes that this node is fetching: the peer would send them a second time, because its new writes depend on them.
  *
  * The catch-up ends once this node has everything that the source had at the start. A source is replaced if it sends no
  * message for SILENT_FOR, or only messages without data, such as heartbeats, for WITHOUT_DATA_FOR.
@@ -27,7 +27,7 @@ export interface Candidate {
   readonly dataAt: number;
 }
 
-// The *lead* of a peer is the number of its writes that this node lacks.
+// The *lead* of a peer is the number of writes that the peer has and this node lacks.
 
 /** This node is far behind if a peer has at least this lead. */
 const FAR_BEHIND = 2000;
@@ -49,7 +49,7 @@ interface Choice {
   readonly startedAt: number;
   /** Bytes received from the peer, and when that number last changed. */
   bytes: number;
-  progressAt: number;
+  lastMessageAt: number;
 }
 
 export class CatchUp {
@@ -75,11 +75,12 @@ export class CatchUp {
   }
 
   /**
-   * Continues, ends or begins a catch-up. Returns the peer that sends everything; undefined if this node is not far
-   * behind.
+   * Continues, ends or begins a catch-up. Returns the source; undefined if this node is not far behind.
+   * @param vv the version vector of this node
+   * @param lateAfterMs the time after which replication considers a change late; the unit of the timeouts
    */
   sourceFor(vv: VersionVector, peers: readonly Candidate[], now: number, lateAfterMs: number): string | undefined {
-    return this.#continue(vv, peers, now, lateAfterMs) ?? this.#begin(vv, peers, now);
+    return this.#continueOrEnd(vv, peers, now, lateAfterMs) ?? this.#beginIfBehind(vv, peers, now);
   }
 
   /** Whether a peer other than the source must be on hold, because it could send the same writes. */
@@ -93,19 +94,19 @@ export class CatchUp {
   }
 
   /** Returns the source. Ends the catch-up instead if it is complete, or if the source is stuck or disconnected. */
-  #continue(vv: VersionVector, peers: readonly Candidate[], now: number, lateAfterMs: number): string | undefined {
+  #continueOrEnd(vv: VersionVector, peers: readonly Candidate[], now: number, lateAfterMs: number): string | undefined {
     const choice = this.#choice;
     if (choice === undefined) return undefined;
     const source = peers.find(({ node }) => node === choice.from);
     if (source !== undefined && source.bytes !== choice.bytes) {
       choice.bytes = source.bytes;
-      choice.progressAt = now;
+      choice.lastMessageAt = now;
     }
     const dataAt = Math.max(choice.startedAt, source?.dataAt ?? now);
-    const isStuck =
-      now - choice.progressAt >= SILENT_FOR * lateAfterMs || now - dataAt >= WITHOUT_DATA_FOR * lateAfterMs;
-    if (isStuck) {
-      // `#begin` chooses only among `#newPeers`, so the stuck peer is not chosen again until it reconnects.
+    const isSilent = now - choice.lastMessageAt >= SILENT_FOR * lateAfterMs;
+    const sendsNoData = now - dataAt >= WITHOUT_DATA_FOR * lateAfterMs;
+    if (isSilent || sendsNoData) {
+      // `#beginIfBehind` chooses only among `#newPeers`, so the stuck peer is not chosen again until it reconnects.
       this.#newPeers.delete(choice.from);
     } else if (source !== undefined) {
       if (!vv.covers(choice.target)) return choice.from;
@@ -117,7 +118,7 @@ export class CatchUp {
   }
 
   /** Chooses a peer if this node is far behind. */
-  #begin(vv: VersionVector, peers: readonly Candidate[], now: number): string | undefined {
+  #beginIfBehind(vv: VersionVector, peers: readonly Candidate[], now: number): string | undefined {
     if (this.#newPeers.size === 0) return undefined;
     const leads = peers.map(({ node, acknowledged }) => (this.#newPeers.has(node) ? leadOf(acknowledged, vv) : 0));
     const largestLead = Math.max(...leads);
@@ -129,7 +130,7 @@ export class CatchUp {
     const chosen = suitable.find(({ region }) => region === this.#region) ?? suitable[0];
     if (chosen === undefined) return undefined;
     const { node, acknowledged, bytes } = chosen;
-    this.#choice = { from: node, target: acknowledged.clone(), startedAt: now, bytes, progressAt: now };
+    this.#choice = { from: node, target: acknowledged.clone(), startedAt: now, bytes, lastMessageAt: now };
     return node;
   }
 }

@@ -1,17 +1,24 @@
 /**
- * Answers the store's questions about other nodes: which of them have a write of this node, which node cleans up after
- * an ended one, and up to which time all writes of the others have arrived. store/cluster-view.ts defines each
- * question.
+ * Gives the store the facts about other nodes that its background work needs: which nodes have a write of this node,
+ * which writes of other nodes have arrived here, and which node takes over the work of a node that has ended.
  *
- * Example: a bounded counter may spend rights only after another node has the write that announces this. The store asks
- * `ensureBackedUp`, and the acknowledgements of the members give the answer.
+ * Example: each node has a quota, its *rights*, by which it may change a bounded counter. It may spend rights only
+ * after another node has the write that announces the spending. The store calls `ensureBackedUp` with the sequence
+ * number (`dot`) of that write, and the acknowledgements of the members give the answer.
  *
  * An answer about "all nodes" would be wrong if this node did not know all members. A node is *complete* once its
  * member table names every node that has ever written (membership/completeness.ts).
  *
- * The answers come from two sources. `table` has the gossiped row of each node, and `own` is the row of this node.
- * `members` has this node's own observations of each other member: its link and its acknowledged version vector. A
- * *temporary* node has a generated name, so it never returns after it has stopped. All other nodes are *permanent*.
+ * The answers come from two sources:
+ *
+ * - `table` has the gossiped row of each node; `own` is the row of this node. A node announces its state (`announced`):
+ *   `joining`, `alive` (serving clients), `stopping` (it may return), `leaving` (for good) or `closed`. `state` is the
+ *   same, unless other nodes have marked the row `suspect` or `evicted`. *Ending* means stopping or leaving.
+ * - `members` has this node's own observations of each other member: its link, whether it is `down`, and the version
+ *   vector that it has `acknowledged`.
+ *
+ * A *temporary* node has a generated name, so it never returns after it has stopped. All other nodes are *permanent*.
+ * An *incarnation* is one process of a node, and an *actor* is the identity under which a process writes.
  */
 import type { Actor } from '../../base/actor.js';
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
@@ -35,6 +42,7 @@ const SAME_TIME_MS = DEFAULT_MAX_SKEW_MS;
 export class MemberClusterView implements ClusterView {
   readonly #replica: Replica;
   readonly #membership: Membership;
+  /** Requests the version vectors of all members, and records the answers. One round of requests is a *barrier*. */
   readonly #barriers: Barriers;
   readonly #backup: WriteBackup;
   /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
@@ -56,13 +64,14 @@ export class MemberClusterView implements ClusterView {
 
   // Which nodes have the writes of this node.
 
+  /** Whether another node has the write `dot`, or no other node exists. May request a sync of the disk. */
   ensureBackedUp(dot: number): boolean {
     return this.#backup.ensure(dot);
   }
 
   /**
-   * Whether every member has this node's write `dot`, and all writes that a member had before it received that write
-   * have arrived here. False while any node may not know all members.
+   * Whether this node's write `dot` is causally stable: every member has it, and all writes concurrent with it have
+   * arrived here. False while any node is not complete.
    */
   isKnownToAll(dot: number): boolean {
     const { self, vv } = this.#replica;
@@ -70,6 +79,7 @@ export class MemberClusterView implements ClusterView {
     for (const row of table.all()) if (!hasLeftOrWasEvicted(row) && !row.complete) return false;
     for (const { acknowledged } of members.others())
       if (acknowledged.get(self) < dot || !vv.covers(acknowledged)) return false;
+    // The loop covers only known members, so make sure that the data contains no writes of an unknown node.
     return knowsAllWriters(this.#replica, this.#membership);
   }
 
@@ -90,8 +100,8 @@ export class MemberClusterView implements ClusterView {
     // reuse the actor of its earlier process (actor-reuse.ts).
     const hasJoined = own.state === 'alive' || own.state === 'leaving';
     if (!hasJoined || !knowsAllWriters(this.#replica, this.#membership)) return false;
-    // A member that does not know of this process could still accept writes from an earlier process. `answeredWithCurrentTable` rules
-    // that out: the member had the same member table as this node when it reported its version vector.
+    // A member that does not know of this process could still accept writes from an earlier process. So trust a
+    // member's version vector only if the member had the same member table as this node when it reported the vector.
     const hasNothingMore = (member: Member): boolean =>
       this.#barriers.answeredWithCurrentTable(member) && this.#replica.vv.covers(member.acknowledged);
     if ([...members.others()].every(hasNothingMore)) return true;
@@ -119,13 +129,16 @@ export class MemberClusterView implements ClusterView {
     return horizonOf(this.#replica, this.#membership, onlyLinked, this.#now);
   }
 
-  /** Whether a connected member's clock shows about `wall`, according to a heartbeat from the time `since` or later. */
+  /**
+   * Whether the wall clock of any connected member roughly agrees with `wall`, in milliseconds since 1970.
+   * @param since heartbeats that arrived before this monotonic time are ignored
+   */
   confirmsTime(wall: number, since = 0): boolean {
     for (const member of this.#membership.members.others()) {
-      const { last } = member.writeTimeline;
-      if (!isLinked(member) || last === undefined || last.at < since) continue;
+      const { last: heartbeat } = member.writeTimeline;
+      if (!isLinked(member) || heartbeat === undefined || heartbeat.at < since) continue;
       // Extrapolate the clock in the member's last heartbeat to the present.
-      const memberWall = last.wall + this.#now - last.at;
+      const memberWall = heartbeat.wall + this.#now - heartbeat.at;
       if (Math.abs(memberWall - wall) <= SAME_TIME_MS) return true;
     }
     return false;
@@ -164,8 +177,8 @@ export class MemberClusterView implements ClusterView {
   }
 
   /**
-   * Whether this node cleans up after the ended processes of `node`. The current process of `node` does that if it is
-   * up. Otherwise the serving node with the lowest name does.
+   * Whether this node must remove the expired keys and ended presences of `node`. If `node` is up, it removes them
+   * itself. Otherwise its *heir* does: the serving node with the lowest name.
    */
   isSelfOrHeirOf(node: string): boolean {
     if (!this.isServing()) return false;
@@ -178,6 +191,7 @@ export class MemberClusterView implements ClusterView {
     const { members, own } = this.#membership;
     if (row.node === own.node || members.get(row.node)?.down === true) return false;
     const isServing = row.state === 'alive' || row.state === 'suspect';
+    // `node` itself has precedence, even while it is still joining.
     if (row.node === node) return isServing || row.state === 'joining';
     return isServing && own.node !== node && row.node < own.node;
   }
@@ -208,8 +222,8 @@ export class MemberClusterView implements ClusterView {
   }
 
   /**
-   * Whether a node is about to end, and may pass its rights in bounded counters to this node. Never true for a node
-   * that is embedded in an application and ends with it.
+   * Whether any node is ending, and may pass its rights to this node. Always false if this node is embedded in an
+   * application and ends with it.
    */
   mayInheritRights(): boolean {
     const { own, table } = this.#membership;
@@ -238,10 +252,16 @@ export class MemberClusterView implements ClusterView {
       const row = table.get(node) as MemberRow;
       // Rights are given to an actor, and a member's actor is known only after its first write.
       if (actor === undefined || vv.get(actor) === 0) continue;
+      // A temporary member is gone for good once it stops. If it is embedded in an application, it can stop at any
+      // time.
       const mayVanish = endsWithApplication(row) || (row.temporary && (down || row.state === 'stopping'));
       if (only === 'lasting' && mayVanish && !own.temporary) continue;
-      if (!down && !isEnding(row)) (row.temporary ? temporary : permanent).push(actor);
-      else (row.temporary || row.announced === 'leaving' ? leaving : away).push(actor);
+      const isStaying = !down && !isEnding(row);
+      const canReturn = !row.temporary && row.announced !== 'leaving';
+      if (isStaying && !row.temporary) permanent.push(actor);
+      else if (isStaying) temporary.push(actor);
+      else if (canReturn) away.push(actor);
+      else leaving.push(actor);
     }
     // Leaving members are the last resort: if all nodes leave at the same time, the last of them stays.
     return [permanent, temporary, away].find((group) => group.length > 0) ?? leaving;

@@ -1,15 +1,25 @@
 /**
- * Checks the version vectors that peers claim, and detects diverged writes. A write has diverged if a later incarnation
- * of its node has issued the same dot again (base/issuers.ts). Such writes exist in an old process that wakes up, and
- * in nodes that received them from it before the later incarnation was known there.
+ * Checks the version vectors that peers claim, and detects diverged writes.
+ *
+ * A node writes as an *actor*, and numbers its writes (*dots*). After a restart, the new process (*incarnation*) may
+ * *reuse* the actor, and continue its numbering after the dot `since`. The incarnations that have written as an actor
+ * are its *issuers*. A write has *diverged* if a later issuer has used the same dot for another write. Diverged writes
+ * exist in an old process that wakes up, and in the nodes that received them before learning of the new process.
  *
  * Example: a process of `eu-1` has made the writes 1 to 9, and `us-1` has received 7 of them when `eu-1` is suspended.
  * Another process replaces it, continues after the 7th write, and makes other writes 8 and 9. When the first process
  * wakes up, its writes 8 and 9 are diverged.
  *
  * Two nodes must not replicate while one of them has diverged writes: their version vectors would become equal, but
- * their data would not. The list of incarnations always shows which node has them, and the error names that node. An
+ * their data would not. The list of issuers always shows which node has them, and the error names that node. An
  * operator must restart it without its data; a node never discards data on the word of a single peer.
+ *
+ * When each check runs:
+ *
+ *   `checkNewIssuers`     a peer lists the issuers of an actor, in its handshake or later
+ *   `checkClaim`          at the same times, and when a peer claims dots of an actor
+ *   `checkPendingReuse`   received writes would raise this replica's version vector
+ *   `checkOwnWrites`      a peer sends a version vector, for example in a frame or an ACK
  */
 import { type Actor, INITIAL_ACTOR } from '../../base/actor.js';
 import { MerganserError } from '../../base/error.js';
@@ -51,14 +61,15 @@ export function checkClaim({ actors, node, vv }: ReplicaView, peer: string, { ac
       'DUPLICATE_NODE',
       `${peer} names a later incarnation of ${actor.node} than the one that runs`,
     );
-  const local = actors.actorNamed(actor);
-  if (local === undefined) return;
-  const knownIssuers = actors.issuers(local);
+  const actorNumber = actors.actorNamed(actor);
+  // This replica has never seen the actor, so there is nothing to compare.
+  if (actorNumber === undefined) return;
+  const knownIssuers = actors.issuers(actorNumber);
   // The usual case: neither side knows of a reuse of this actor.
   if (knownIssuers.length === 1 && issuers.length === 1) return;
   const divergedAtPeer = firstDivergedDot(issuers, n, knownIssuers);
   if (divergedAtPeer !== undefined) throw new DivergedWrites(peer, actor, divergedAtPeer);
-  const divergedHere = firstDivergedDot(knownIssuers, vv.get(local), issuers);
+  const divergedHere = firstDivergedDot(knownIssuers, vv.get(actorNumber), issuers);
   if (divergedHere !== undefined) throw new DivergedWrites(node, actor, divergedHere);
 }
 
@@ -75,11 +86,13 @@ export function checkNewIssuers({ actors, node: ownName, vv }: ReplicaView, wall
   const { incarnation, since } = claim.issuers.at(-1) as Issuer;
   // The actor was never reused.
   if (since === 0) return;
-  const local = actors.actorNamed(claim.actor);
-  const known = local === undefined ? undefined : actors.issuers(local).find((one) => one.incarnation === incarnation);
+  const actorNumber = actors.actorNamed(claim.actor);
+  const knownIssuer =
+    actorNumber === undefined ? undefined : actors.issuers(actorNumber).find((one) => one.incarnation === incarnation);
   // This reuse is already known here.
-  if (known?.since === since) return;
-  if (incarnation > Math.max(wall + MAX_START_AHEAD_MS, actors.nodes.newest(node) ?? 0))
+  if (knownIssuer?.since === since) return;
+  const latestCredibleStart = Math.max(wall + MAX_START_AHEAD_MS, actors.nodes.newest(node) ?? 0);
+  if (incarnation > latestCredibleStart)
     throw new MerganserError('CLOCK_SKEW', `the peer names a process of ${node} that starts in more than 100 years`);
   // The remaining checks apply only to the running process of the node.
   if (incarnation !== actors.nodes.running(node)) return;
@@ -89,7 +102,7 @@ export function checkNewIssuers({ actors, node: ownName, vv }: ReplicaView, wall
   // - The process has written as a new actor, and a reuse is possible only before the first write.
   const initialActor = actors.actorNamed({ node, incarnation });
   const hasWrittenAsNewActor = initialActor !== undefined && vv.get(initialActor) > 0;
-  if (node === ownName || known !== undefined || hasWrittenAsNewActor)
+  if (node === ownName || knownIssuer !== undefined || hasWrittenAsNewActor)
     throw new MerganserError(
       'MALFORMED_MESSAGE',
       `the peer claims wrongly that ${node} continues after write ${since}`,
@@ -102,9 +115,10 @@ export function checkNewIssuers({ actors, node: ownName, vv }: ReplicaView, wall
  */
 export function checkPendingReuse({ actors, vv }: ReplicaView, peer: string, { actor, issuers, n }: Claim): void {
   const reuse = actors.nodes.pendingReuse(actor.node);
+  // There is no conflict unless a reuse of this very actor is announced, and the claim goes beyond its `since`.
   if (reuse?.actorIncarnation !== actor.incarnation || n <= reuse.since) return;
-  const local = actors.actorNamed(actor);
-  const isAlreadyHere = local !== undefined && n <= vv.get(local);
+  const actorNumber = actors.actorNamed(actor);
+  const isAlreadyHere = actorNumber !== undefined && n <= vv.get(actorNumber);
   if (isAlreadyHere) return;
   const issuer = issuerOf(issuers, n);
   const isFromEarlierProcess = issuer !== undefined && issuer.incarnation < reuse.incarnation;

@@ -1,12 +1,18 @@
 /**
- * Sends each peer an acknowledgement of the writes that have arrived here (ACK), and a list of nodes (WANT). The peer
- * may omit the changes of these nodes, because another peer sends them. ACK and WANT are sent only after a change.
+ * Sends the two messages with which a receiver of frames steers each sending peer:
  *
- * An ACK reports the peer's own changes at once. Changes of third nodes are reported a few times per `lateAfterMs`,
- * because the peer needs them only to find changes that are late; otherwise every ACK would list every writer.
+ *   ACK    the writes that have arrived here, as entries of this node's version vector
+ *   WANT   the nodes whose changes the peer may omit, because another peer sends them; or a *hold*: "send nothing"
+ *
+ * The peer still sends an omitted change if it is *late*: not acknowledged within `lateAfterMs`. ACKs for the changes
+ * of third nodes only have to meet that deadline. So these changes are reported just a few times per
+ * `lateAfterMs`, which keeps most ACKs short. The peer's own changes are acknowledged at once.
  *
  * Example: `eu` and `us` send changes to `ap`. Each change of `eu` is acknowledged to `eu` at once, and reported to
  * `us` a little later, together with others.
+ *
+ * A `ReceiveStream` is the state of the incoming frames of one link: their epoch, their sequence number and their
+ * queue.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
@@ -20,7 +26,7 @@ import { isSameSelection, type Selection, type SourceSelection } from './source-
 
 /** How often an ACK includes the changes of third nodes ("others" in this file), per `lateAfterMs`. */
 const REPORTS_OF_OTHERS = 4;
-/** A *hold* asks a peer to send nothing, and expires after HOLD_MS. It is renewed this many times per HOLD_MS. */
+/** A hold expires at the peer after HOLD_MS, so it is renewed this many times per HOLD_MS. */
 const HOLD_RENEWALS = 3;
 
 /** The state of the ACKs and WANTs to one peer. */
@@ -72,18 +78,18 @@ export class Feedback {
     const areOthersDue = now - reported.othersReportedAt >= this.#lateAfterMs / REPORTS_OF_OTHERS;
     if (areOthersDue) {
       const hasNews = reported.isAckDue || !reported.vv.covers(this.#replica.vv);
-      if (hasNews) this.#ack(link, stream, 'all nodes', now);
-    } else if (reported.isAckDue) this.#ack(link, stream, 'the peer', now);
+      if (hasNews) this.#sendAck(link, stream, 'all nodes', now);
+    } else if (reported.isAckDue) this.#sendAck(link, stream, 'the peer', now);
   }
 
   /** Sends an ACK with the whole version vector. */
   ackAll(link: Link, stream: ReceiveStream, now: number): void {
     this.repeatAll(link);
-    this.#ack(link, stream, 'all nodes', now);
+    this.#sendAck(link, stream, 'all nodes', now);
   }
 
   /** Sends an ACK with the entries of the version vector that have grown. `writers` selects the entries to consider. */
-  #ack(link: Link, stream: ReceiveStream, writers: 'the peer' | 'all nodes', now: number): void {
+  #sendAck(link: Link, stream: ReceiveStream, writers: 'the peer' | 'all nodes', now: number): void {
     const includesOthers = writers === 'all nodes';
     const { vv, actors } = this.#replica;
     const reported = this.#reported.of(link);
@@ -92,7 +98,8 @@ export class Feedback {
     const isIncluded = (actor: number): boolean => includesOthers || actor === peerActor;
     // An entry of 0 is left out of the message.
     const changed = vv.dots.map((n, actor) => (n > reported.vv.get(actor) && isIncluded(actor) ? n : 0));
-    // The ACK also confirms the peer's definitions of actor numbers, and repeats this node's unconfirmed definitions.
+    // Messages refer to actors by numbers, and each side repeats the definition of a number until it is confirmed. So
+    // the ACK counts the peer's definitions that have arrived, and carries this node's unconfirmed definitions.
     const { receivedDefinitions, confirmedDefinitions } = link.actors;
     const { epoch, firstUnapplied } = stream;
     const message = { receivedDefinitions, epoch, nextSeq: firstUnapplied, vv: new VersionVector(changed) };
@@ -109,16 +116,17 @@ export class Feedback {
     const candidates = peers.map(([link, { parked, postponed, receivedAt }]) => {
       const { node, region, acknowledged } = link.admittedMember;
       // `dataAt` shows whether the peer still delivers frames. Count the peer as delivering while its frames are queued
-      // here or refused for lack of memory, because switching to another source would not help.
+      // here (`parked`) or refused for lack of memory (`postponed`), because another source would not help.
       const dataAt = parked.length > 0 || postponed !== undefined ? now : receivedAt;
       return { node, region, acknowledged, bytes: this.#links.traffic(link).receivedBytes, dataAt };
     });
     const selections = this.#sources.select(candidates, this.#replica.vv, now, this.#lateAfterMs);
-    for (const [i, [link, stream]] of peers.entries()) this.#want(link, stream, selections[i] as Selection, now);
+    for (const [i, [link, stream]] of peers.entries())
+      this.#sendWantIfNeeded(link, stream, selections[i] as Selection, now);
   }
 
   /** Sends a WANT if the selection for the peer has changed, or if a hold must be renewed. */
-  #want(link: Link, stream: ReceiveStream, selection: Selection, now: number): void {
+  #sendWantIfNeeded(link: Link, stream: ReceiveStream, selection: Selection, now: number): void {
     const reported = this.#reported.of(link);
     const last = reported.want;
     const isUnchanged = last !== undefined && isSameSelection(last, selection);
@@ -128,6 +136,7 @@ export class Feedback {
     // delivered during the hold.
     const endsHold = last?.hold === true && !selection.hold;
     if (endsHold) this.ackAll(link, stream, now);
+    // The version lets the peer ignore an outdated WANT.
     reported.want = { version: (last?.version ?? 0) + 1, ...selection };
     reported.wantAt = now;
     this.#links.send(link, writeWant(reported.want));

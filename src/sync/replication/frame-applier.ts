@@ -6,9 +6,11 @@
  *   3. All of its cells are decoded and checked. The replica does not change yet.
  *   4. `Replica.apply` merges it (store/frames/frame-merger.ts), and it becomes visible as a whole.
  *
- * `#applyHead` takes one frame through these stages. Frames of several peers can also wait for each other
- * (parked-frames.ts); `#applyJointly` takes them through each stage together. If a frame fails in stage 2 or 3, all
- * parked frames of its peer are discarded.
+ * `#applyHead` takes one frame through these stages. If a frame fails in stage 2 or 3, all parked frames of its peer
+ * are discarded.
+ *
+ * Frames of several peers can wait for each other. Example: the frame of `us` brings the write us:5 and builds on eu:7,
+ * while the frame of `eu` brings eu:7 and builds on us:5. `#applyJointly` takes both through each stage together.
  *
  * A *full* frame contains all cells of its sender instead of recent changes. It can also remove local cells that it
  * omits, because the sender may have dropped the tombstones of those cells. A *large* frame is a bulk transfer, or a
@@ -36,8 +38,8 @@ type Queues = readonly (readonly [Link, ReceiveStream])[];
 export type Outcome =
   | { readonly kind: 'applied'; readonly link: Link; readonly top: VersionVector; readonly cells: number }
   /**
-   * The frame refers to a cell by a number that is undefined here, or no longer valid. The receiver sends a NACK, so
-   * that the peer begins a new epoch and defines its cell numbers again.
+   * Frames abbreviate the names of cells with numbers, and this frame uses a number that is undefined here or no longer
+   * valid. The receiver sends a NACK, so that the peer resends its changes and defines the numbers again.
    */
   | { readonly kind: 'unusable'; readonly link: Link }
   /** Verifying or decoding the frame threw `error`. The replicator closes the link, unless memory was short. */
@@ -64,7 +66,7 @@ export class FrameApplier {
   /** Selects the parked frames that are applied together. The simulator replaces it, to reintroduce a known bug. */
   selectJoint: typeof jointCover = jointCover;
   readonly #replica: Replica;
-  /** Full frames for a store with more cells than this are merged in several steps. */
+  /** A full frame counts as large if the store has more cells than this. */
   readonly #maxCellsPerStep: number;
   readonly #claims: FrameClaims;
   readonly #isSendingSmallerTransfer: IsSendingSmallerTransfer;
@@ -175,9 +177,10 @@ export class FrameApplier {
       const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
       if (decoded === DISCARDED) {
         // The frames in `ready` are decoded, but cannot be applied without the failed frame. They cannot stay queued
-        // either: decoding has changed the cell numbers of their streams, and cannot be repeated. So refuse them too.
+        // either: decoding has changed the cell numbers of their streams, and cannot be repeated. Discard them too.
         for (const [otherLink, other] of queues)
-          if (other !== stream && ready.some((each) => each.stream === other)) this.#refuse(otherLink, other);
+          if (other !== stream && ready.some((each) => each.stream === other))
+            this.#discardAsUnusable(otherLink, other);
         return true;
       }
       ready.push({ link, stream, frame, decoded });
@@ -239,13 +242,10 @@ export class FrameApplier {
     frame: ParkedFrame,
     now: number,
   ): typeof VERIFIED | typeof WAITING | typeof DISCARDED {
-    return this.#orDiscard(link, stream, () => (this.#claims.verify(link, frame, now) ? VERIFIED : WAITING));
+    return this.#discardOnError(link, stream, () => (this.#claims.verify(link, frame, now) ? VERIFIED : WAITING));
   }
 
-  /**
-   * Stage 3: decodes the cells of a frame. First refuses a frame with diverged writes, which have dots that a restarted
-   * node has issued a second time (diverged-writes.ts).
-   */
+  /** Stage 3: decodes the cells of a frame into `slots`. */
   #decode(
     link: Link,
     stream: ReceiveStream,
@@ -253,7 +253,8 @@ export class FrameApplier {
     slots: Slots,
     now: number,
   ): DecodedFrame | typeof DISCARDED {
-    return this.#orDiscard(link, stream, () => {
+    return this.#discardOnError(link, stream, () => {
+      // Throws for *diverged* writes: a node has lost them in a crash, and reuses their dots for other writes.
       for (const { actor, top } of frame.entries) stream.actors.checkRaised(actor, top);
       const r = new Reader(frame.body);
       const removesOmitted = this.#removesOmitted(frame);
@@ -265,7 +266,7 @@ export class FrameApplier {
         : decodeCells(this.#replica, stream, r, frame, removesOmitted, slots);
       // The frame uses a cell number that is undefined here.
       if (decoded === undefined) {
-        this.#refuse(link, stream);
+        this.#discardAsUnusable(link, stream);
         return DISCARDED;
       }
       if (removesOmitted) this.#claims.verifyOmitted(link, decoded, now);
@@ -274,13 +275,13 @@ export class FrameApplier {
   }
 
   /** Discards the peer's queue and reports it as unusable, so that the receiver requests the changes again (NACK). */
-  #refuse(link: Link, stream: ReceiveStream): void {
+  #discardAsUnusable(link: Link, stream: ReceiveStream): void {
     this.#outcomes.push({ kind: 'unusable', link });
     stream.discard();
   }
 
   /** Returns the result of `process`. If it throws, discards the peer's queue and reports the peer as invalid. */
-  #orDiscard<T>(link: Link, stream: ReceiveStream, process: () => T): T | typeof DISCARDED {
+  #discardOnError<T>(link: Link, stream: ReceiveStream, process: () => T): T | typeof DISCARDED {
     try {
       return process();
     } catch (error) {

@@ -3,26 +3,36 @@
  * cover the writes of all nodes. After a false claim, this node would count writes as received that never arrived, and
  * ignore them for ever.
  *
- * Two terms are needed. A *newcomer* is a process that has just become a member, and is trusted less. The *ghost floor*
- * of a node is a version vector that covers all tombstones that the node has dropped.
+ *   newcomer      a process that became a member less than `newcomerMs` ago, and is trusted less
+ *   writer        the member that has supposedly made a claimed write
+ *   ghost floor   a version vector that covers all tombstones that a node has dropped
+ *   full frame    has all cells of its sender. It deletes an omitted cell here if its ghost floor covers that cell
  *
- * Two kinds of claims are checked:
+ * The receiver calls `verify` before it decodes a frame. While the result is false, the frame stays *parked* (queued),
+ * and the call is repeated later. After decoding a full frame that can delete cells, it calls `verifyOmitted`.
  *
- * 1. Writes. If a peer claims many more writes of a connected member than that member has reported, this node first
- *    requests the member's own version vector. Example: a faulty peer sends a frame that covers a million writes of
- *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused.
- *    The check is *strict* if the peer is a newcomer, or if its ghost floor covers writes that this node lacks: even a
- *    single unreported write then needs the confirmation. For so small a claim the frame waits only briefly, because
- *    the peer may be forwarding the write precisely because the link to the writer is broken.
+ * Claim 1: writes. If a frame covers more writes than a connected writer has reported, this node may request the
+ * writer's own version vector as a confirmation. If the request times out, the claim is believed.
  *
- * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if its ghost floor shows
- *    that the sender has dropped the cell's tombstone. A newcomer could erase all data with a false ghost floor. So a
- *    newcomer's frame is refused if it would remove a write of another process in this way. No real removal is lost,
- *    because the other members send it too. In rare cases, an honest peer sends such a frame:
- *      - The peer has dropped tombstones early (ghost-collection.ts), or its group of nodes did not know this one. The
- *        peer is then refused until `newcomerMs` has passed.
- *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
- *        (saved-members.ts).
+ *   unreported writes    usual check              *strict* check
+ *   up to `maxAhead`     no request               request, with a short timeout
+ *   more                 request                  request
+ *
+ * The check is strict if the sender is a newcomer, or if its ghost floor covers writes that this node lacks. The
+ * timeout for small claims is short, because the sender may be forwarding the writes precisely because the link to the
+ * writer is broken.
+ *
+ * Example: a faulty peer sends a frame that covers a million writes of `eu`, and contains none. `eu` answers that it
+ * has made ten writes, so the frame is refused.
+ *
+ * Claim 2: removals. A newcomer could erase all data with an empty full frame and a false ghost floor. So its frame is
+ * refused if it would delete a write of another process by omission. No real removal is lost, because the other members
+ * send it too. An honest peer sends such a frame only in rare cases:
+ *
+ * - It has dropped tombstones before this node saw them, for example because it did not know this node. The peer is
+ *   then refused until `newcomerMs` has passed.
+ * - This node has lost removals from the end of its journal in a crash. To avoid a refusal in this case, the members
+ *   saved on its disk do not count as newcomers.
  *
  * Claims about this node's own writes are checked earlier (`checkOwnWrites`).
  *
@@ -58,6 +68,7 @@ export class FrameClaims {
   readonly #replica: Replica;
   readonly #options: FrameClaimsOptions;
   readonly #links: Links;
+  /** Requests a peer's version vector. The answer updates that member's `acknowledged` vector. */
   readonly #barriers: Barriers;
   /**
    * For each link to a writer, the id of the last request that timed out. Until that request is answered, small claims
@@ -80,16 +91,19 @@ export class FrameClaims {
     const { vv, actors } = this.#replica;
     const isFromNewcomer = link.member !== undefined && isNewcomer(link.member, now, this.#options.newcomerMs);
     let isConfirmed = true;
+    // Each entry claims that the frame has the actor's writes after the dot `base`, up to the dot `top`.
     for (const { actor, base, top } of frame.entries) {
       // Known writes need no confirmation, and neither do the sender's own writes.
       if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
       const isNewcomersClaim = isFromNewcomer && top > base;
       const isStrict = isNewcomersClaim || frame.ghostFloor.get(actor) > vv.get(actor);
-      if (!this.#verifyWrite(frame, actor, top, isStrict, now)) isConfirmed = false;
+      // Continue after an unconfirmed entry, so that all confirmations are requested in parallel.
+      const isBelieved = this.#verifyWrite(frame, actor, top, isStrict, now);
+      if (!isBelieved) isConfirmed = false;
     }
     if (!isConfirmed) return false;
     const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
-    return !claimsUnseenRemovals || !this.#waitsForRemovals(link, frame, now);
+    return !claimsUnseenRemovals || !this.#mustWaitForRemovals(link, frame, now);
   }
 
   /**
@@ -119,15 +133,15 @@ export class FrameClaims {
     const { node, acknowledged } = writerLink.admittedMember;
     const reported = acknowledged.get(actor);
     if (top <= reported) return true;
-    const isPlausible = top - reported <= maxAhead;
-    if (isPlausible && (!isStrict || this.#isAnswerOverdue(writerLink))) return true;
+    const isSmallClaim = top - reported <= maxAhead;
+    if (isSmallClaim && (!isStrict || this.#isAnswerOverdue(writerLink))) return true;
     // Request the writer's version vector, but only once per frame: this method runs again while the frame waits.
     frame.requests ??= new Map();
     const request = frame.requests.get(actor) ?? { id: this.#barriers.request(writerLink), at: now };
     frame.requests.set(actor, request);
     if (!this.#barriers.hasAnswered(writerLink, request.id)) {
       // If no answer comes in time, the claim is believed.
-      const isOverdue = now - request.at > (isPlausible ? BRIEF_WAIT_SHARE : 1) * lateAfterMs;
+      const isOverdue = now - request.at > (isSmallClaim ? BRIEF_WAIT_SHARE : 1) * lateAfterMs;
       if (isOverdue) this.#overdueRequests.set(writerLink, request.id);
       return isOverdue;
     }
@@ -147,6 +161,7 @@ export class FrameClaims {
   #linkToWriter(actor: number, dot: number): Link | undefined {
     const { actors } = this.#replica;
     const { node } = actors.get(actor);
+    // A restarted node can keep its actor. Its newest process has made only the writes after the dot `since`.
     const incarnation = actors.newestIssuer(actor).incarnation;
     const isFromEarlierProcess = dot <= actors.since(actor);
     if (isFromEarlierProcess) return undefined;
@@ -161,22 +176,24 @@ export class FrameClaims {
    * The frame does not wait if this node's own ghost floor covers the doubtful part of the sender's. That is usual if
    * the sender served alone before it joined, and has since received this node's ghost floor.
    */
-  #waitsForRemovals(link: Link, { ghostFloor, parkedAt }: ParkedFrame, now: number): boolean {
+  #mustWaitForRemovals(link: Link, { ghostFloor, parkedAt }: ParkedFrame, now: number): boolean {
     const isDroppedHereToo = this.#replica.ghostFloor.covers(this.#doubtfulFloor(link, ghostFloor, now));
     return !isDroppedHereToo && now - parkedAt <= this.#options.parkMs;
   }
 
   /**
-   * The part of a peer's ghost floor that this node does not believe; empty unless the peer is a newcomer. Two kinds of
-   * entries are harmless, and are left out: an actor without any write here, and the actor that the peer's process has
-   * begun, because a process may remove its own writes. The actors of earlier processes with the peer's name are not
-   * harmless, because any process can take a name that is free.
+   * The part of a peer's ghost floor that this node does not believe; empty unless the peer is a newcomer. The entries
+   * of two kinds of actors are harmless, and are set to 0:
+   * - an actor without any write here, because there is nothing to delete
+   * - the actor that the peer's present process has created, because a process may delete its own writes
+   *
+   * Earlier actors with the peer's node name stay doubtful, because any process can take a name that is free.
    */
   #doubtfulFloor({ member }: Link, ghostFloor: VersionVector, now: number): VersionVector {
     const { vv, actors } = this.#replica;
     if (member === undefined || !isNewcomer(member, now, this.#options.newcomerMs)) return new VersionVector();
-    const ownActor = actors.actorNamed(member);
-    const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actor === ownActor;
+    const peerActor = actors.actorNamed(member);
+    const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actor === peerActor;
     return new VersionVector(ghostFloor.dots.map((n, actor) => (isHarmless(actor) ? 0 : n)));
   }
 }

@@ -10,7 +10,8 @@
  *   - If its memory stays full and the ghosts outweigh its data, it waits for no member. Otherwise it would refuse
  *     writes until a slow link has carried the removals, although little data is left for a full frame.
  *
- * In the first two cases, a joining member that has lacked writes for long counts as down, despite its link.
+ * A *late joiner* is a joining member that is overdue in catching up, perhaps for lack of memory. The first two cases
+ * do not wait for it either, although it has a link.
  *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
  * have written. A node that has not seen a reset still sends its old sum, and only the ghost records how much of that
@@ -63,7 +64,10 @@ export class GhostCollection {
   #leftToInspect = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
-  /** Since when every round has found memory full and the ghosts outweighing the data; infinity if the last did not. */
+  /**
+   * Since when memory has been *full of ghosts*: it is full, and the ghosts outweigh the data. Infinity while that is
+   * not so. Updated at the start of each round.
+   */
   #fullOfGhostsSince = Number.POSITIVE_INFINITY;
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
@@ -76,7 +80,7 @@ export class GhostCollection {
 
   /**
    * Inspects the next ghosts, and drops those that are no longer needed.
-   * @param journaled covers the removals that watchers and the journal have received
+   * @param journaled the writes that watchers and the journal have processed. The ghosts of later removals must stay
    */
   collect(now: number, journaled: VersionVector): void {
     const { ghosts } = this.#replica;
@@ -99,6 +103,13 @@ export class GhostCollection {
     return ghosts.count > cells.count / 2 && ghosts.count * GHOST_BYTES > valueBytes;
   }
 
+  #beginRound(now: number, needsMemory: boolean): void {
+    this.#roundStartedAt = now;
+    this.#leftToInspect = this.#replica.ghosts.count;
+    const isFullOfGhosts = needsMemory && this.#ghostsOutweighData();
+    this.#fullOfGhostsSince = isFullOfGhosts ? Math.min(this.#fullOfGhostsSince, now) : Number.POSITIVE_INFINITY;
+  }
+
   /**
    * Continues the current round, or begins a new one if that is due.
    * @param newCount the number of ghosts that were added since the last call
@@ -108,23 +119,18 @@ export class GhostCollection {
     const { heartbeatMs, maxGhosts, memory } = this.#options;
     if (!this.#hasInspectionsDue(now)) return;
     const needsMemory = memory.isFull && replica.ghosts.count >= MIN_WORTH_DROPPING;
-    if (this.#leftToInspect <= 0) {
-      this.#roundStartedAt = now;
-      this.#leftToInspect = replica.ghosts.count;
-      const isFullOfGhosts = needsMemory && this.#ghostsOutweighData();
-      this.#fullOfGhostsSince = isFullOfGhosts ? Math.min(this.#fullOfGhostsSince, now) : Number.POSITIVE_INFINITY;
-    }
+    if (this.#leftToInspect <= 0) this.#beginRound(now, needsMemory);
     const { members, savedMembers } = this.#membership;
     const areTooMany = replica.ghosts.count > maxGhosts;
-    // After a restart, some members may be named only on the disk. If the node dropped the ghosts of its journal before
-    // it meets these members, it would have to send them all its data.
+    // After a restart, the data folder may name members that this node has not met again. Skip the round until it has
+    // met them. If it dropped ghosts first, it would have to send these members a full frame.
     const waitsForSavedMembers = !areTooMany && savedMembers.unmet.length > 0;
     if (waitsForSavedMembers) {
       this.#leftToInspect = 0;
       return;
     }
-    // Most ghosts can be dropped once the awaited members have seen the removal. `isAwaited` implements the three cases
-    // in the header.
+    // `isAwaited` implements the three cases in the header. A member `isAcknowledging` if it has a link and is not a
+    // late joiner.
     const waitsForMembers = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
     const isAwaited = (member: Member): boolean => {
       if (!waitsForMembers) return false;
@@ -132,17 +138,25 @@ export class GhostCollection {
       if (needsMemory) return !member.down && !member.isLateJoiner;
       return true;
     };
+    // The writes that the journal and all awaited members have.
     const seen = members.seenByAll(journaled, isAwaited);
-    // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
-    // `stableVector` ignores members that are named only on the disk and have never written. That is safe, because
-    // these members have contributed to no sum.
+    // The ghost of a sum must be *stable*: all members have the removal, and no concurrent write is in flight any more.
+    // `stableVector` ignores unmet members that have never written, because they have contributed to no sum.
     const stable = members.stableVector(replica.vv, replica.node);
+    // `meet` lowers `stable` to the minimum of both vectors, so that these ghosts wait for the journal too.
     stable.meet(journaled);
+    this.#dropPortions(now, seen, stable, newCount);
+  }
+
+  /** Inspects the next ghosts of the round. Drops the sums that `stable` covers, and the others that `seen` covers. */
+  #dropPortions(now: number, seen: VersionVector, stable: VersionVector, newCount: number): void {
+    const replica = this.#replica;
     let droppedCount = 0;
     for (let left = MAX_PER_CALL; left > 0 && this.#leftToInspect > 0; left -= PORTION) {
       droppedCount += replica.ghosts.collect(seen, stable, PORTION);
       this.#leftToInspect -= PORTION;
-      if (droppedCount > 2 * newCount) break;
+      const outpacesRemovals = droppedCount > 2 * newCount;
+      if (outpacesRemovals) break;
     }
     if (droppedCount > 0) this.#droppedAt = now;
     // Request the next step at once. An idle node runs only ten steps a second, and at that rate ten million deleted

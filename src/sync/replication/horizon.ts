@@ -20,8 +20,9 @@ const RELAY_DELAY_MS = 60_000;
 const FOREIGN_WRITER_MS = 3_600_000;
 
 /**
- * The horizon; undefined if it is unknown.
- * @param onlyLinked leaves out the members that have lost their link
+ * Returns the horizon, or undefined if it is unknown.
+ * @param onlyLinked ignores the members that have lost their link, which would otherwise hold the horizon back
+ * @param now this node's monotonic clock
  */
 export function horizonOf(
   replica: Replica,
@@ -51,6 +52,8 @@ export function horizonOf(
       continue;
     }
     if (onlyLinked && !isLinked(member)) continue;
+    // The latest moment up to which all of the member's writes have arrived: `wall` by the member's clock, and `at` by
+    // this node's monotonic clock.
     const reading = receivedThrough(replica, member);
     if (reading === undefined) return undefined;
     wall = Math.min(wall, reading.wall);
@@ -58,5 +61,6 @@ export function horizonOf(
     hasReadClock = true;
   }
   // If there are members, at least one of their clocks is needed: the clock of this node alone may be wrong.
-  return hasReadClock || (members.isEmpty && !hasUnmetMembers) ? { wall, monotonic } : undefined;
+  const isKnown = hasReadClock || (members.isEmpty && !hasUnmetMembers);
+  return isKnown ? { wall, monotonic } : undefined;
 }

@@ -3,10 +3,11 @@
  * (*eager*), or only if they are late (*lazy*).
  *
  * If every node forwarded every change at once, a mesh of eight nodes would send each change over each link about six
- * times (hole H2 in docs/replication.md). The receiver therefore names the nodes whose changes it gets from another
- * peer (WANT, see source-selection.ts), and this node omits those. The base of its frame then includes the omitted
- * changes, so the receiver delays the frame until it has them. If the receiver does not acknowledge a change within
- * `lateAfterMs`, this node sends it after all. A wrong choice therefore costs time but never loses a change.
+ * times (hole H2 in docs/replication.md). So the receiver sends a WANT message, which lists as `lazy` the nodes whose
+ * changes it gets from another peer. This node omits those changes from its frames, but names them as a precondition
+ * (the frame's *base*), so the receiver delays the frame until it has them. If the receiver does not acknowledge a
+ * change within `lateAfterMs`, this node sends it after all. A wrong choice therefore costs time but never loses a
+ * change.
  *
  * Example: `us` is connected to `eu` and `ap`, which are also connected to each other. `ap` sends `us` the message
  * "lazy: eu". `us` then sends `ap` its own changes only. When the link between `eu` and `ap` breaks, `us` notices
@@ -22,7 +23,10 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import type { Want } from '../wire/message.js';
 import { type ActorFilter, EVERY_ACTOR } from './sent-changes.js';
 
-/** A hold, the peer's request to send nothing at all, ends after this many milliseconds unless it is renewed. */
+/**
+ * A *hold* is the peer's request to send nothing, because another node sends it everything. The hold ends after this
+ * many milliseconds unless it is renewed.
+ */
 export const HOLD_MS = 3000;
 
 export class LazyPush {
@@ -90,7 +94,7 @@ export class LazyPush {
     this.#lastCheck = { at: this.#lastCheck.at + stallMs, vv: this.#lastCheck.vv };
   }
 
-  /** Restarts the waiting period for all changes. */
+  /** Makes no change count as late. Called while the peer acknowledges nothing, because sending more would not help. */
   restartWaiting(now: number): void {
     this.#late = [];
     this.#lastCheck = { at: now, vv: this.#lastCheck.vv };

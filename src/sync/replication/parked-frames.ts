@@ -23,8 +23,9 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { BulkReceive } from '../bulk/bulk-receive.js';
 import type { FrameVectors } from '../wire/frame.js';
 
+/** A queued frame. It inherits `entries`, which lists its two version vectors as `{ actor, base, top }`. */
 export interface ParkedFrame extends FrameVectors {
-  /** The number of the frame in its epoch (receive-stream.ts). */
+  /** The sequence number of the frame. It starts again at 0 after each NACK. */
   readonly seq: number;
   /** The sender's hybrid logical clock (base/hlc.ts). */
   readonly hlc: number;
@@ -32,14 +33,14 @@ export interface ParkedFrame extends FrameVectors {
   readonly full: boolean;
   /** Length of the message. */
   readonly bytes: number;
-  /** The encoded cells; for a bulk transfer, those of COMMIT. */
+  /** The encoded cells. For a bulk transfer, only the cells in its final message, COMMIT. */
   readonly body: Uint8Array;
-  /** The chunks of a bulk transfer that COMMIT completes. */
+  /** Set for a bulk transfer (a frame that is sent in many messages): the chunks that arrived before COMMIT. */
   readonly transfer?: BulkReceive;
   readonly parkedAt: number;
   /**
-   * Actor → the request that asks the actor's node to confirm its writes. frame-claims.ts adds an entry if the frame
-   * claims suspiciously many writes of the actor.
+   * If the frame claims suspiciously many writes of an actor, frame-claims.ts requests a confirmation from that actor's
+   * node. This map has the id and the time of each request, by actor.
    */
   requests?: Map<number, { readonly id: number; readonly at: number }>;
 }

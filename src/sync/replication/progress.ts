@@ -36,6 +36,7 @@ export interface PeerProgress {
 
 export class Progress {
   readonly #replica: Replica;
+  /** Remembers which version vector this replica had at certain positions of its changes feed. */
   readonly #checkpoints: FeedCheckpoints;
   readonly #wall: () => number;
   /** The readings that this node took for its own heartbeats. */
@@ -90,7 +91,10 @@ export class Progress {
     return this.#replica.vv.get(this.#replica.self);
   }
 
-  /** An upper bound of the keys that the member lacks: the cells changed since the newest checkpoint that it covers. */
+  /**
+   * An upper bound of the number of keys that the member lacks. Finds the last known position in the changes feed up to
+   * which the member has acknowledged everything, and counts the cells that have changed since.
+   */
   #keysLackedBy({ acknowledged }: Member): number {
     const { vv, changes } = this.#replica;
     return acknowledged.covers(vv) ? 0 : changes.countAfter(this.#checkpoints.positionFor(acknowledged));

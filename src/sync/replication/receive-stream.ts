@@ -1,7 +1,12 @@
 /**
- * The frames received from one peer. An *epoch* is a run of consecutive frames. They are numbered from 0 and accepted
- * in order only. Accepted frames wait here until they can be applied (parked-frames.ts). A stream is in one of three
- * states:
+ * The state of the frames (batches of changes) received from one peer. receiver.ts and frame-applier.ts make the
+ * decisions, and update the public fields.
+ *
+ * An *epoch* is a run of consecutive frames. They are numbered from 0 and accepted in order only. An accepted frame is
+ * *parked* in a queue until it is *applicable*: until this replica has all writes on which the frame builds. These
+ * writes may have to come from other peers.
+ *
+ * A stream is in one of three states:
  *
  *   accepting   frames are accepted
  *   refused     a frame was missing, or had waited too long. All frames are ignored until the sender begins a later
@@ -39,9 +44,9 @@ const INSPECTED_PER_MS = 1000;
 /** A pause because this node had no memory for a frame. The next pause is twice as long if memory is still short. */
 interface Postponement {
   /**
-   * Whether the pause ended early because memory was freed. In that case the next pause is not doubled. Otherwise each
-   * garbage collection would end a pause and double the next, which would reach a minute within seconds and delay the
-   * peer's deletions for that long.
+   * Set by receiver.ts if it ends the pause early because memory was freed. The next pause is then not doubled. Without
+   * this exception, each garbage collection would end one pause and double the next. The pauses would grow to a minute
+   * within seconds, and delay the peer's deletions for that long.
    */
   wasCutShort: boolean;
   /** Frames of this epoch and earlier ones are refused. */
@@ -49,16 +54,21 @@ interface Postponement {
   /** The end of the pause, and its length. */
   until: number;
   readonly waitMs: number;
-  /** The used share of the memory when the pause began, from 0 to 1. */
+  /** The used share of the memory when the pause began, from 0 to 1: the baseline for detecting freed memory. */
   readonly share: number;
 }
 
 /** The longest pause, as a multiple of the first. */
-const LONGEST_WAIT = 32;
+const MAX_PAUSE_FACTOR = 32;
 
 /** Multiples of the in-flight limits that a queue may reach behind an applicable frame (see `isStuck`). */
 const BACKLOG_FRAMES_FACTOR = 4;
 const BACKLOG_BYTES_FACTOR = 8;
+/**
+ * The multiple of `maxInFlightBytes` that a queue may reach while its head is not applicable. It is above 1 because a
+ * correct peer checks the limit before it encodes a frame, and so can exceed the limit by one frame.
+ */
+const WAITING_BYTES_FACTOR = 2;
 
 export class ReceiveStream implements DecoderState {
   /** `actors` and `cells` translate the sender's actor numbers and cell numbers into local ones. */
@@ -89,7 +99,7 @@ export class ReceiveStream implements DecoderState {
   postponed: Postponement | undefined;
   /** The version vector in the peer's first ACK: the writes that the peer had when the link began. */
   initialVector: VersionVector | undefined;
-  /** Whether this replica has covered `initialVector`. */
+  /** Whether this replica has received all writes of `initialVector`. Until then, the peer's status is `syncing`. */
   isSynced = false;
   /** The level of the leaky bucket, in cells, and when it was computed. */
   #inspected = 0;
@@ -130,11 +140,14 @@ export class ReceiveStream implements DecoderState {
     if (this.joinRunningPause(epoch, now)) return;
     const previous = this.postponed;
     const growth = previous?.wasCutShort === true ? 1 : 2;
-    const waitMs = previous === undefined ? firstMs : Math.min(LONGEST_WAIT * firstMs, growth * previous.waitMs);
+    const waitMs = previous === undefined ? firstMs : Math.min(MAX_PAUSE_FACTOR * firstMs, growth * previous.waitMs);
     this.postponed = { epoch: Math.max(epoch, this.epoch), until: now + waitMs, waitMs, share, wasCutShort: false };
   }
 
-  /** If a pause is running, lets the NACK at its end refuse this epoch too. Returns whether a pause is running. */
+  /**
+   * If a pause is running, adds `epoch` to the epochs that the NACK after the pause will refuse, and returns true.
+   * Otherwise changes nothing, and returns false.
+   */
   joinRunningPause(epoch: number, now: number): boolean {
     const { postponed } = this;
     if (postponed === undefined || now >= postponed.until) return false;
@@ -182,16 +195,20 @@ export class ReceiveStream implements DecoderState {
       throw new MerganserError('MESSAGE_TOO_LARGE', 'the peer sends too many full frames');
   }
 
-  /** Whether the queue is too long, or its head has waited too long for other peers. */
+  /**
+   * Whether the epoch must be refused, because the queue is too long or its head has waited too long for other peers.
+   * @param vv the version vector of this replica
+   */
   isStuck(vv: VersionVector, now: number, { parkMs, maxInFlight, maxInFlightBytes }: QueueLimits): boolean {
     const [head] = this.parked;
     if (head === undefined) return false;
     if (!isApplicable(head, vv)) {
       const isLate = now - head.parkedAt > parkMs;
-      return isLate || this.parked.length > maxInFlight || this.parkedBytes > 2 * maxInFlightBytes;
+      return isLate || this.parked.length > maxInFlight || this.parkedBytes > WAITING_BYTES_FACTOR * maxInFlightBytes;
     }
-    // The head lacks no changes, but it may be a large frame that waits for its turn (frame-applier.ts). That is no
-    // reason for a NACK. So refuse only a queue that is far beyond the in-flight limits, which a correct peer observes.
+    // The head is applicable, but may be a large frame that waits for its turn to be merged (frame-applier.ts). Such a
+    // wait is no reason for a NACK, so there is no timeout. Refuse only a queue that is far longer than a correct peer
+    // would make it.
     const bytesBehindHead = this.parkedBytes - head.bytes;
     return (
       this.parked.length > BACKLOG_FRAMES_FACTOR * maxInFlight ||
@@ -217,7 +234,7 @@ export class ReceiveStream implements DecoderState {
     return epoch === this.epoch && seq === this.nextSeq && !this.isRefused;
   }
 
-  /** Whether a frame was accepted already. */
+  /** Whether a frame was accepted already, or belongs to an earlier epoch. */
   isOld(epoch: number, seq: number): boolean {
     return epoch < this.epoch || (epoch === this.epoch && seq < this.nextSeq);
   }

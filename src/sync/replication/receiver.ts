@@ -12,6 +12,13 @@
  * peers, this node *refuses* the epoch with a NACK. The peer then begins the next epoch from this node's version
  * vector. If memory is short, the peer's frames are *postponed*: this node ignores them, and sends the NACK only after
  * a pause. A node never stops reading a link.
+ *
+ * Each link has a `ReceiveStream`, with the queue of parked frames. It is in one of these states:
+ *
+ *   state       marked by                           ends when
+ *   receiving   not `isRefused`                     a frame is missing, unusable or stuck, or memory is short
+ *   paused      `postponed.until` is in the future  that time comes, or memory is freed; the NACK is then sent
+ *   refused     `isRefused`, after a NACK           frame 0 of a later epoch arrives
  */
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -34,8 +41,8 @@ import type { SourceSelection } from './source-selection.js';
 /** Postponed frames are requested again at once if the memory use has fallen by this fraction of the limit. */
 const FREED_FRACTION = 0.05;
 /**
- * If a frame has waited this fraction of `lateAfterMs` for changes from other peers, this node requests the changes of
- * all nodes from the frame's sender.
+ * A peer omits the changes that other peers should deliver, until they are `lateAfterMs` old. If its frame has waited
+ * this fraction of `lateAfterMs` for omitted changes, this node requests the changes of all nodes from that peer.
  */
 const LONG_WAIT_FRACTION = 0.2;
 
@@ -47,8 +54,11 @@ export class Receiver {
   readonly #replica: Replica;
   readonly #options: Required<ReplicatorOptions>;
   readonly #links: Links;
+  /** Selects, for each node, the peer (*source*) that should deliver its changes. */
   readonly #sources: SourceSelection;
+  /** Sends the ACKs, and tells each peer for which nodes it is the source. */
   readonly #feedback: Feedback;
+  /** Starts bulk transfers, confirms their chunks, and keeps interrupted transfers for a while so they can resume. */
   readonly #bulk: ReceiveSessions;
   /**
    * The queue limits without the timeout `parkMs`, for the check when a frame arrives. Just after a *stall*, in which
@@ -98,7 +108,7 @@ export class Receiver {
 
   /** Processes FRAME, FRAGMENT and the messages of a bulk transfer. Errors: MALFORMED_MESSAGE, MESSAGE_TOO_LARGE. */
   receive(link: Link, kind: number, r: Reader, now: number): void {
-    const stream = this.#stream(link);
+    const stream = this.#streamOf(link);
     stream.receivedAt = now;
     if (kind === wire.FRAGMENT) this.#receiveFragment(link, stream, readFragment(r), now);
     else if (kind === wire.BEGIN) this.#receiveBegin(link, stream, r, now);
@@ -111,16 +121,17 @@ export class Receiver {
     const outcomes = this.applier.apply(this.#streams, now);
     for (const outcome of outcomes) {
       const { link, kind } = outcome;
-      const stream = this.#stream(link);
+      const stream = this.#streamOf(link);
       if (kind === 'applied') this.#feedback.ackSoon(link);
-      else if (kind === 'unusable') this.#refuse(link, stream, stream.epoch, now);
+      // An unusable frame abbreviates a cell's name with a number that is invalid here. A new epoch defines it again.
+      else if (kind === 'unusable') this.#refuseEpoch(link, stream, stream.epoch, now);
     }
     return outcomes;
   }
 
   /** Records the version vector in the peer's first ACK. `isSynced` is true once this node covers that vector. */
   noteAck(link: Link, vv: VersionVector): void {
-    this.#stream(link).initialVector ??= vv;
+    this.#streamOf(link).initialVector ??= vv;
   }
 
   /** Whether this node has everything that the peer had when the link began. */
@@ -130,13 +141,14 @@ export class Receiver {
 
   /** Handles parked frames that have waited too long, and acknowledges applied frames. */
   tick(link: Link, now: number): void {
-    const stream = this.#stream(link);
+    const stream = this.#streamOf(link);
     this.#reportIfSynced(link, stream);
     const { lateAfterMs } = this.#options;
     const [head] = stream.parked;
     const hasWaitedLong = head !== undefined && now - head.parkedAt > LONG_WAIT_FRACTION * lateAfterMs;
     this.#resumePostponed(link, stream, now);
-    if (stream.isStuck(this.#replica.vv, now, this.#options)) this.#refuse(link, stream, stream.epoch, now);
+    // A stream is stuck if its queue is too long, or if its first frame has timed out.
+    if (stream.isStuck(this.#replica.vv, now, this.#options)) this.#refuseEpoch(link, stream, stream.epoch, now);
     else if (hasWaitedLong) this.#sources.requestAll(link.admittedMember.node, now, lateAfterMs);
     this.#feedback.tick(link, stream, now);
     this.#bulk.confirm(link, stream, now);
@@ -151,7 +163,7 @@ export class Receiver {
 
   /** Refuses the peer's frames for a while, because there is no memory for them. */
   postpone(link: Link, now: number): void {
-    this.#postponeEpoch(link, this.#stream(link).epoch, now);
+    this.#postponeEpoch(link, this.#streamOf(link).epoch, now);
   }
 
   /** Whether the frames of this peer are refused for lack of memory. */
@@ -175,7 +187,7 @@ export class Receiver {
     for (const stream of this.#streams.values()) stream.excludeStall(stallMs);
   }
 
-  /** Invalidates the references to cells that were dropped here. */
+  /** Called when cells were dropped here. Invalidates the short numbers by which the peers' frames refer to them. */
   noteDropped(dropped: ReadonlySet<number>): void {
     for (const { cells, transfer } of this.#streams.values()) {
       cells.forget(dropped);
@@ -186,10 +198,11 @@ export class Receiver {
   /** Postpones the peer's frames for lack of memory, up to `epoch` or the current epoch, whichever is later. */
   #postponeEpoch(link: Link, epoch: number, now: number): void {
     const { memory, postponeMs } = this.#options;
-    this.#stream(link).postpone(epoch, memory.share, now, postponeMs);
+    // `memory.share` is the used fraction of the memory limit. `#resumePostponed` compares it to detect freed memory.
+    this.#streamOf(link).postpone(epoch, memory.share, now, postponeMs);
   }
 
-  #stream(link: Link): ReceiveStream {
+  #streamOf(link: Link): ReceiveStream {
     return this.#streams.get(link) as ReceiveStream;
   }
 
@@ -200,7 +213,7 @@ export class Receiver {
     // `fragment.length` is the length of the whole message, so memory is checked only at the first fragment.
     if (fragment.index === 0 && !this.#options.memory.hasRoomFor(fragment.length))
       return this.#postponeEpoch(link, fragment.epoch, now);
-    if (message === 'gap') return this.#refuse(link, stream, fragment.epoch, now);
+    if (message === 'gap') return this.#refuseEpoch(link, stream, fragment.epoch, now);
     if (message === 'more') return;
     const r = new Reader(message);
     const kind = r.byte();
@@ -213,10 +226,12 @@ export class Receiver {
   #receiveBegin(link: Link, stream: ReceiveStream, r: Reader, now: number): void {
     const begin = readBegin(r, link.actors);
     if (stream.isOld(begin.epoch, begin.seq)) return;
-    this.#enterEpoch(link, stream, begin);
-    if (!stream.isNext(begin.epoch, begin.seq)) return this.#refuse(link, stream, begin.epoch, now);
+    this.#enterEpochIfNew(link, stream, begin);
+    if (!stream.isNext(begin.epoch, begin.seq)) return this.#refuseEpoch(link, stream, begin.epoch, now);
     checkFullIsFirst(begin);
-    if (!this.#bulk.begin(link, stream, begin)) this.#refuse(link, stream, begin.epoch, now);
+    // This fails if the peer tries to resume a transfer from chunks that this node has not kept.
+    const hasBegun = this.#bulk.begin(link, stream, begin);
+    if (!hasBegun) this.#refuseEpoch(link, stream, begin.epoch, now);
   }
 
   /** CHUNK: a part of a bulk transfer. */
@@ -229,12 +244,12 @@ export class Receiver {
     const { transfer } = stream;
     const hasBegun = transfer?.epoch === epoch && transfer.seq === seq && !stream.isRefused;
     const followsGap = !hasBegun || index > transfer.chunks;
-    if (followsGap) return this.#refuse(link, stream, epoch, now);
+    if (followsGap) return this.#refuseEpoch(link, stream, epoch, now);
     const isRepeated = index < transfer.chunks;
     if (isRepeated) return;
     // A chunk is unusable if it has a cell number without a definition.
     const isUsable = transfer.receiveChunk(r, link.actors, bytes);
-    if (!isUsable) return this.#refuse(link, stream, epoch, now);
+    if (!isUsable) return this.#refuseEpoch(link, stream, epoch, now);
     // Chunks are held in memory (*staged*) until their transfer is applied, so limit their total size.
     const { stagedBytes } = stream;
     if (stagedBytes <= maxStagedBytes) return;
@@ -257,16 +272,17 @@ export class Receiver {
     // Is this the next frame? A frame that was accepted before is only acknowledged again, because its ACK may have
     // been lost.
     if (stream.isOld(epoch, seq) && !stream.isRefused) return this.#feedback.ackSoon(link);
-    this.#enterEpoch(link, stream, start);
+    this.#enterEpochIfNew(link, stream, start);
     const transfer = isCommit ? stream.transfer : undefined;
     const lacksChunks = isCommit && transfer?.isAtChunk(seq, sentChunks) !== true;
-    if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuse(link, stream, epoch, now);
+    if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuseEpoch(link, stream, epoch, now);
 
     // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a
     // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.
     if (!this.#options.memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
-    if (stream.isStuck(this.#replica.vv, now, this.#lengthLimits)) return this.#refuse(link, stream, epoch, now);
+    if (stream.isStuck(this.#replica.vv, now, this.#lengthLimits)) return this.#refuseEpoch(link, stream, epoch, now);
 
+    // Accept the frame. Only its version vectors are decoded now (`top` is the sender's); the cells stay encoded.
     const vectors = readFrameVectors(this.#replica, stream, r, start.full);
     stream.nextSeq++;
     stream.top = vectors.top;
@@ -283,7 +299,7 @@ export class Receiver {
   }
 
   /** Switches to a later epoch of the sender if this is its first frame. */
-  #enterEpoch(link: Link, stream: ReceiveStream, { epoch, seq }: FramePlace): void {
+  #enterEpochIfNew(link: Link, stream: ReceiveStream, { epoch, seq }: FramePlace): void {
     if (epoch <= stream.epoch || seq !== 0) return;
     stream.startEpoch(epoch);
     this.#feedback.repeatAll(link);
@@ -293,8 +309,10 @@ export class Receiver {
    * Sends a NACK, which makes the peer begin a new epoch, and ignores the rest of this epoch. The NACK is repeated once
    * per heartbeat at most. While frames are postponed for lack of memory, `#resumePostponed` sends it later.
    */
-  #refuse(link: Link, stream: ReceiveStream, epoch: number, now: number): void {
-    if (stream.joinRunningPause(epoch, now)) return;
+  #refuseEpoch(link: Link, stream: ReceiveStream, epoch: number, now: number): void {
+    // During a pause, only record the epoch for the NACK that follows the pause.
+    const isDeferred = stream.joinRunningPause(epoch, now);
+    if (isDeferred) return;
     const refusedEpoch = Math.max(epoch, stream.epoch);
     const { lastNack } = stream;
     const isReported = stream.isRefused && refusedEpoch <= lastNack.epoch;
@@ -326,7 +344,7 @@ export class Receiver {
     }
     if (now < postponed.until) return;
     // This NACK was delayed by the pause. It makes the peer send the frames again.
-    if (stream.isRefused) this.#refuse(link, stream, postponed.epoch, now);
+    if (stream.isRefused) this.#refuseEpoch(link, stream, postponed.epoch, now);
     // Usually the next applied frame ends the postponement (frame-applier.ts). But no frame comes if other peers have
     // sent all changes meanwhile. So the postponement also ends once the NACK is sent and this node has all the peer's
     // data.

@@ -1,7 +1,8 @@
 /**
- * Tracks a temporary request that one peer send the changes of all nodes. Normally a peer omits the changes that this
- * node receives from other peers (source-selection.ts). If the omitted changes do not arrive, the peer's frames cannot
- * be applied, and this request unblocks them.
+ * Tracks a temporary request to one peer: "send me the changes of all nodes". Normally a peer omits the changes that
+ * this node receives from other peers. But its frames (batches of changes) can depend on the omitted changes, and must
+ * wait until those have arrived. If they do not arrive, this request unblocks the frames. This class only keeps the
+ * time; source-selection.ts calls it, and acts on `peer`.
  *
  * One peer at a time is enough, because the frames of all peers wait for the same changes. That peer sends the changes
  * of all nodes, not only the missing ones, because nodes may wait for each other in a circle.
@@ -10,7 +11,7 @@
  * soon after, the next periods last 2, 4 and at most 8 s.
  */
 
-// These times are multiples of `lateAfterMs`.
+// These times are multiples of `lateAfterMs`, the time after which an unacknowledged change counts as late.
 
 const FIRST_PERIOD = 1;
 const LONGEST_PERIOD = 8;
@@ -51,6 +52,7 @@ export class SendAllRequest {
     if (this.#current !== undefined && now - this.#current.startedAt >= this.#current.ms) this.end();
   }
 
+  /** Ends the current period at once. Also called when a link to a peer opens or closes. */
   end(): void {
     this.#current = undefined;
   }

@@ -1,13 +1,15 @@
 /**
- * The frames sent to one peer. An *epoch* is a run of consecutive frames. They are numbered from 0 and accepted in
- * order only. When the peer refuses them (NACK), the sender starts a later epoch from the version vector that the peer
- * reports.
+ * The sender's bookkeeping for the frames (batches of changes) to one peer. sender.ts and bulk/send-scheduler.ts do the
+ * sending, and update the public fields.
+ *
+ * An *epoch* is a run of consecutive frames. They are numbered from 0 and accepted in order only. When the peer refuses
+ * a frame (NACK), the sender starts a new epoch from the version vector that the peer reports.
  *
  * Example: the peer has received the frames 0 and 1 of epoch 4, and refuses frame 2 because it has no memory. The
  * sender continues with frame 0 of epoch 5, which contains everything that the peer lacks.
  *
- * Invariant: the peer covers `sent.vv` once it has applied every frame of this epoch, so the next frame may build on
- * it.
+ * Invariant: once the peer has applied every frame of this epoch, it has all changes in `sent`. The next frame can
+ * therefore omit them, without waiting for an acknowledgement.
  */
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -24,7 +26,7 @@ interface Unacked {
 }
 
 export class SendStream implements EncoderState {
-  /** The cells that frames of this epoch have defined by their keys. Later frames send only their numbers. */
+  /** The cells whose keys were sent in this epoch. Later frames refer to these cells only by number. */
   definedCells: CellBitSet = new CellBitSet();
   /** The changes that the peer will have once it has applied all frames in flight. */
   readonly sent: SentChanges = new SentChanges();
@@ -53,7 +55,7 @@ export class SendStream implements EncoderState {
    * Whether the peer still holds chunks of an abandoned bulk transfer. If so, a frame is due even without changes,
    * because the first frame of the new epoch makes the peer free these chunks.
    */
-  #hasAbandoned = false;
+  #peerHasStaleChunks = false;
 
   constructor(lazyPush: LazyPush, now: number) {
     this.lazyPush = lazyPush;
@@ -66,7 +68,7 @@ export class SendStream implements EncoderState {
    * @param hasAbandoned whether a bulk transfer was abandoned for the new epoch
    */
   startEpoch(peerVector: VersionVector, epoch: number, feedPosition: number, now: number, hasAbandoned = false): void {
-    this.#hasAbandoned ||= hasAbandoned;
+    this.#peerHasStaleChunks ||= hasAbandoned;
     this.sent.reset(peerVector);
     this.lastTop = new VersionVector();
     this.definedCells = new CellBitSet();
@@ -84,19 +86,24 @@ export class SendStream implements EncoderState {
     return this.full ? EVERY_ACTOR : this.lazyPush.eagerActors();
   }
 
-  /** Whether a frame is due for a replica at `vv`. */
+  /** Whether a frame must be sent. @param vv this node's current version vector */
   isDue(vv: VersionVector): boolean {
-    return this.full || this.#hasAbandoned || this.sent.isMissingAny(this.lazyPush.eagerActors(), vv);
+    return this.full || this.#peerHasStaleChunks || this.sent.isMissingAny(this.lazyPush.eagerActors(), vv);
   }
 
-  /** Records that a frame with the changes of these actors up to `top` was sent. */
+  /**
+   * Records that a frame was sent.
+   * @param isIncluded selects the actors whose changes the frame contains
+   * @param top the version vector up to which it contains them
+   */
   noteSent(isIncluded: ActorFilter, top: VersionVector, bytes: number, now: number): void {
     if (this.unacked.length === 0) this.progressAt = now;
     this.unacked.push({ seq: this.seq, bytes, at: now });
     this.unackedBytes += bytes;
     this.seq++;
     this.full = false;
-    this.#hasAbandoned = false;
+    this.#peerHasStaleChunks = false;
+    // After a NACK, the sender sets this flag so that one frame omits no actor. That frame has now been sent.
     this.lazyPush.includesAll = false;
     this.sent.noteSent(isIncluded, top);
   }

@@ -13,6 +13,12 @@
  * The changes of an actor are *eager* if this node sends them at once, and *lazy* if it holds them back because the
  * peer receives them from another node (lazy-push.ts).
  *
+ * To save bytes, frames refer to cells and actors by number. A *definition* tells the peer the name behind a number. A
+ * cell is defined when an epoch first sends it (`definedCells`). The definition of an actor is repeated until an ACK
+ * confirms it (`confirmedDefinitions`).
+ *
+ * The replicator calls these methods:
+ *
  *   each step of the driver   `tick`, then `flush`: encodes and sends at most one frame
  *   between steps             `advance`: continues a bulk transfer
  *   ACK                       `receiveAck`: makes room for further frames
@@ -49,9 +55,13 @@ export class Sender {
   readonly #replica: Replica;
   readonly #options: Required<ReplicatorOptions>;
   readonly #links: Links;
+  /** Maps a version vector to a position in the changes feed. A peer with that vector has all earlier changes. */
   readonly #checkpoints: FeedCheckpoints;
   readonly #bulk: SendScheduler;
-  /** The streams of all admitted peers. */
+  /**
+   * The sending state for each admitted peer: its epoch, its feed position, the frames in flight (`unacked`), and the
+   * changes that the peer will have once it has applied them (`sent`).
+   */
   readonly #streams = new Map<Link, SendStream>();
 
   constructor(replica: Replica, options: Required<ReplicatorOptions>, links: Links, checkpoints: FeedCheckpoints) {
@@ -93,6 +103,7 @@ export class Sender {
     const stream = this.#stream(link);
     if (!this.#canSend(link, stream) || !this.#isFrameDue(stream, now)) return;
     const wanted = stream.lazyPush.eagerActors();
+    // The version vector that the peer needs in order to apply the frame. It covers the omitted, lazy changes too.
     const base = stream.sent.baseOf(wanted, this.#replica.vv);
     this.#selectCells(link, stream, wanted, base, now);
     // A frame with many cells is sent as a bulk transfer instead, which `advance` continues.
@@ -106,7 +117,9 @@ export class Sender {
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
-    for (const fragment of fragmentsOf(bytes, epoch, stream.messageCount++, this.#options.fragmentBytes))
+    // A long frame travels in several fragments, which carry the same message number.
+    const messageNumber = stream.messageCount++;
+    for (const fragment of fragmentsOf(bytes, epoch, messageNumber, this.#options.fragmentBytes))
       this.#links.send(link, fragment);
   }
 
@@ -126,9 +139,13 @@ export class Sender {
     return stream.isDue(this.#replica.vv) && !stream.lazyPush.isOnHold(now, this.#options.lateAfterMs);
   }
 
-  /** Processes an ACK. Errors: MALFORMED_MESSAGE. */
+  /**
+   * Processes an ACK: the peer confirms the frames of `epoch` before `nextSeq`, and reports its version vector. Errors:
+   * MALFORMED_MESSAGE.
+   */
   receiveAck(link: Link, { receivedDefinitions, epoch, nextSeq, vv }: Ack, now: number): void {
     const stream = this.#stream(link);
+    // After its first ACK, the peer can no longer ask to resume a bulk transfer of an earlier link.
     stream.hasAcked = true;
     link.actors.noteConfirmed(receivedDefinitions);
     stream.noteAcked(epoch, nextSeq, now);
@@ -139,6 +156,7 @@ export class Sender {
   /** Processes a NACK: starts again from the peer's version vector, and includes the changes of all actors. */
   receiveNack(link: Link, { epoch, vv }: Nack, now: number): void {
     const stream = this.#stream(link);
+    // Throws if the peer names an epoch that has not begun.
     stream.checkSent(epoch);
     // Ignore an outdated NACK: a later epoch has already begun.
     if (epoch < stream.epoch) return;
@@ -182,7 +200,7 @@ export class Sender {
     if (link === undefined) return;
     const stream = this.#stream(link);
     const result = this.#bulk.step(link, stream, now);
-    if (result === 'must restart') this.#restartEpoch(link, stream, now);
+    if (result === 'must restart') this.#beginEpochAtFeedStart(link, stream, now);
   }
 
   /** Whether a bulk transfer to the peer is in progress and has fewer than `cells` cells left. */
@@ -238,11 +256,13 @@ export class Sender {
    */
   #selectCells(link: Link, stream: SendStream, wanted: ActorFilter, base: VersionVector, now: number): void {
     const { sent, feedPosition } = stream;
+    // `ghostFloor` is a version vector that covers all removals with dropped tombstones (ghosts).
     const needsFullFrame = !base.covers(this.#replica.ghostFloor);
     if (needsFullFrame) {
       // A full frame must be the first of its epoch.
-      if (stream.seq > 0) this.#restartEpoch(link, stream, now);
+      if (stream.seq > 0) this.#beginEpochAtFeedStart(link, stream, now);
     } else {
+      // Usually the position stays. It moves back if changes that earlier frames omitted as lazy are now wanted.
       stream.feedPosition = sent.scanFrom(feedPosition, wanted, base, this.#checkpoints);
       this.#skipKnownCells(stream);
     }
@@ -264,8 +284,9 @@ export class Sender {
     const skippedCells = cells - changes.countAfter(position);
     if (skippedCells <= maxCells) return;
     stream.feedPosition = position;
-    // The peer may drop a removed cell and forget its number, so the scan marks removed cells as undefined
-    // (wire/cell-encoder.ts). The skipped cells may include removed ones, so mark all cells as undefined instead.
+    // The peer may drop a removed cell and forget its number. The scan therefore deletes each removed cell from
+    // `definedCells`, so that it is defined again on its next use. The skipped cells escape that scan, so if any
+    // removed cells (ghosts) exist, forget all definitions.
     if (ghosts.count > 0) stream.definedCells.clear();
   }
 
@@ -276,7 +297,7 @@ export class Sender {
   }
 
   /** Starts an epoch at the beginning of the changes feed. Its first frame is a full one if the peer needs that. */
-  #restartEpoch(link: Link, stream: SendStream, now: number): void {
+  #beginEpochAtFeedStart(link: Link, stream: SendStream, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
     stream.startEpoch(stream.sent.vv, stream.epoch + 1, FEED_START, now, hasAbandoned);
   }

@@ -1,6 +1,8 @@
 /**
- * The changes that one peer has, or will have once it has applied all frames sent so far. A frame can omit the changes
- * of some actors (lazy-push.ts); they are remembered here, so that a later frame can bring them.
+ * The changes that one peer has, or will have once it has applied all frames sent so far. A *frame* is a batch of
+ * changes. It omits the changes of an *actor* (a writing node) if the peer should receive them from another node. This
+ * class remembers the omissions, so that a later frame can make up for them. For each frame, the sender calls `baseOf`
+ * and `scanFrom` before encoding, and `noteSent` afterwards.
  *
  * A frame is encoded by scanning the *changes feed*, the list of cells in the order of their last change. Its `top` is
  * this node's version vector at that time, and its *base* is what the peer must have before it can apply the frame.
@@ -22,7 +24,7 @@ export const EVERY_ACTOR: ActorFilter = () => true;
 
 export class SentChanges {
   #vv = new VersionVector();
-  /** For each actor, the last dot that a frame has omitted and the peer may still lack. */
+  /** For each actor, the last dot (write number) that a frame has omitted and the peer may still lack. */
   #omitted = new VersionVector();
 
   /** The version vector that the peer will have. */
@@ -44,11 +46,11 @@ export class SentChanges {
   /** Records that a frame with the changes of some actors was encoded at `top`. */
   noteSent(isIncluded: ActorFilter, top: VersionVector): void {
     for (let actor = 0; actor < top.dots.length; actor++) {
-      const n = top.get(actor);
+      const dot = top.get(actor);
       if (isIncluded(actor)) {
-        this.#vv.raise(actor, n);
+        this.#vv.raise(actor, dot);
         this.#omitted.set(actor, 0);
-      } else if (n > this.#vv.get(actor)) this.#omitted.set(actor, n);
+      } else if (dot > this.#vv.get(actor)) this.#omitted.set(actor, dot);
     }
   }
 
@@ -57,7 +59,7 @@ export class SentChanges {
    * answer each other with empty frames for ever (hole H10 in docs/replication.md).
    */
   isMissingAny(isIncluded: ActorFilter, top: VersionVector): boolean {
-    return top.dots.some((n, actor) => n > this.#vv.get(actor) && isIncluded(actor));
+    return top.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));
   }
 
   /**
@@ -65,16 +67,19 @@ export class SentChanges {
    * already have. For an omitted actor it is the dot in `top`, so the peer must first get these changes elsewhere.
    */
   baseOf(isIncluded: ActorFilter, top: VersionVector): VersionVector {
-    return new VersionVector(top.dots.map((n, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), n) : n)));
+    return new VersionVector(
+      top.dots.map((dot, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), dot) : dot)),
+    );
   }
 
   /**
    * Returns the position in the changes feed at which the scan for the next frame begins. Usually that is `lastScan`,
    * the end of the previous scan. If the frame includes changes that were omitted before, the scan goes back to a
-   * checkpoint that `base` covers.
+   * checkpoint that `base` covers. A checkpoint is a position in the feed, with this node's version vector at that
+   * time.
    */
   scanFrom(lastScan: number, isIncluded: ActorFilter, base: VersionVector, checkpoints: FeedCheckpoints): number {
-    const includesOmitted = this.#omitted.dots.some((n, actor) => n > this.#vv.get(actor) && isIncluded(actor));
+    const includesOmitted = this.#omitted.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));
     return includesOmitted ? Math.min(lastScan, checkpoints.positionFor(base)) : lastScan;
   }
 }

@@ -36,7 +36,7 @@ import type { Want } from '../wire/message.js';
 import { CatchUp, type Candidate } from './catch-up.js';
 import { SendAllRequest } from './send-all-request.js';
 
-/** The request to one peer. */
+/** The request to one peer: `hold` to send nothing, or else `lazy`, the names of the writers to omit. */
 export type Selection = Omit<Want, 'version'>;
 
 export function isSameSelection(one: Selection, two: Selection): boolean {
@@ -44,9 +44,9 @@ export function isSameSelection(one: Selection, two: Selection): boolean {
 }
 
 /** The minimum time for which a source chosen by rule 1 is kept, as a multiple of `lateAfterMs`. */
-const PINNED_FOR = 30;
+const PINNED_LATE_PERIODS = 30;
 /** Number of selections per `lateAfterMs`. */
-const SELECTIONS = 4;
+const SELECTIONS_PER_LATE_PERIOD = 4;
 
 export class SourceSelection {
   readonly #ownName: string;
@@ -65,9 +65,10 @@ export class SourceSelection {
    * there are writes: a new source needs WANT messages, and an idle cluster should send nothing but heartbeats.
    */
   readonly #pinned = new Map<string, { readonly source: string; readonly until: number }>();
+  /** The peer, if any, that sends the changes of all nodes for a short time: see `requestAll`. */
   readonly #sendAll = new SendAllRequest();
   /** Cache for one call of `select`: number of writes per node in each version vector. */
-  readonly #sums = new Map<VersionVector, Map<string, number>>();
+  readonly #writesByNodeCache = new Map<VersionVector, Map<string, number>>();
   /** The sum of this node's version vector at the last selection. `#expirePinned` detects new writes with it. */
   #dotsAtSelection = 0;
   /** Whether a link has changed, or a peer was requested to send everything, since the last selection. */
@@ -75,9 +76,9 @@ export class SourceSelection {
   #selectedAt = Number.NEGATIVE_INFINITY;
   /** Version of the actor table at the last selection. */
   #actorsVersion = -1;
-  /** For each actor, the highest dot that any peer had at `#comparedAt`, when rule 1 was last checked. */
+  /** For each actor, the highest dot that any peer had at `#offeredAt`, when rule 1 was last checked. */
   #offered = new VersionVector();
-  #comparedAt = Number.NEGATIVE_INFINITY;
+  #offeredAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     ownName: string,
@@ -105,7 +106,8 @@ export class SourceSelection {
   }
 
   /**
-   * Makes a peer send the changes of all nodes for a while. Called when its frames wait for changes that it omitted.
+   * Makes a peer send the changes of all nodes for a while. Called when frames of the peer cannot be applied, because
+   * they depend on changes that the peer has omitted and that have not arrived from their source.
    */
   requestAll(peer: string, now: number, lateAfterMs: number): void {
     if (this.#sendAll.begin(peer, now, lateAfterMs)) this.#isOutdated = true;
@@ -114,22 +116,29 @@ export class SourceSelection {
   /** Whether `select` could return a different result now. Always true while catching up. */
   isDue(now: number, lateAfterMs: number): boolean {
     const hasChanged = this.#isOutdated || this.#actorsVersion !== this.#actors.version;
-    return hasChanged || this.#catchUp.isActive || now - this.#selectedAt >= lateAfterMs / SELECTIONS;
+    return hasChanged || this.#catchUp.isActive || now - this.#selectedAt >= lateAfterMs / SELECTIONS_PER_LATE_PERIOD;
   }
 
-  /** Selects the sources, and returns the content of the WANT for each peer, in the order of `peers`. */
+  /**
+   * Selects the sources, and returns the content of the WANT for each peer, in the order of `peers`.
+   * @param peers the connected peers, each with the version vector that it has reported (`acknowledged`)
+   * @param vv this node's version vector
+   */
   select(peers: readonly Candidate[], vv: VersionVector, now: number, lateAfterMs: number): Selection[] {
     this.#isOutdated = false;
     this.#selectedAt = now;
     this.#actorsVersion = this.#actors.version;
-    this.#sums.clear();
+    this.#writesByNodeCache.clear();
     const onlySource = this.#catchUp.sourceFor(vv, peers, now, lateAfterMs);
     if (onlySource !== undefined) return this.#selectForCatchUp(onlySource, peers, vv);
 
     this.#sendAll.expire(now);
     this.#expirePinned(vv, now);
-    if (now - this.#comparedAt >= lateAfterMs) this.#pinSourcesOfLateWriters(peers, vv, now, lateAfterMs);
-    const choices = Array.from(this.#writers(peers), (writer) => ({ writer, source: this.#sourceOf(writer, peers) }));
+    if (now - this.#offeredAt >= lateAfterMs) this.#pinSourcesOfLateWriters(peers, vv, now, lateAfterMs);
+    const choices = Array.from(this.#writers(peers), (writer) => ({
+      writer,
+      source: this.#chooseSource(writer, peers),
+    }));
     return peers.map(({ node: peer }) => {
       if (peer === this.#sendAll.peer) return { hold: false, lazy: new Set() };
       const sentByOthers = choices.filter(({ source }) => source !== undefined && source !== peer);
@@ -169,11 +178,11 @@ export class SourceSelection {
       const writer = this.#actors.get(actor).node;
       const source = this.#peerWithMostWrites(writer, peers);
       if (source !== undefined && writer !== this.#ownName)
-        this.#pinned.set(writer, { source, until: now + PINNED_FOR * lateAfterMs });
+        this.#pinned.set(writer, { source, until: now + PINNED_LATE_PERIODS * lateAfterMs });
     });
     this.#offered = new VersionVector();
     for (const { acknowledged } of peers) this.#offered.join(acknowledged);
-    this.#comparedAt = now;
+    this.#offeredAt = now;
   }
 
   /** All other nodes that are connected or have written something. */
@@ -184,8 +193,8 @@ export class SourceSelection {
     return writers;
   }
 
-  /** The source of a writer's changes, by the rules in the header. Undefined if there is no peer. */
-  #sourceOf(writer: string, peers: readonly Candidate[]): string | undefined {
+  /** Chooses a writer's source by the rules in the header, and pins it under rule 5. Undefined if there is no peer. */
+  #chooseSource(writer: string, peers: readonly Candidate[]): string | undefined {
     // Rule 1, or an earlier choice by rule 5.
     const pinned = this.#pinned.get(writer);
     if (pinned !== undefined) return pinned.source;
@@ -225,14 +234,14 @@ export class SourceSelection {
 
   /** The number of writes of a node that a version vector contains: the sum over the node's actors. */
   #writesOf(vv: VersionVector, writer: string): number {
-    let sums = this.#sums.get(vv);
+    let sums = this.#writesByNodeCache.get(vv);
     if (sums === undefined) {
       sums = new Map();
       for (let actor = 0; actor < vv.dots.length; actor++) {
         const { node } = this.#actors.get(actor);
         sums.set(node, (sums.get(node) ?? 0) + vv.get(actor));
       }
-      this.#sums.set(vv, sums);
+      this.#writesByNodeCache.set(vv, sums);
     }
     return sums.get(writer) ?? 0;
   }

@@ -1,7 +1,8 @@
 /**
- * Determines up to which time the writes of a node have arrived. Each heartbeat contains the sender's last dot and its
- * clock. A replica that covers this dot has all writes of the sender up to that time. If a node sends heartbeats but no
- * frames, that time falls behind, which shows the stall.
+ * Determines up to which time the writes of one node, the *writer*, have arrived. Each of its heartbeats contains a
+ * *reading*: its clock, and its last dot (the sequence number of its last write). A replica that has this dot has all
+ * of the writer's writes up to that time. If heartbeats arrive but writes do not, that time falls behind, which reveals
+ * the stall.
  *
  * Example: the heartbeats of `us` reported dot 10 at 12:00 and dot 15 at 12:01. A replica with dot 12 has all writes of
  * `us` up to 12:00.
@@ -39,8 +40,8 @@ export class Timeline {
   }
 
   /**
-   * The last reading at which the writer had written nothing after `dot`. Undefined if `dot` is older than all
-   * readings.
+   * The newest reading with a dot of at most `dot`: a replica with `dot` has all writes up to the time of this reading.
+   * Undefined if all readings have higher dots.
    */
   timeOfDot(dot: number): Reading | undefined {
     return this.#readings.findLast((reading) => reading.dot <= dot);

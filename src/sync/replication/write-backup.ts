@@ -1,6 +1,6 @@
 /**
  * Decides whether a write of this node is *backed up*, which means that it would survive the loss of the node. A write
- * is identified by its dot, and needs two copies:
+ * is identified by its dot (its sequence number at this node), and needs two copies:
  *
  * 1. On other members. At first, all connected members must acknowledge the write. After one to two times
  *    BACKUP_WAIT_MS the write is *overdue*, and one member is enough, so a slow member delays it only briefly.
@@ -8,6 +8,9 @@
  *
  * Example: `us` and `ap` are connected. `us` acknowledges write 7 at once, but `ap` is busy. The write is backed up
  * when `ap` acknowledges it too, or half a second to a second after it was made.
+ *
+ * Bounded counters depend on this. A node announces how much of its quota it may spend, and spends it only once that
+ * announcement is backed up.
  */
 import type { Replica } from '../../store/replica.js';
 import { isAcknowledging } from '../membership/member.js';
@@ -47,7 +50,9 @@ export class WriteBackup {
       this.#sampledDot = this.#replica.vv.get(this.#replica.self);
       this.#sampledAt = now;
     }
-    if (this.#dotNeededOnDisk <= this.#dotRequestedOnDisk || !this.#disk.isPending(this.#dotNeededOnDisk)) return;
+    // `isPending` is false if the write is saved, and also if the node has no working disk.
+    const needsSync = this.#dotNeededOnDisk > this.#dotRequestedOnDisk && this.#disk.isPending(this.#dotNeededOnDisk);
+    if (!needsSync) return;
     this.#dotRequestedOnDisk = this.#dotNeededOnDisk;
     this.#disk.requestSync();
   }
@@ -68,8 +73,8 @@ export class WriteBackup {
   }
 
   /**
-   * An overdue write needs the acknowledgement of any one member. A newer write also needs that of every connected
-   * member, except for joining members that lag behind (`isAcknowledging`).
+   * Every write needs the acknowledgement of at least one member. Until it is overdue, it also waits for each member
+   * that `isAcknowledging`: a connected member, unless it is still joining and lags behind.
    */
   #isOnEnoughMembers(dot: number): boolean {
     const isOverdue = dot <= this.#overdueDot;

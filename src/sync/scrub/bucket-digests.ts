@@ -1,12 +1,13 @@
 /**
- * The digests that two sides of a comparison exchange, on three levels: one for everything, one for each of 256 groups
- * of buckets, and one for each bucket. The hash of a cell's name selects its bucket, and each digest is the XOR of the
- * digests of its cells. Example: with 1,024 buckets, group 3 consists of the buckets 12 to 15.
+ * The digests that two replicas exchange to locate a difference, as in a Merkle tree. There are three levels: one
+ * digest for everything, one for each of 256 groups of buckets, and one for each bucket. The hash of a cell's name
+ * selects its bucket, and each digest is the XOR of the digests of its cells. Example: with 1,024 buckets, group 3
+ * consists of the buckets 12 to 15.
  *
- * A digest has 64 bits. In a list, digest `i` takes the entries `2 * i` (high half) and `2 * i + 1` (low half). The
- * `sums` of a walk (store/digest-walk.ts) are such a list, with a digest per bucket.
+ * A digest has 64 bits. In a list, digest `i` takes the entries `2 * i` (high half) and `2 * i + 1` (low half). A
+ * `DigestWalk` is a pass over all local cells. Its `sums` list the digests of its 2^`bits` buckets in this form.
  *
- * A bucket is *excluded* from the comparison if its cells have changed meanwhile (comparison.ts).
+ * A bucket is *excluded* from the comparison if its cells have changed during the comparison (comparison.ts).
  */
 import type { Digest } from '../../store/digest.js';
 import type { DigestWalk } from '../../store/digest-walk.js';

@@ -5,6 +5,9 @@
  * Example: a bit error has erased the increments of `us` in the counter `calls` at `eu`. Both nodes call
  * `encodeForRepair` and exchange the results. `mergeForRepair` then restores the increments at `eu`, and changes
  * nothing at the other node.
+ *
+ * Cell numbers differ between replicas, so a cell is identified by its `CellPath`: its type tag and name, and the path
+ * of its parent. Repairs run inside `replica.repair`, which marks the replica as inconsistent if its callback throws.
  */
 import { Reader, Writer } from '../../base/bytes.js';
 import { isUtf8 } from '../../base/text.js';
@@ -17,7 +20,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { cellDigest } from '../../store/digest.js';
 import { type CellPath, cellAt } from '../../store/cell-path.js';
 import { NO_CELL } from '../../store/cells.js';
-import { dropImpossible, repair } from '../../store/repair.js';
+import { dropImpossible, repair as repairCell } from '../../store/repair.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
 
@@ -71,7 +74,7 @@ function isTooLarge(replica: Replica, cell: number): boolean {
  * Joins a peer's state of a cell into the local one. Returns whether anything changed. Errors: MALFORMED_MESSAGE.
  * @param mayGuess whether to repair even if two replicas cannot tell which of them is damaged. Example: the write
  *   `us:5` has the value 3 here and 7 at the peer. The guess prefers the replica that made the write, or else the
- *   larger value. A guess is also needed if only one side has the trace of an old removal (store/repair.ts, rule 2)
+ *   larger value. A guess is also needed if only one side has a tombstone, which the other may have rightly dropped
  */
 export function mergeForRepair(
   replica: Replica,
@@ -83,6 +86,8 @@ export function mergeForRepair(
   const { actors, vv } = replica;
   const type = typeWithState(path);
   if (type === undefined) return false;
+  // Decode into scratch storage, and translate the peer's actor numbers. `read` records each decoded dot in
+  // `highestDots`.
   const peerSlots = new Slots(actors);
   const actor = (remote: number): number => link.actors.toLocal(remote);
   const highestDots = new VersionVector();
@@ -90,14 +95,14 @@ export function mergeForRepair(
   // Ignore a state with dots that this replica has not seen. If these writes are real, a frame will deliver them.
   if (peerHead === NO_SLOT || hasDotsBeyond(peerSlots, peerHead, vv) || !vv.covers(highestDots)) return false;
   const cell = findOrCreate(replica, path);
-  // A guess prefers the replica that made a write, so it needs the peer's actor.
+  // A guess prefers the replica that made a write, so look up the actor under which the peer's process writes.
   const peerActor = link.process && actors.actorOfIncarnation(link.process.node, link.process.incarnation);
   return replica.repair(() => {
     // Large frames are merged lazily, so first merge their pending changes for this cell.
     replica.resolveTree(cell);
     if (isTooLarge(replica, cell)) return false;
     const before = cellDigest(replica, cell);
-    repair(replica, cell, peerSlots, peerHead, { peer: peerActor, mayGuess });
+    repairCell(replica, cell, peerSlots, peerHead, { peer: peerActor, mayGuess });
     const after = cellDigest(replica, cell);
     return before.high !== after.high || before.low !== after.low;
   });

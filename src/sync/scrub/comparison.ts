@@ -3,18 +3,20 @@
  * *cut*, a version vector that both have reached. This base class has the work that both sides share: computing digests
  * step by step, and repairing cells.
  *
- *   requester.ts                                       responder.ts
- *   ASK, its version vector           →
- *                                     ←   CUT, the version vector to compare at
- *   both compute digests of their cells as of the cut (store/digest-walk.ts)
- *                                     ←   TOTAL, one digest of everything; usually equal, then END follows
- *   EXCLUDED, buckets to leave out    →   GROUPS, a digest per group of buckets
- *   OPEN, the groups that differ      →   BUCKETS, a digest per bucket
- *   LIST, the buckets that differ     →   CELLS, names and digests
- *   REPAIR, the states of the cells that differ, in both directions
- *   END, the result                   →
- *
- * In the lines with one arrow and two messages, the right message is the answer to the left one.
+ *   requester.ts                               responder.ts
+ *   ASK, its version vector                →
+ *                                          ←   CUT, the version vector to compare at
+ *               both hash their cells as of the cut (the *walk*)
+ *                                          ←   TOTAL, one digest of everything; if it is equal, END follows
+ *   EXCLUDED, buckets with newer writes    →
+ *                                          ←   GROUPS, a digest per group of buckets
+ *   OPEN, the groups that differ           →
+ *                                          ←   BUCKETS, a digest per bucket
+ *   LIST, the buckets that differ          →
+ *                                          ←   CELLS, names and digests
+ *   REPAIR, its state of a differing cell  →
+ *                                          ←   REPAIR, its own state of that cell
+ *   END, the result                        →
  *
  * Example: both replicas have a million cells, and one cell differs. The totals differ, then one of 256 groups, and one
  * of the 256 buckets in this group. The responder sends the names and digests of the 15 cells in this bucket, and both
@@ -146,7 +148,7 @@ export abstract class Comparison {
     if (this.walk !== undefined) for (const cell of dropped) this.walk.exclude(cell);
   }
 
-  /** Ends the comparison on both sides, without a result. */
+  /** The public form of `abortBothSides`. Does nothing if the comparison has already ended. */
   cancel(reason: string): void {
     if (this.outcome === undefined) this.abortBothSides(reason);
   }
@@ -176,7 +178,10 @@ export abstract class Comparison {
 
   // Repairs.
 
-  /** Sends this side's state of a cell. */
+  /**
+   * Sends this side's state of a cell. `isAnswer` marks the reply to the other side's REPAIR. `mayGuess` allows a
+   * repair even if the two states do not show which side is damaged.
+   */
   protected sendState(path: CellPath, flags: Pick<CellState, 'isAnswer' | 'mayGuess'>): void {
     const state = encodeForRepair(this.replica, path);
     this.send({ kind: 'repair', id: this.id, cell: { path, state, ...flags } });

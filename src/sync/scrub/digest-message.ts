@@ -1,7 +1,8 @@
 /**
- * Codec of the DIGEST messages, with which two nodes compare their contents (scrub.ts). They compare hashes (digests)
- * of all cells, then of groups of buckets, of buckets, and of single cells; comparison.ts shows the order. Each message
- * begins with DIGEST, a byte for one of the types below, and the id that the requester gave the comparison.
+ * Codec of the DIGEST messages, with which two nodes compare their contents (scrub.ts). Both hash their cells into
+ * *buckets*, which form *groups*. They compare the hashes (digests) of all cells, then of groups, buckets and single
+ * cells. Each message begins with DIGEST, a byte for one of the kinds below, the id of the comparison, and *actor
+ * definitions*: the names behind the sender's actor numbers, as far as the peer may not know them yet.
  *
  *   ASK        requests a comparison: version vector, number of buckets, seed
  *   CUT        the version vector to compare at
@@ -104,7 +105,9 @@ const HAS_STATE = 4;
 /** The excluded buckets are sent as one bit per bucket. */
 const MAX_EXCLUDED_BYTES = 2 ** MAX_BITS / 8;
 const MAX_REASON_BYTES = 1024;
+const MAX_STATE_BYTES = 2 * MAX_VALUE_BYTES;
 const INT_BYTES = 4;
+const INTS_PER_DIGEST = 2;
 /** A path has a tag, the kind of its parent, and a key. A listed cell also has a digest of 8 bytes, and a flag. */
 const MIN_PATH_BYTES = 3;
 const MIN_CELL_BYTES = MIN_PATH_BYTES + 9;
@@ -185,7 +188,7 @@ export function readDigestMessage(r: Reader, actors: ActorNumbers): DigestMessag
     case 'excluded':
       return { kind, id, excluded: r.bytes(MAX_EXCLUDED_BYTES) };
     case 'groups':
-      return { kind, id, excluded: r.bytes(MAX_EXCLUDED_BYTES), sums: readInts(r, 2 * GROUPS) };
+      return { kind, id, excluded: r.bytes(MAX_EXCLUDED_BYTES), sums: readInts(r, INTS_PER_DIGEST * GROUPS) };
     case 'open':
     case 'list':
       return { kind, id, numbers: readNumbers(r) };
@@ -229,11 +232,14 @@ function writeCellState(w: Writer, { path, state, isAnswer, mayGuess }: CellStat
 function readCellState(r: Reader): CellState {
   const path = readPath(r);
   const flags = r.byte();
-  const state = (flags & HAS_STATE) === 0 ? undefined : r.bytes(2 * MAX_VALUE_BYTES);
+  const state = (flags & HAS_STATE) === 0 ? undefined : r.bytes(MAX_STATE_BYTES);
   return { path, state, isAnswer: (flags & IS_ANSWER) !== 0, mayGuess: (flags & MAY_GUESS) !== 0 };
 }
 
-/** The content of CELLS. @param last whether no further CELLS message follows */
+/**
+ * The content of CELLS. `isNewer` marks a cell that has changed since the cut, and so cannot be compared.
+ * @param last whether no further CELLS message follows
+ */
 function writeCells(w: Writer, cells: readonly ListedCell[], last: boolean): void {
   w.byte(last ? 1 : 0);
   w.uint(cells.length);
@@ -292,7 +298,7 @@ function writeDigest(w: Writer, { high, low }: Digest): void {
 }
 
 function readDigest(r: Reader): Digest {
-  const [high, low] = readInts(r, 2);
+  const [high, low] = readInts(r, INTS_PER_DIGEST);
   return { high: high as number, low: low as number };
 }
 

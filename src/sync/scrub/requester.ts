@@ -1,7 +1,23 @@
 /**
- * Compares this node's replica with that of a peer, and repairs the cells that differ. It compares the digests of all
- * cells, then those of groups of buckets, buckets and single cells, and each time only where the previous ones differ.
- * The peer answers (responder.ts); comparison.ts explains the messages.
+ * Compares this node's replica with a peer's replica, and repairs the cells that differ. This side drives the
+ * comparison, and the peer answers (responder.ts).
+ *
+ * Writes continue meanwhile, so both sides hash their cells as of the *cut*, a version vector that both have reached.
+ * This pass over the cells, the *walk*, distributes them over hash *buckets*, which form *groups*. A bucket with
+ * changes after the cut is *excluded* from the comparison. The requester then narrows down the differences:
+ *
+ *   it sends   the peer answers                             handled by
+ *   ASK        CUT                                          `startWalk`
+ *              TOTAL: one digest of all cells               `#compareTotals`
+ *   EXCLUDED   GROUPS: a digest per group                   `#compareGroups`
+ *   OPEN       BUCKETS: a digest per bucket of a group      `#compareBuckets`
+ *   LIST       CELLS: a digest per cell of some buckets     `#compareCells`
+ *   REPAIR     REPAIR: its own state of a differing cell    `#receiveState`
+ *
+ * The requester sends END after the repairs, or as soon as a level shows no difference.
+ *
+ * The base class runs the two long local jobs in steps: `walk`, and `list`, which lists the cells of the differing
+ * buckets. It calls `finishWalk` or `finishList` when the job is done.
  */
 import type { Digest } from '../../store/digest.js';
 import { CellList, type ListedCell } from '../../store/digest-walk.js';
@@ -21,7 +37,7 @@ import {
 import { type CellState, type DigestMessage, MAX_BITS, MIN_BITS } from './digest-message.js';
 
 /** Maximum number of buckets whose cells are compared one by one. Later comparisons find further differences. */
-const MAX_LISTED = 64;
+const MAX_LISTED_BUCKETS = 64;
 /** Maximum number of cells that the other side may list. */
 const MAX_THEIR_CELLS = 65_536;
 /** Maximum number of differing cells that the END message names. */
@@ -40,6 +56,7 @@ export type RepairMode = 'report' | 'repair' | 'guess';
 
 export interface RequestOptions {
   readonly id: number;
+  /** Whether an operator is waiting for the result. */
   readonly urgent: boolean;
   readonly mode: RepairMode;
   /** A new random number each time. It distributes the cells over the buckets. */
@@ -47,6 +64,7 @@ export interface RequestOptions {
 }
 
 interface Difference {
+  /** Identifies the cell on both sides: the type and name of the cell and of its parents. */
   readonly path: CellPath;
   /** This side's digest. */
   readonly own: Digest;
@@ -90,6 +108,7 @@ export class Requester extends Comparison {
         if (this.walk === undefined) this.startWalk(message.vv, this.#seed, this.#bits);
         return;
       case 'later':
+        // The peer cannot compare at the moment.
         return this.abortBothSides(message.reason);
       case 'total':
         this.#theirTotal = message;
@@ -129,6 +148,7 @@ export class Requester extends Comparison {
   #compareGroups(excluded: Uint8Array, theirs: Int32Array): void {
     const { walk } = this;
     if (walk?.done !== true) return;
+    // Also exclude the buckets that the peer has excluded, so that both sides compare the same buckets.
     walk.excludeAll(excluded);
     for (const group of differingGroups(walk, theirs)) this.#requestedGroups.add(group);
     if (this.#requestedGroups.size === 0) return this.#complete();
@@ -138,11 +158,13 @@ export class Requester extends Comparison {
   /** Handles BUCKETS for one group. After the last group, both sides list the cells of the differing buckets. */
   #compareBuckets(group: number, theirs: Int32Array): void {
     const { walk } = this;
-    if (walk?.done !== true || !this.#requestedGroups.delete(group)) return;
+    if (walk?.done !== true) return;
+    const wasRequested = this.#requestedGroups.delete(group);
+    if (!wasRequested) return;
     this.#differingBuckets.push(...differingBuckets(walk, group, theirs));
     if (this.#requestedGroups.size > 0) return;
     if (this.#differingBuckets.length === 0) return this.#complete();
-    const numbers = this.#differingBuckets.slice(0, MAX_LISTED);
+    const numbers = this.#differingBuckets.slice(0, MAX_LISTED_BUCKETS);
     this.list = new CellList(this.replica, walk, numbers);
     this.send({ kind: 'list', id: this.id, numbers });
   }
@@ -178,6 +200,7 @@ export class Requester extends Comparison {
     const pathText = pathAsText(cell.path);
     const difference = cell.isAnswer ? this.#awaitedStates.get(pathText) : undefined;
     if (difference === undefined) return;
+    // `repair` skips the cell if it has changed here since its digest, `own`, was computed.
     this.repair(cell, difference.own);
     this.#awaitedStates.delete(pathText);
     if (this.#awaitedStates.size === 0) this.#complete();
@@ -194,8 +217,8 @@ export class Requester extends Comparison {
 
   #endBothSides({ compared, reason }: Pick<ComparisonResult, 'compared' | 'reason'>): void {
     const paths = (this.#differences ?? []).map(({ path }) => path);
-    // `paths` covers at most MAX_LISTED buckets. Every differing bucket has at least one differing cell, so the number
-    // of these buckets is a lower bound too.
+    // `paths` covers at most MAX_LISTED_BUCKETS buckets. Every differing bucket has at least one differing cell, so the
+    // number of these buckets is a lower bound too.
     const differing = Math.max(paths.length, this.#differingBuckets.length);
     this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
     this.finish({ compared, reason, differing: paths });

@@ -1,7 +1,16 @@
 /**
- * Answers a comparison of two replicas that another node has started (comparison.ts explains the messages). The
- * responder chooses the *cut*, the version vector as of which both sides hash their cells. It then sends the digests
- * that the requester asks for: of groups of buckets, of buckets, and of single cells.
+ * Answers a comparison of two replicas that another node, the requester, has started. Both sides hash their cells into
+ * buckets, and the buckets into groups. The requester then narrows a difference down to single cells:
+ *
+ *   request    answer
+ *   ASK        CUT: the version vector as of which both sides hash. After hashing (`walk`), TOTAL: one overall digest
+ *   EXCLUDED   GROUPS: a digest per group, without the buckets that either side has written since the cut
+ *   OPEN       BUCKETS: the digest of each bucket in the requested groups
+ *   LIST       CELLS: the name and digest of each cell in the requested buckets (`list`)
+ *   REPAIR     REPAIR: this side's state of the same cell
+ *   END        none
+ *
+ * The base class advances `walk` and `list` in steps, and calls `finishWalk` and `finishList` when they are complete.
  */
 import type { Digest } from '../../store/digest.js';
 import { CellList, type DigestWalk } from '../../store/digest-walk.js';
@@ -70,6 +79,7 @@ export class Responder extends Comparison {
   }
 
   #sendBuckets(walk: DigestWalk, group: number): void {
+    // Ignore an invalid or repeated group number.
     if (group >= GROUPS || this.#sentGroups.has(group)) return;
     this.#sentGroups.add(group);
     this.send({ kind: 'buckets', id: this.id, group, sums: bucketsOf(walk, group) });
@@ -103,6 +113,7 @@ export class Responder extends Comparison {
     return this.list.found.find((cell) => pathAsText(cell) === pathText) ?? ABSENT;
   }
 
+  /** Sends LATER, the message with which a responder declines or aborts a comparison. */
   protected abortBothSides(reason: string): void {
     this.send({ kind: 'later', id: this.id, reason });
     this.finish({ compared: false, reason, differing: [] });

@@ -1,6 +1,8 @@
 /**
  * Compares replicas pairwise (comparison.ts), in the background and on request, to detect memory corruption and bugs
- * that the protocol cannot notice. A difference raises an alarm with the names of the affected cells.
+ * that the protocol cannot notice. A difference raises an alarm with the names of the affected cells (keys, or their
+ * elements). In a comparison, both sides hash their cells into buckets, and narrow down the buckets whose digests
+ * differ. This file only schedules comparisons and keeps their results.
  *
  * There are two kinds of comparisons:
  *
@@ -101,6 +103,7 @@ export class Scrub {
   #started: Running | undefined;
   /** The comparison that another node started with this one. */
   #served: Running | undefined;
+  /** Counts the comparisons that this node has started. */
   #lastId = 0;
   #tickedAt = 0;
 
@@ -108,6 +111,7 @@ export class Scrub {
     this.#replica = replica;
     this.#options = options;
     this.#links = links;
+    // A tombstone that is dropped during a comparison would look like a lost cell, so the comparison must skip it.
     replica.onDrop.add((dropped) => {
       for (const running of this.#running) running.comparison.noteDropped(dropped);
     });
@@ -128,7 +132,7 @@ export class Scrub {
 
   /**
    * Whether `tick` should be called again at once. That is the case if a requested comparison can start or continue, or
-   * if large cells made a comparison end its last step early.
+   * if large cells made a comparison end its last step early (`isInterrupted`).
    */
   get hasUrgentWork(): boolean {
     if (this.#requests.length > 0 && this.#started?.request === undefined) return true;
@@ -165,6 +169,7 @@ export class Scrub {
   /** Continues the running comparisons, and starts the next one. */
   tick(now: number): void {
     const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#tickedAt) * CELLS_PER_MS));
+    // `cells.end` is an upper bound for the number of cells.
     const timeoutMs = TIMEOUT_MS + this.#replica.cells.end / CELLS_PER_MS;
     this.#tickedAt = now;
     if (this.#requests.length > 0) this.#cancelBackground(this.#started, now);
@@ -208,6 +213,7 @@ export class Scrub {
       // A member with a lower name starts the comparisons with this node itself.
       if (member === undefined || member.node < this.#replica.node) continue;
       const due = this.#nextAt.get(member);
+      // A new member has no due time yet. Its first comparison follows after one interval.
       if (due === undefined) this.#nextAt.set(member, now + this.#options.scrubMs);
       else if (now >= due && (next === undefined || due < next.due)) next = { link, due };
     }
@@ -289,6 +295,7 @@ function stateOf(member: Member, verdict: Verdict | undefined, vv: VersionVector
   return hasSameWrites ? 'equal' : 'catching up';
 }
 
+/** The row "repairs" of the table in the header: `repair` fixes clear losses, `guess` all cells, and `report` none. */
 function modeOf(request: RequestedComparison | undefined): RepairMode {
   if (request === undefined) return 'repair';
   return request.repair ? 'guess' : 'report';

@@ -1,7 +1,10 @@
 /**
- * Translates actor numbers between two nodes. Messages refer to actors by the sender's numbers ("remote" here), and the
- * sender defines each number by the actor's name and its *issuers*, the incarnations that have written as this actor
- * (base/issuers.ts). The sender repeats a definition until the peer has confirmed it, so lost messages do no harm. It
+ * Translates actor numbers between two nodes. An *actor* is the author of a numbered sequence of writes (*dots*). Its
+ * name is a node and the incarnation (run of that node) that began the sequence. A restarted node can continue its
+ * actor, so an actor has a list of *issuers*: the incarnations that have written as this actor.
+ *
+ * Messages refer to actors by the sender's numbers ("remote" here). The sender *defines* each number by sending the
+ * actor's name and issuers. It repeats a definition until the peer has confirmed it, so lost messages do no harm. It
  * defines an actor again when another issuer becomes known, so a dot never arrives before its issuer.
  *
  * Example: the sender has the number 3 for the actor of `eu`, and this node has the number 1. After the definition "3
@@ -15,6 +18,9 @@
  *   issuers     = 0                  the usual case: only the incarnation that names the actor
  *               | count, issuer…
  *   issuer      = incarnation, last dot before its own; both as distances from the previous issuer
+ *
+ * The issuers reveal *diverged writes*. Example: `eu` restarts and continues after dot 7, but a peer still has a dot 8
+ * of the previous run. Two different writes now share dot 8. The checks here throw DIVERGED_WRITES in that case.
  *
  * Invariants: an actor that is defined but has written nothing takes no local number. Every claim of the peer to have
  * dots of an actor is compared with the issuers known here before it is used (diverged-writes.ts).
@@ -35,8 +41,8 @@ import {
 } from '../replication/diverged-writes.js';
 
 /** Minimum length of a definition, and of an issuer in it. */
-const DEFINITION_BYTES = 5;
-const ISSUER_BYTES = 2;
+const MIN_DEFINITION_BYTES = 5;
+const MIN_ISSUER_BYTES = 2;
 
 /** A definition by the peer. */
 interface DefinedActor {
@@ -53,7 +59,7 @@ export class ActorNumbers {
   readonly #replica: ReplicaView;
   readonly #wall: (() => number) | undefined;
   /** Indexed by the sender's numbers. */
-  readonly #defined: DefinedActor[] = [];
+  readonly #byRemote: DefinedActor[] = [];
   /** Indexed by the local numbers. */
   readonly #byLocal = new Map<number, DefinedActor>();
   /** Number of the peer's definitions that were received without a gap; an ACK confirms them. */
@@ -79,7 +85,7 @@ export class ActorNumbers {
    * Errors: MALFORMED_MESSAGE for an undefined number; DIVERGED_WRITES; the errors of `ActorTable.intern`.
    */
   toLocal(remote: number): number {
-    const defined = this.#defined[remote];
+    const defined = this.#byRemote[remote];
     if (defined === undefined) throw new MerganserError('MALFORMED_MESSAGE', `actor ${remote} was not defined`);
     if (defined.local === undefined) {
       const { node, incarnation } = defined.actor;
@@ -95,7 +101,7 @@ export class ActorNumbers {
    * with a dot that a restarted process has issued again.
    */
   checkClaimed(remote: number, n: number): void {
-    checkClaim(this.#replica, this.peer, claimOf(this.#defined[remote] as DefinedActor, n));
+    checkClaim(this.#replica, this.peer, claimOf(this.#byRemote[remote] as DefinedActor, n));
   }
 
   /**
@@ -139,25 +145,28 @@ export class ActorNumbers {
    * reassign a number to another actor only if `toLocal` has never translated that number.
    */
   #define({ remote, index, actor, issuers }: Definition): void {
-    const before = this.#defined[remote];
+    const existing = this.#byRemote[remote];
     // Ignore a repeated or outdated definition.
-    if (before !== undefined && index <= before.index) return;
-    const isSameActor = before?.actor.node === actor.node && before.actor.incarnation === actor.incarnation;
+    if (existing !== undefined && index <= existing.index) return;
+    const isSameActor = existing?.actor.node === actor.node && existing.actor.incarnation === actor.incarnation;
     if (isSameActor) {
-      before.issuers = issuers;
-      before.index = index;
-      if (before.local !== undefined) this.#addIssuers(before);
+      existing.issuers = issuers;
+      existing.index = index;
+      if (existing.local !== undefined) this.#addIssuers(existing);
       return;
     }
-    if (before?.local !== undefined)
+    if (existing?.local !== undefined)
       throw new MerganserError('MALFORMED_MESSAGE', `number ${remote} is defined for two actors`);
-    this.#defined[remote] = { actor, issuers, index, local: undefined };
+    this.#byRemote[remote] = { actor, issuers, index, local: undefined };
   }
 
-  /** Adds the definition's issuers to those known here. */
+  /**
+   * Validates the issuers of a definition, and adds them to the local actor table. The checks receive a claim of 0
+   * dots, because a definition does not state which writes the peer has.
+   */
   #addIssuers(defined: DefinedActor): void {
     if (this.#wall !== undefined) checkNewIssuers(this.#replica, this.#wall(), claimOf(defined, 0));
-    // The definition claims no dots, but its issuers may reveal that this node has diverged writes.
+    // A new issuer may reveal that this node itself has diverged writes.
     checkClaim(this.#replica, this.peer, claimOf(defined, 0));
     this.#replica.actors.addIssuers(defined.local as number, defined.issuers);
   }
@@ -174,6 +183,7 @@ export function writeActors(w: Writer, table: ActorTable, confirmed: number): vo
   w.uint(table.version);
   const unconfirmed: number[] = [];
   if (confirmed < table.version) {
+    // `definedAt` is the index of the actor's latest definition.
     for (let actor = 0; actor < table.size; actor++) if (table.definedAt(actor) >= confirmed) unconfirmed.push(actor);
   }
   w.uint(unconfirmed.length);
@@ -208,7 +218,7 @@ export function readDefinitions(r: Reader): {
   const from = r.uint();
   const until = r.uint();
   const definitions: Definition[] = [];
-  for (let left = r.count(DEFINITION_BYTES); left > 0; left--) {
+  for (let left = r.count(MIN_DEFINITION_BYTES); left > 0; left--) {
     const remote = r.uint();
     const index = from + r.uint();
     const actor = { node: readName(r), incarnation: r.uint() };
@@ -231,9 +241,9 @@ export function writeIssuers(w: Writer, first: number, issuers: Issuers): void {
   }
 }
 
-/** Errors: MALFORMED_MESSAGE for an invalid list. */
+/** Reads the output of `writeIssuers`. Errors: MALFORMED_MESSAGE for an invalid list. */
 export function readIssuers(r: Reader, first: number): Issuers {
-  const count = r.count(ISSUER_BYTES);
+  const count = r.count(MIN_ISSUER_BYTES);
   if (count === 0) return [{ incarnation: first, since: 0 }];
   if (count === 1) throw new MerganserError('MALFORMED_MESSAGE', 'a list of issuers has only one entry');
   const issuers: Issuer[] = [];

@@ -3,6 +3,9 @@
  *
  *   BARRIER = REQUEST, id
  *           | ANSWER, id, actor definitions, version vector, hash of the member table
+ *
+ * The version vector refers to actors (authors of writes) by the sender's numbers. The *actor definitions* before it
+ * map these numbers to actors. Only the definitions that the receiver has not confirmed yet are included.
  */
 import type { ActorTable } from '../../base/actor.js';
 import { type Reader, Writer } from '../../base/bytes.js';
@@ -49,7 +52,7 @@ export function writeBarrierAnswer(answer: BarrierAnswer, actors: ActorTable, co
   return w.finish();
 }
 
-/** Errors: MALFORMED_MESSAGE. */
+/** Reads a message after its first byte, and adds its actor definitions to `actors`. Errors: MALFORMED_MESSAGE. */
 export function readBarrier(r: Reader, actors: ActorNumbers): BarrierRequest | BarrierAnswer {
   const kind = r.byte();
   const id = r.uint();

@@ -8,6 +8,12 @@
  * A message refers to cells by number. At its first use, a number is *defined* by the cell's type, parent and key. A
  * *container*, such as the key of a set, has no state. A message contains it *bare*, only to define it as a parent.
  *
+ * Each cell in the message consists of:
+ *
+ *   code         the signed distance from the previous cell number, and the flags DEFINED and BARE
+ *   definition   only with DEFINED: the type tag, the parent's number and the key
+ *   state        unless BARE
+ *
  * Names that begin with `remote` are the sender's numbers, those that begin with `local` this replica's.
  */
 import type { Reader } from '../../base/bytes.js';
@@ -45,9 +51,10 @@ export interface StagedCells {
 }
 
 /**
- * Decodes the rest of a message into `staging`. Dots are encoded as distances from `top`. Creates the cells that the
- * message defines, without state. Returns undefined, and creates nothing, if the message uses an undefined number.
+ * Decodes the rest of a message into `staging`, and creates the cells that it defines, without state. Returns
+ * undefined, and creates nothing, if the message uses a cell number for which this node has no definition.
  * Errors: MALFORMED_MESSAGE, UNKNOWN_TYPE, TOO_MANY_KEYS.
+ * @param top the sender's version vector; dots are encoded as distances below it
  */
 export function stageCells(
   replica: Replica,
@@ -69,10 +76,10 @@ export function stageCells(
 
 /** The type tag of an earlier encoding of docs. It is recognised only to give a helpful error message. */
 const EARLIER_DOC_TAG = 12;
-/** Each cell begins with a *code*: its distance from the previous cell number, a sign bit and two flag bits. */
+/** The largest valid code: the largest distance, followed by three bits for the sign and the two flags. */
 const MAX_CODE = MAX_CELLS * 8 + 7;
 /** Decoded values may take many times their bytes, so the free memory is checked again after this many bytes. */
-const CHECKED_BYTES = 64 << 10;
+const BYTES_PER_MEMORY_CHECK = 64 << 10;
 
 /** Number of cells whose index entries are prefetched together, and the buffer for their hashes. */
 const PREFETCH_GROUP = 32;
@@ -82,7 +89,7 @@ const HASHES = new Int32Array(PREFETCH_GROUP);
  * The sender's numbers of the cells for which the current message had a state so far; used to detect duplicates. All
  * decoders share this set, and `read` empties it, because a new `Set` would cost more than decoding a counter.
  */
-const WITH_STATE = new CellBitSet();
+const SEEN_WITH_STATE = new CellBitSet();
 
 /** A container that the message defines. */
 interface DefinedContainer {
@@ -114,12 +121,12 @@ class CellDecoder {
     this.#r = r;
   }
 
-  /** Reads all cells without changing the replica. Returns false if one of them has an undefined number. */
+  /** Reads all cells without changing the replica. Returns false if one of them has an unknown number. */
   read(top: VersionVector, staging: Slots): boolean {
     try {
       return this.#readCells(top, staging);
     } finally {
-      for (const remote of this.#cellsWithState) WITH_STATE.delete(remote);
+      for (const remote of this.#cellsWithState) SEEN_WITH_STATE.delete(remote);
     }
   }
 
@@ -129,7 +136,7 @@ class CellDecoder {
     let previous = 0;
     let leftAtCheck = r.left;
     while (!r.done) {
-      if (leftAtCheck - r.left > CHECKED_BYTES) {
+      if (leftAtCheck - r.left > BYTES_PER_MEMORY_CHECK) {
         this.#replica.checkMemoryForFrame();
         leftAtCheck = r.left;
       }
@@ -144,14 +151,14 @@ class CellDecoder {
       const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOf(remote);
       if (type === undefined) return false;
       if (isBare) continue;
-      if (WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
-      WITH_STATE.add(remote);
+      if (SEEN_WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
+      SEEN_WITH_STATE.add(remote);
       this.#cellsWithState.push(remote);
       this.#heads.push(type.read(staging, r, context));
     }
     for (const [remote, { hasChild }] of this.#containers) {
       if (!hasChild) throwMalformed('a container is defined without a child');
-      if (WITH_STATE.has(remote)) throwMalformed('a container has a state');
+      if (SEEN_WITH_STATE.has(remote)) throwMalformed('a container has a state');
     }
     return true;
   }
@@ -163,6 +170,7 @@ class CellDecoder {
     // Counting costs a look-up per definition, so it is done only if the cells might not fit.
     if (definitions.count >= cells.room) {
       const missing = this.#countMissing();
+      // Add 1, because `findOrCreate` creates a key only if there is also room for a first child.
       if (missing > 0) checkCapacity(cells, missing + 1);
     }
     for (let i = 0; i < definitions.count; i++) {
@@ -191,7 +199,7 @@ class CellDecoder {
   }
 
   /**
-   * Reads a definition. Returns the type of the cell; undefined if the number of its parent is undefined. Errors:
+   * Reads a definition. Returns the type of the cell; undefined if the number of its parent is unknown. Errors:
    * UNKNOWN_TYPE; MALFORMED_MESSAGE if the key is invalid or the parent cannot have such a child.
    */
   #readDefinition(remote: number, isBare: boolean): Crdt | undefined {
@@ -220,7 +228,7 @@ class CellDecoder {
 
   /**
    * Notes that a container, which this message or an earlier one has defined, gets a child. Returns the container's
-   * type; undefined if its number is undefined. Errors: MALFORMED_MESSAGE for a cell that is not a container.
+   * type; undefined if its number is unknown. Errors: MALFORMED_MESSAGE for a cell that is not a container.
    */
   #useAsParent(remote: number, child: Crdt): Crdt | undefined {
     const container = this.#containers.get(remote);
@@ -230,7 +238,7 @@ class CellDecoder {
     }
     // This message gave the cell a state, so it is no container. Check that first: if the message has redefined the
     // number, `#toLocal` still returns the previous cell, which may be a container.
-    if (WITH_STATE.has(remote)) throwMisplaced(child);
+    if (SEEN_WITH_STATE.has(remote)) throwMisplaced(child);
     const local = this.#toLocal(remote);
     if (local === NO_CELL) return undefined;
     if (!this.#replica.isContainer(local)) throwMisplaced(child);
@@ -249,7 +257,7 @@ class CellDecoder {
     return type;
   }
 
-  /** The local number of a cell. Returns NO_CELL for an undefined number, and for the parent of a top-level key. */
+  /** The local number of a cell. Returns NO_CELL for an unknown number, and for the parent of a top-level key. */
   #toLocal(remote: number): number {
     return remote === NO_CELL ? NO_CELL : this.#cellNumbers.get(remote);
   }

@@ -1,6 +1,7 @@
 /**
- * A list of the cells that one received message defines (cell-encoder.ts). The decoder collects them here, and creates
- * them only when the whole message has proved valid. All cell numbers are the sender's, and `i` is a position in the
+ * A list of the cell *definitions* in one received message. A definition gives the type and the name of a cell, so that
+ * later messages need only its number (cell-encoder.ts). The decoder collects the definitions here, and creates the
+ * cells only when the whole message has proved valid. All cell numbers are the sender's, and `i` is a position in the
  * list.
  *
  * Example: "cell 8 is the element `blue` of the set in cell 7" is stored as five integers: 8, the tag of sets, 7, and

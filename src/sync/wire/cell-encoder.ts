@@ -1,13 +1,14 @@
 /**
- * Encodes the cells of a FRAME, a CHUNK and a COMMIT. The state of a cell is sent as a whole, or as a smaller delta
- * that merges to the same result.
+ * Encodes the cells in a replication message: a FRAME, or a CHUNK or COMMIT of a bulk transfer. The state of a cell is
+ * sent as a whole, or as a smaller delta that merges to the same result.
  *
  *   cell       = code, [definition], [state]
  *   code       = the cell's number minus the previous cell's number (zigzag), followed by the two bits BARE and DEFINED
  *   definition = type, parent's number + 1 (0 for a top-level key), key
  *
- * Cells have the sender's numbers. The first use of a number in an epoch or bulk transfer is DEFINED: a definition
- * follows. A container, such as the key of a set, has no state. It is sent BARE, only to define it as a parent.
+ * To save bytes, a cell is identified by its number in the sender's store instead of its key. The first use of a number
+ * in an epoch (a sequence of frames) or bulk transfer has the flag DEFINED, and a definition follows. A container, such
+ * as the key of a set, has no state. It is sent BARE, only to define it as a parent.
  *
  * Example: a client adds `blue` to the new set `tags`. The set is cell 7, the element cell 8.
  *
@@ -15,6 +16,9 @@
  *   cell 8: defined, type set, parent 7, key `blue`, state: the dot of the addition
  *
  * If another client adds `blue` again, the frame contains cell 8 without a definition, and its new state.
+ *
+ * A peer may drop the tombstone (*ghost*) of a removed cell, and then forgets the cell's number. So after a removal,
+ * the cell must be defined again at its next use.
  */
 import type { Writer } from '../../base/bytes.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
@@ -45,7 +49,7 @@ export class CellEncoder {
   readonly #defined: CellBitSet;
   readonly #partBytes: number;
   /** The number that was written last. */
-  #previous = 0;
+  #previousCell = 0;
 
   /** @param partBytes a state longer than this is split into parts, if its type supports that (`Crdt.divide`) */
   constructor(replica: Replica, w: Writer, defined: CellBitSet, partBytes: number = Number.POSITIVE_INFINITY) {
@@ -63,12 +67,13 @@ export class CellEncoder {
   write(cell: number, since: VersionVector | undefined, isRequired = false): boolean {
     const { cells, slots, vv } = this.#replica;
     const head = cells.head(cell);
+    // The cell has no state to send.
     if (head === NO_SLOT) return false;
     const isNeeded = since === undefined || isRequired || hasDotsBeyond(slots, head, since);
-    // The peer may drop a removed cell and forget its number, so a removed cell must be defined again at its next use.
-    // That holds even if this node never sends the removal, because the peer may get it from another node. There are
-    // two such cases: the peer already has the removal (`!isNeeded`), or the cell was written again since (`isLive`;
-    // the flag GHOST is cleared only later).
+    // Forget the definition of a removed cell even if this node does not send the removal, because the peer may get it
+    // from another node. That happens in two cases:
+    //   `!isNeeded`  the peer already has the removal
+    //   `isLive`     the cell was removed and then written again; it keeps the flag GHOST for a while
     const flags = cells.flags(cell);
     const isOrWasGhost = (flags & GHOST) !== 0;
     const isLive = (flags & LIVE) !== 0;
@@ -80,7 +85,7 @@ export class CellEncoder {
       this.writePart(cell, parts);
       return true;
     }
-    this.#writeNumber(cell, WITH_STATE);
+    this.#writeHeader(cell, WITH_STATE);
     type.write(slots, head, this.#w, vv, since);
     // This message carries the removal, so the peer may drop the cell afterwards.
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
@@ -90,22 +95,21 @@ export class CellEncoder {
   /** Writes the next part of a cell, and sets `rest`. */
   writePart(cell: number, parts: StateParts): void {
     const { cells, vv } = this.#replica;
-    this.#writeNumber(cell, WITH_STATE);
-    this.rest = parts.writeNext(cells.head(cell), this.#w, vv) ? parts : undefined;
+    this.#writeHeader(cell, WITH_STATE);
+    const hasMoreParts = parts.writeNext(cells.head(cell), this.#w, vv);
+    this.rest = hasMoreParts ? parts : undefined;
   }
 
-  /**
-   * Writes the code of a cell, followed by its definition if the peer lacks it. An undefined parent is written first.
-   */
-  #writeNumber(cell: number, bareFlag: typeof BARE | typeof WITH_STATE): void {
+  /** Writes the code of a cell, and its definition if the peer lacks it. First defines the parent, if necessary. */
+  #writeHeader(cell: number, bareFlag: typeof BARE | typeof WITH_STATE): void {
     const { cells } = this.#replica;
     const w = this.#w;
     const needsDefinition = !this.#defined.has(cell);
     const parent = needsDefinition ? cells.parent(cell) : NO_CELL;
-    if (parent !== NO_CELL && !this.#defined.has(parent)) this.#writeNumber(parent, BARE);
+    if (parent !== NO_CELL && !this.#defined.has(parent)) this.#writeHeader(parent, BARE);
     // Multiplying by 4 makes room for the two flags.
-    w.uint(zigzag(cell - this.#previous) * 4 + bareFlag + (needsDefinition ? DEFINED : 0));
-    this.#previous = cell;
+    w.uint(zigzag(cell - this.#previousCell) * 4 + bareFlag + (needsDefinition ? DEFINED : 0));
+    this.#previousCell = cell;
     if (!needsDefinition) return;
     w.byte(cells.tag(cell));
     w.uint(parent === NO_CELL ? 0 : parent + 1);
@@ -114,7 +118,7 @@ export class CellEncoder {
   }
 
   /**
-   * Marks a removed (or recently removed) cell as undefined, so that its next use sends its key again. Does the same
+   * Forgets that the peer knows a removed cell's number, so that its next use sends its key again. Does the same
    * for its containers if they have no other live child, because the peer may drop them together with the cell.
    */
   #forgetDefinitions(removed: number): void {

@@ -9,11 +9,11 @@
  * cell must become invalid at once. With ten million cells, searching the table for these entries would block the node
  * for a second. The table is therefore divided into pages, which are cleaned lazily:
  *
- *   1. Each *drop* (one call of `forget`) gets a sequence number, which `#dropped` records for each of its cells.
+ *   1. Each *drop* (one call of `forget`) gets a sequence number, which `#dropOf` records for each of its cells.
  *   2. Each page remembers the last drop that it has processed. `set` first *cleans* the page: it clears the entries
- *      of all cells that were dropped since. `get` cleans nothing, and only checks its one entry against `#dropped`.
+ *      of all cells that were dropped since. `get` cleans nothing, and only checks its one entry against `#dropOf`.
  *   3. Each drop also cleans a few pages in turn. After a *pass* over all pages, the drops from before that pass are
- *      deleted from `#dropped`.
+ *      deleted from `#dropOf`.
  *
  * Example: drop 5 removes the local cell 4. The page with "7 means 4" has processed drop 3. A look-up of 7 sees that
  * cell 4 was dropped later, and so finds 7 undefined.
@@ -39,8 +39,8 @@ const NO_PAGE = -1;
 interface Page {
   /** The local cell for each number of the sender in this page, or NO_CELL. */
   readonly cells: Int32Array;
-  /** Number of drops that this page has processed. */
-  processedDrops: number;
+  /** The sequence number of the last drop that this page has processed. */
+  cleanedAtDrop: number;
 }
 
 /** Maps the sender's cell numbers to local cells, in pages. */
@@ -49,72 +49,72 @@ export class CellNumbers {
   /** Caches the last result of `#page`, because consecutive calls mostly use the same page. */
   #lastIndex = NO_PAGE;
   #lastPage: Page | undefined;
-  /** Number of drops so far. */
-  #drops = 0;
+  /** The sequence number of the latest drop. */
+  #lastDrop = 0;
   /** Dropped cell → the number of its drop, earliest first. */
-  #dropped = new Map<number, number>();
-  /** The pages that the current pass has not cleaned yet, and the number of drops when it began. */
+  #dropOf = new Map<number, number>();
+  /** An iterator over the pages that the current pass has not cleaned yet. */
   #passPages = this.#pages.values();
-  #passDrops = 0;
+  #dropAtPassStart = 0;
 
   /** The local cell for a number of the sender; NO_CELL if the number is undefined. */
   get(remote: number): number {
     const page = this.#page(remote >>> PAGE_BITS);
     if (page === undefined) return NO_CELL;
     const cell = page.cells[remote & PAGE_MASK] as number;
-    const isStale = page.processedDrops !== this.#drops && this.#isDroppedAfter(cell, page.processedDrops);
+    const isStale = page.cleanedAtDrop !== this.#lastDrop && this.#isDroppedAfter(cell, page.cleanedAtDrop);
     return isStale ? NO_CELL : cell;
   }
 
   set(remote: number, cell: number): void {
     let page = this.#page(remote >>> PAGE_BITS);
     if (page === undefined) {
-      page = { cells: new Int32Array(PAGE_MASK + 1), processedDrops: this.#drops };
+      page = { cells: new Int32Array(PAGE_MASK + 1), cleanedAtDrop: this.#lastDrop };
       this.#pages.set(remote >>> PAGE_BITS, page);
       // `#page` has just cached this index as missing, so update the cache.
       this.#lastPage = page;
-    } else this.#clean(page);
+    } else this.#cleanIfStale(page);
     page.cells[remote & PAGE_MASK] = cell;
   }
 
   /** Invalidates all references to these cells, which are being dropped. */
   forget(dropped: ReadonlySet<number>): void {
     if (this.#pages.size === 0) return;
-    this.#drops++;
+    this.#lastDrop++;
     for (const cell of dropped) {
       // Deleting first moves the cell to the end, so that the map stays in the order of the drops.
-      this.#dropped.delete(cell);
-      this.#dropped.set(cell, this.#drops);
+      this.#dropOf.delete(cell);
+      this.#dropOf.set(cell, this.#lastDrop);
     }
     this.#continuePass(CLEANED_PAGES + dropped.size / DROPPED_PER_EXTRA_PAGE);
   }
 
+  /** Cleans the next `pages` pages of the current pass. */
   #continuePass(pages: number): void {
     for (let left = pages; left > 0; left--) {
       const { done, value: page } = this.#passPages.next();
       if (done === true) return this.#endPass();
-      this.#cleanNow(page);
+      this.#clean(page);
     }
   }
 
   /**
-   * Combines the definitions of earlier frames with those of a bulk transfer. If a number appears in both, the sender
-   * may have reused it, so the definition of the transfer wins. Returns the larger of the two tables, into which the
-   * smaller one is copied. Cost: proportional to the smaller table.
+   * Combines this table with the separate table of a bulk transfer (a large frame that has arrived in chunks). If both
+   * define a number, the sender may have reused it, so the transfer's newer definition wins. Copies the smaller table
+   * into the larger one, and returns the larger one. Cost: proportional to the smaller table.
    */
   mergeWithTransfer(transfer: CellNumbers): CellNumbers {
     if (transfer === this) return this;
     const [large, small] = this.#pages.size < transfer.#pages.size ? [transfer, this] : [this, transfer];
-    // If both tables define a number, the transfer's entry is newer and wins.
     const isSmallNewer = small === transfer;
     for (const [index, from] of small.#pages) {
-      small.#clean(from);
+      small.#cleanIfStale(from);
       const to = large.#pages.get(index);
       if (to === undefined) {
-        large.#pages.set(index, { cells: from.cells.slice(), processedDrops: large.#drops });
+        large.#pages.set(index, { cells: from.cells.slice(), cleanedAtDrop: large.#lastDrop });
         continue;
       }
-      large.#clean(to);
+      large.#cleanIfStale(to);
       from.cells.forEach((cell, i) => {
         if (cell !== NO_CELL && (isSmallNewer || to.cells[i] === NO_CELL)) to.cells[i] = cell;
       });
@@ -127,7 +127,7 @@ export class CellNumbers {
   clear(): void {
     this.#pages.clear();
     this.#lastIndex = NO_PAGE;
-    this.#dropped.clear();
+    this.#dropOf.clear();
     this.#beginPass();
   }
 
@@ -140,34 +140,34 @@ export class CellNumbers {
   }
 
   /** Clears the entries of dropped cells in a page, unless the page has already processed all drops. */
-  #clean(page: Page): void {
-    if (page.processedDrops !== this.#drops) this.#cleanNow(page);
+  #cleanIfStale(page: Page): void {
+    if (page.cleanedAtDrop !== this.#lastDrop) this.#clean(page);
   }
 
-  #cleanNow(page: Page): void {
-    const { cells, processedDrops } = page;
+  #clean(page: Page): void {
+    const { cells, cleanedAtDrop } = page;
     for (let i = 0; i < cells.length; i++) {
       const cell = cells[i] as number;
-      if (cell !== NO_CELL && this.#isDroppedAfter(cell, processedDrops)) cells[i] = NO_CELL;
+      if (cell !== NO_CELL && this.#isDroppedAfter(cell, cleanedAtDrop)) cells[i] = NO_CELL;
     }
-    page.processedDrops = this.#drops;
+    page.cleanedAtDrop = this.#lastDrop;
   }
 
   #isDroppedAfter(cell: number, drop: number): boolean {
-    return (this.#dropped.get(cell) ?? 0) > drop;
+    return (this.#dropOf.get(cell) ?? 0) > drop;
   }
 
   /** Forgets the cells that were dropped before the pass began, because no page refers to them any more. */
   #endPass(): void {
-    for (const [cell, drop] of this.#dropped) {
-      if (drop > this.#passDrops) break;
-      this.#dropped.delete(cell);
+    for (const [cell, drop] of this.#dropOf) {
+      if (drop > this.#dropAtPassStart) break;
+      this.#dropOf.delete(cell);
     }
     this.#beginPass();
   }
 
   #beginPass(): void {
     this.#passPages = this.#pages.values();
-    this.#passDrops = this.#drops;
+    this.#dropAtPassStart = this.#lastDrop;
   }
 }

@@ -40,8 +40,11 @@ import { checkPartition, FRAME, PARTITION } from './message.js';
 
 /** The bit in `flags` that marks a full frame. */
 const FULL = 1;
-/** An entry of the version vector consists of three numbers. */
+/** An entry has three varints. `Reader.count` uses this size to refuse a count that the message is too short for. */
 const MIN_ENTRY_BYTES = 3;
+
+/** Reused for every frame. A new writer would have to grow ten times for a frame of 50 kB. */
+const sharedWriter = new Writer();
 
 /** State of the sending direction of a link within an epoch. */
 export interface EncoderState {
@@ -57,7 +60,7 @@ export interface FrameHeader {
   readonly epoch: number;
   readonly seq: number;
   readonly full: boolean;
-  /** Number of actor definitions that the peer has confirmed. */
+  /** The number of actor definitions that the peer has confirmed. The frame includes all later ones. */
   readonly confirmedDefinitions: number;
   /** The version vector that the peer must cover; ignored for full frames. */
   readonly base: VersionVector;
@@ -76,7 +79,7 @@ export function encodeShortFrame(
   header: FrameHeader,
   maxBytes: number,
 ): Uint8Array | undefined {
-  const w = draft;
+  const w = sharedWriter;
   w.restart();
   w.byte(FRAME);
   // Pass a copy of `lastTop`, because `writeFrameStart` modifies it and the frame may still turn out to be too long.
@@ -107,12 +110,9 @@ export function encodeShortFrame(
   return frame;
 }
 
-/** Reused for every frame. A new writer would have to grow ten times for a frame of 50 kB. */
-const draft = new Writer();
-
 /** Writes everything except the message kind and the cells. Raises `lastTop` to the replica's version vector. */
 export function writeFrameStart(w: Writer, replica: Replica, lastTop: VersionVector, header: FrameHeader): void {
-  // From now on, peers may claim to have this node's writes up to this dot (`checkOwnWrites`).
+  // Record the last local write that has been sent. `checkOwnWrites` refuses a peer that claims to have a later one.
   replica.sentDot = replica.vv.get(replica.self);
   w.uint(PARTITION);
   w.uint(header.epoch);
@@ -212,7 +212,8 @@ function readEntries(r: Reader, actors: ActorNumbers, lastTop: VersionVector): F
     const base = top - r.uint();
     if (base < 0 || top > MAX_DOT)
       throw new MerganserError('MALFORMED_MESSAGE', 'a version vector entry is out of range');
-    // Throws if the peer has writes that a restarted node has replaced since (replication/diverged-writes.ts).
+    // Throws if the peer has writes that a node lost in a restart, and that node has since reused their dots for other
+    // writes (replication/diverged-writes.ts).
     actors.checkClaimed(remote, top);
     lastTop.set(actor, top);
     entries.push({ actor, base, top });
@@ -222,7 +223,7 @@ function readEntries(r: Reader, actors: ActorNumbers, lastTop: VersionVector): F
 
 function readFloor(r: Reader, actors: ActorNumbers): VersionVector {
   const floor = new VersionVector();
-  const count = r.count(1);
+  const count = r.count(/* minimum bytes per dot */ 1);
   for (let remote = 0; remote < count; remote++) {
     const n = r.uint();
     if (n > 0) floor.set(actors.toLocal(remote), n);
@@ -231,10 +232,11 @@ function readFloor(r: Reader, actors: ActorNumbers): VersionVector {
 }
 
 /**
- * Decodes the cells of a frame into `staging`. The replica's state does not change; new cells are created after
- * everything has been read. Returns undefined if the frame uses a cell number without a definition. Errors:
- * MALFORMED_MESSAGE, UNKNOWN_TYPE, TOO_MANY_KEYS.
+ * Decodes the cells of a frame, without merging them. Cells for new keys are created only after the whole frame has
+ * been read. Returns undefined if the frame uses a cell number without a definition. Errors: MALFORMED_MESSAGE,
+ * UNKNOWN_TYPE, TOO_MANY_KEYS.
  * @param removesOmitted whether local cells that this full frame omits may have to be removed
+ * @param staging scratch storage for the decoded states. It is cleared first, which invalidates the previous result
  */
 export function decodeCells(
   replica: Replica,

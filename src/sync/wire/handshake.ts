@@ -3,6 +3,9 @@
  * signs the other side's challenge. membership/admission.ts shows their order.
  *
  * Later versions must write a HELLO that this one can read, so new fields are only added at its end.
+ *
+ * The read functions expect that the caller has consumed the first byte, the kind of the message. They use `readName`
+ * for every short string, including keys, challenges and signatures.
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';

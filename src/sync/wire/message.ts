@@ -69,7 +69,10 @@ export function writeVector(w: Writer, vv: VersionVector): void {
   });
 }
 
-/** Reads a version vector, and checks that the peer can have these dots. Errors: MALFORMED_MESSAGE, DIVERGED_WRITES. */
+/**
+ * Reads a version vector, and translates the peer's actor numbers into local ones. Errors: MALFORMED_MESSAGE;
+ * DIVERGED_WRITES if either node has a write whose dot a restarted process has used again.
+ */
 export function readVector(r: Reader, actors: ActorNumbers): VersionVector {
   const vv = new VersionVector();
   for (let left = r.count(MIN_VECTOR_ENTRY_BYTES); left > 0; left--) {
@@ -170,7 +173,7 @@ export function readWant(r: Reader): Want {
   const version = r.uint();
   const hold = (r.byte() & 1) === 1;
   const lazy = new Set<string>();
-  const count = r.count(1);
+  const count = r.count(/* minimum bytes per name */ 1);
   if (count > MAX_ACTORS)
     throw new MerganserError('MALFORMED_MESSAGE', `a WANT names ${count} nodes; the limit is ${MAX_ACTORS}`);
   for (let left = count; left > 0; left--) lazy.add(r.string(MAX_NAME_BYTES));
@@ -185,9 +188,13 @@ const MAX_MESSAGE_BYTES = 4096;
 export interface Goodbye {
   readonly code: string;
   readonly message: string;
-  /** With STALE_INCARNATION: the newest incarnation of the receiver that the sender knows; otherwise 0. */
+  /**
+   * The code STALE_INCARNATION refuses a process because its incarnation (its start time) is too old. To be admitted,
+   * the process needs an incarnation above this field and above `excludedUpTo`. This field is the newest incarnation of
+   * the refused node that the sender knows. It is 0 if there is none, and with other codes.
+   */
   readonly newestIncarnation: number;
-  /** With STALE_INCARNATION: unknown processes that started up to this time are refused. */
+  /** With STALE_INCARNATION: the sender refuses all unknown processes that started up to this time. */
   readonly excludedUpTo?: number;
   /** Authenticates a refusal during the handshake, when the sender has not sent PROOF (membership/rejection.ts). */
   readonly signature?: string | undefined;
