@@ -3,16 +3,17 @@
  * number of answers, each with its tag. A large message travels in fragments, each a WebSocket message of its own: the
  * client notices that data is arriving, and the node holds no more than the client reads.
  *
+ * A connection begins with the node's greeting, READY. The client then opens its session with HELLO, and the node
+ * answers WELCOME.
+ *
  * WRITES_DONE covers a range of writes, so a batch of a thousand costs a few bytes. WRITE_FAILED names a refused write
  * before the WRITES_DONE that covers it, so the client learns of the error without waiting for durability. WRITE_RESULT
- * precedes the WRITES_DONE of a write that has a result.
+ * precedes the WRITES_DONE of a write that has a result. Example: of the writes 1 to 1,000, number 7 is refused. The
+ * answers are WRITE_FAILED for 7, and WRITES_DONE for 1 to 1,000.
  *
  * A *session token* names the writes that a client has seen, so that another node can wait for them before it serves
  * the client. If the client requests tokens in HELLO, a message ends with a SESSION_TOKEN whenever it shows data that
  * the previous token does not cover. The client handles a message as a whole, so its token never lags behind its data.
- *
- * Example: of the writes 1 to 1,000, number 7 is refused. The answers are WRITE_FAILED for 7, and WRITES_DONE up to
- * 1,000.
  */
 import { Reader, type Writer } from '../base/bytes.js';
 import { joinBytes } from '../base/byte-array.js';
@@ -45,8 +46,8 @@ const SESSION_TOKEN = 16;
 
 /**
  * A special write number in WRITE_FAILED. It addresses all writes that wait for `durable: 'disk'` at a node without a
- * disk: they were executed, but cannot become durable. Real writes never have the number 0. So a client without support
- * for it lets these writes time out, and never mistakes them for refused.
+ * disk: they were executed, but cannot become durable. Real writes never have the number 0. So an older client that
+ * does not know this number lets these writes time out, and never mistakes them for refused.
  */
 export const WRITES_AWAITING_DISK = 0;
 
@@ -94,7 +95,7 @@ export interface NodeMessageHandler {
   sessionToken(token: string): void;
   /**
    * Set by PARTS_FOR_NEW_IDS: a bit set of the hash partitions of document keys that this node owns. `Collection.add`
-   * chooses ids in them, so that the node can serve `take` for these documents by itself
+   * chooses ids in them, so that the node can hand out these documents (`take`) without contacting another node
    * (store/collections/key-parts.ts).
    */
   partsForNewIds?: number | undefined;
@@ -102,6 +103,7 @@ export interface NodeMessageHandler {
 
 /** Collects the answers of one turn of the event loop in one message. */
 export class AnswerWriter {
+  /** The message as a list of byte arrays (`Pieces`). `add` appends a large encoded value without copying it. */
   readonly #out = new PieceWriter();
   /** The number of pongs in the message, which take one byte each. */
   #pongs = 0;
@@ -156,6 +158,7 @@ export class AnswerWriter {
     try {
       this.#writer.byte(READ_DONE);
       this.#writer.uint(id);
+      // `anyUpTo` stops encoding soon after the limit, and `checkAnswer` then throws.
       this.#writer.anyUpTo(value, start + MAX_ANSWER_BYTES);
       checkAnswer(this.#writer.length - start);
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Reads the operands of a client's operations on collections. The first two operations below address a document by its
- * key. The others have the `name` of the collection in their operand:
+ * Decodes the *operand*, the argument, of a client's operation on a collection. The first two operations below address
+ * a document by its key. The others have the `name` of the collection in their operand:
  *
  *   setDocument         the fields
  *   updateDocument      { set: fields, remove: names }
@@ -79,11 +79,15 @@ export function readCollectionOperand(operation: Operation): CollectionOperand {
 function decodeField(field: string, value: unknown): unknown {
   // Numbers, booleans and short texts are decoded already.
   if (!EncodedValue.is(value)) return value;
-  // `set` has the fields of a document, which can be large, so only its outermost level is decoded.
+  // `set` has the fields of a document, which can be large, so `openValue` decodes only its outermost level.
+  // `decodeLimited` decodes a whole value, but refuses one with too many nested values.
   return field === 'set' ? openValue(value) : decodeLimited(value);
 }
 
-/** Decodes the operand of `backing`, a request about a collection's backing store. Errors: MALFORMED_MESSAGE. */
+/**
+ * Decodes the operand of `backing`, a request to a collection's backing store such as S3: `save` writes one document or
+ * all, `fresh` loads one, and `load` loads all. Errors: MALFORMED_MESSAGE.
+ */
 export function readBackingRequest(operation: Operation): BackingRequest {
   const { name, method, id } = readCollectionOperand(operation) as CollectionOperand & Partial<BackingRequest>;
   if (method === 'save' || method === 'fresh') return { name, method, id };

@@ -74,6 +74,7 @@ export function readTarget(reader: Reader): KeyTarget {
 
 function readOptions(reader: Reader): HandleOptions {
   const start = reader.position;
+  // `readLimited` decodes a JSON-like value, but refuses one with too many nested items.
   const options = readLimited(reader);
   if (reader.position - start > MAX_SETTINGS_BYTES)
     throw new MerganserError('MALFORMED_MESSAGE', `the options of a key have more than ${MAX_SETTINGS_BYTES} bytes`);

@@ -3,7 +3,7 @@
  * and of the store itself. The codec, the node and the client library (SDK) look them up here by their codes.
  *
  * A call of a method travels as an *operation*: the method's code, the key, and the arguments, its *operands*.
- * Example: the code 1 is that of `increment` of a counter. It takes an integer, and needs the permission `write`.
+ * Example: code 1 stands for a counter's `increment`, which takes an integer, and needs the permission `write`.
  *
  * IN_PAGE is true in the browser build, which omits the fields and checks that it can do without, to stay small.
  */
@@ -68,6 +68,7 @@ const STORE = {
     setDocument: { code: 18, takes: 'fields' },
     updateDocument: { code: 19, takes: 'fields' },
     declareCollection: { code: 20, takes: 'fields' },
+    /** Claims a document that matches a query, as from a work queue. */
     take: { code: 21, takes: 'fields', effect: 'delete' },
     /**
      * For sessions with `exactlyOnce`: tells the node the sum of the session's increments of a counter. The operands
@@ -77,6 +78,7 @@ const STORE = {
   },
   reads: {
     keys: { code: 44, takes: 'page' },
+    /** The version of a key, for use as the condition of a transaction. */
     version: { code: 48, takes: 'text' },
     ttl: { code: 49, takes: 'text' },
     snapshot: { code: 50 },
@@ -88,10 +90,13 @@ const STORE = {
     explain: { code: 55, takes: 'fields' },
     ids: { code: 56, takes: 'fields' },
     policy: { code: 57, takes: 'fields' },
+    /** Saves documents to the backing store of their collection, or loads them from it. */
     backing: { code: 58, takes: 'fields' },
     findUnique: { code: 59, takes: 'fields' },
+    /** Returns a session token, with which `waitFor` gives read-your-writes consistency at another node. */
     token: { code: 60 },
     waitFor: { code: 61, takes: 'text', operandNames: ['token'] },
+    /** Waits until the node has caught up with the other regions. */
     fresh: { code: 62 },
   },
 } as const;
@@ -116,7 +121,7 @@ function codesOf({ writes, reads }: Methods): Record<string, number> {
 
 /** Number of possible codes. */
 export const CODES = 256;
-/** The first code for registered types. */
+/** The first code for registered types: custom data types that an application adds at run time. */
 export const FIRST_REGISTERED_CODE = 208;
 
 /** The table's entry for a code. */
@@ -202,7 +207,7 @@ export function isWrite(code: number): boolean {
   return KINDS[code] === WRITE || isShare(code);
 }
 
-/** Whether a write begins with this byte. */
+/** Whether an item that begins with this byte is a write, with or without an expiry. */
 export function beginsWrite(byte: number): boolean {
   return isWrite(byte) || byte === ItemCode.expiringWrite;
 }
@@ -228,7 +233,7 @@ export function addsContent(code: number): boolean {
   return !isShare(code) && effectOf(code) === 'write' && entryOf(code).method.noExpiry !== true;
 }
 
-/** Refuses an expiry for a method of a type that adds no content. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
+/** Called for an operation with an expiry. Throws unless it adds content. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
 export function checkMayExpire(code: number): void {
   if (addsContent(code)) return;
   const { name } = entryOf(code);

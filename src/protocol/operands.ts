@@ -5,7 +5,8 @@
  * A *shape* is the list of operands that a method takes. Many methods share a shape. Example: `increment` of a counter
  * has the shape `integer`: one safe integer, which is encoded in one or more bytes.
  *
- * Invariant: `check` refuses what `write` cannot encode, and what no node accepts.
+ * Invariant: an operand that has passed `check` can be encoded by `write`. `check` also refuses arguments that every
+ * node would refuse, so that the call fails before it is sent.
  */
 import {
   checkArray,
@@ -37,6 +38,7 @@ import { type Storable, toOperand, writeValue } from '../base/value.js';
  *   window.series(0, 600, 60)    { n: 0, at: 600, step: 60 }
  */
 export interface Operation {
+  /** The number that identifies the method (methods.ts). */
   code: number;
   /** The number that stands for the key on this connection, so that the key itself is sent only once. */
   targetNumber: number;
@@ -46,7 +48,7 @@ export interface Operation {
   at: number | undefined;
   /** The third number, such as the width of the points in a series. */
   step: number;
-  /** A value, a text or bytes. Arrays, objects and long texts are an `EncodedValue`. */
+  /** A value, a text or bytes. Arrays, objects and long texts are already encoded, as an `EncodedValue`. */
   value: unknown;
   /** A second text, such as the name of a field. */
   name: string;
@@ -107,7 +109,7 @@ const STEP: Operand = { field: 'step', label: 'step', check: checkBound, write: 
 const VALUE: Operand = {
   field: 'value',
   label: 'value',
-  // Encodes the value at once, because the caller may change the object before it is sent.
+  // `toOperand` validates the value. It encodes an object at once, because the caller may change it before it is sent.
   check: (value, _label, previous) => toOperand(value, previous as string | undefined),
   write: (writer, value) => writeValue(writer, value as Storable),
 };
@@ -181,7 +183,7 @@ const UPDATE: Operand = {
   write: (writer, bytes) => writer.bytes((bytes as Uint8Array | undefined) ?? new Uint8Array()),
 };
 
-/** Bytes that can be omitted. They are then encoded as an empty array. */
+/** Optional bytes. Omitted bytes are encoded as an empty array. */
 const BYTES: Operand = {
   ...UPDATE,
   check: (bytes, label) => (bytes === undefined ? undefined : checkBytes(bytes, label)),
@@ -252,6 +254,7 @@ function checkBytes(bytes: unknown, label: string): Uint8Array {
   );
 }
 
+/** Validates the optional timestamp `at`. */
 function checkMoment(at: unknown): number | undefined {
   return at === undefined ? undefined : checkFinite('at', at);
 }

@@ -5,6 +5,9 @@
  * earlier, so a key is sent once and then takes one or two bytes. A write with an expiry is preceded by
  * `ItemCode.expiringWrite` and the expiry.
  *
+ * The code selects a method in the method table (`entryOf`). The method's `takes` selects its list of operands in
+ * `SHAPES`. Each operand in that list names a `field` of `Operation`, and has functions to `check` and `write` it.
+ *
  * Example: with `calls` as target 3, `increment(5)` is encoded as the code 1, the target 3 and the number 5.
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -21,7 +24,7 @@ export function operationOf(code: number, given: readonly unknown[]): Operation 
   const operands = SHAPES[takes];
   const operation = blankOperation();
   operation.code = code;
-  // The last validated operand. `check` uses it to name the field in an error about the field's value.
+  // The last validated operand. If a map field has an invalid value, `check` takes the field's name from here.
   let previous: unknown;
   for (let i = 0; i < operands.length; i += 1) {
     const { field, label, check } = operands[i] as Operand;
@@ -91,7 +94,7 @@ export function decodeOperands(reader: Reader, operation: Operation): void {
   readOperands(reader, operation);
 }
 
-/** Resets the operands, because a node decodes many operations into the same object. */
+/** Resets the operands and the expiry, because a node reuses one object for decoding many operations. */
 function clear(operation: Operation): void {
   operation.n = 0;
   operation.at = undefined;

@@ -14,6 +14,7 @@ export function totalLength(pieces: Pieces): number {
 /** The usual length of a piece. */
 export const PIECE_BYTES: number = 64 << 10;
 
+/** Builds a list of pieces. Encode into `writer`, or `add` bytes that are already encoded; then call `take`. */
 export class PieceWriter {
   /** Receives the bytes of the unfinished last piece. */
   #writer: Writer = new Writer();
@@ -54,6 +55,7 @@ export class PieceWriter {
   /** Appends encoded bytes. Short pieces are copied; long ones become pieces of the result as they are. */
   add(pieces: Pieces): void {
     for (const piece of pieces) {
+      // `rest` appends raw bytes, without a length prefix.
       if (piece.length < PIECE_BYTES / 2) this.#writer.rest(piece);
       else {
         this.endPiece();
@@ -69,7 +71,7 @@ export class PieceWriter {
     this.#finishedBytes += piece.length;
   }
 
-  /** Returns all pieces, and starts again. */
+  /** Returns all pieces, and leaves this writer empty for reuse. */
   take(): Pieces {
     this.endPiece();
     const pieces = this.#pieces;

@@ -16,6 +16,9 @@
  * The reader calls one handler method per item and creates no objects for frequent ones. If the handler has no room for
  * more answers, it applies backpressure: it pauses, and receives the rest of the batch later.
  *
+ * Two kinds of tokens occur here: an *access token* is a credential, and a *session token* is an encoded version
+ * vector.
+ *
  * Invariants: an unreadable message throws MALFORMED_MESSAGE at the first wrong byte, after everything before it was
  * handled; every length is checked against its limit before memory is allocated.
  */
@@ -81,8 +84,8 @@ export interface ClientHello {
   readonly lastProcess?: string | undefined;
   /**
    * Makes this HELLO a probe, which opens no session and only tests whether the client could move to this node. The
-   * value is a session token, which names the writes that the client has seen. The node sends READY again once it has
-   * accepted the access token and has all of these writes.
+   * value is a session token, which names the writes that the client has seen. Once the node has accepted the access
+   * token and has all of these writes, it answers by repeating its greeting, READY.
    */
   readonly probe?: string | undefined;
   /** The access token, if the client has one. It is never a part of a URL, which proxies log. */

@@ -1,10 +1,11 @@
 /**
- * The encoding of a client's transaction: its conditions, followed by its writes, each with its key. The whole
- * transaction is the operand of one write, so it has one number in the session and one answer, and is never divided.
+ * The encoding of a client's transaction: its conditions, followed by its writes. The whole transaction travels as the
+ * argument of one operation (`Op.store.transaction`), so it has one sequence number and one answer, and is never split.
  *
  *   transaction = number of conditions, (key, version)…, (target, write)…
  *
- * A condition names the version that a key must still have.
+ * A condition names the version that a key must still have. A *target* is the key of a write, with its data type and
+ * the options of its handle.
  */
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
@@ -33,9 +34,11 @@ export interface Transaction {
 }
 
 /**
- * Refuses an operation that cannot be part of a transaction. Shares (writes to a gauge or presence) belong to the
- * session, not to the store, and changes of a doc (shared text) are merged in several steps. `take` has a result, which
- * a transaction cannot return. Errors: BAD_ARGUMENT.
+ * Throws BAD_ARGUMENT for too many writes, and for an operation that cannot be part of a transaction:
+ * - a read, or a nested transaction;
+ * - `take`, because a transaction cannot return its result;
+ * - a *share* (a write to a gauge or presence), because it belongs to the session and not to the store;
+ * - a change of a doc (shared text), because it is merged in several steps.
  * @param count the number of writes, including this one
  */
 function checkWrite(code: number, count: number): void {

@@ -3,6 +3,12 @@
  * block the event loop. The result consists of pieces, because large values are never copied into one array.
  *
  * Example: the elements of a large set are encoded in pieces of about 64 kB, and other clients are served in between.
+ *
+ * Three generators call each other. `#any` dispatches on the kind of value. `#items` encodes the contents of an array
+ * or object, and decides when to pause. `#computed` encodes the output of another generator.
+ *
+ * The size limit is enforced in two parts: `anyUpTo` silently stops writing beyond MAX_ANSWER_BYTES, and
+ * `#checkSizeAndSplit` then throws.
  */
 import { Writer } from '../base/bytes.js';
 import { EncodedValue } from '../base/encoded-value.js';
@@ -35,12 +41,12 @@ export class ValueEncoder {
       this.#checkSizeAndSplit();
       return this.#out.take();
     } finally {
-      // Discard the partial output after an error or a cancellation.
+      // `take` empties the writer, so this discards any partial output after an error or a cancellation.
       this.#out.take();
     }
   }
 
-  /** Encodes any value: at once if it is small, otherwise item by item. */
+  /** Encodes any value: at once if it is small, otherwise item by item. An `EncodedValue` already has its bytes. */
   *#any(value: unknown): Steps<void> {
     if (EncodedValue.is(value)) this.#out.add([value.encoded]);
     else if (isSmall(value)) this.#out.writer.anyUpTo(value, MAX_ANSWER_BYTES);
