@@ -1,15 +1,18 @@
 /**
  * Writes the changes of a bucket to its backing store, such as S3 ("the store"). backed-cache.ts reads from there.
  *
+ * The cluster holds an object as a *record*, its replicated metadata, and *blobs*, its bytes. A key can have a change
+ * record (a write or deletion that the store still lacks) and a cached record (the version that the store has).
+ *
  * Usually a client does not wait for the store (write-behind). A write or deletion then goes through these steps:
  *
  *   1. objects.ts writes a *change record* (records.ts), and answers the client. Readers see this record, and ignore
  *      the store. The record replicates to all nodes, and names the *uploader*: the node that takes the next steps
  *   2. `noteChange` puts the key into the upload queue (upload-queue.ts)
- *   3. the queue calls `#upload`, which sends the change unless the store has a later one (write-order.ts)
+ *   3. the queue calls `#attemptUpload`, which sends the change unless the store has a later one (write-order.ts)
  *   4. `#finishChange` deletes the change record, and puts the object into the cache
  *
- * If the uploader is lost, another node continues with step 2 (`takeOver`). During a partition, both sides do that.
+ * If the uploader is lost, another node continues with step 2 (`takeOver`). In a partition, both sides upload.
  *
  * In these cases, objects.ts lets the client wait for the store:
  *
@@ -55,8 +58,11 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly place?: () => string | undefined;
 }
 
-/** The parts of the object storage that a bucket uses. */
-interface Storage extends CacheStorage, TombstoneStorage {
+/**
+ * The services of this node that a bucket uses. Inherited members include `records`, the replicated records of all
+ * buckets, and `hasMembers`, which reports whether the cluster has other nodes.
+ */
+interface NodeServices extends CacheStorage, TombstoneStorage {
   /** Reads a blob from this node or another one. */
   read(this: void, record: ObjectRecord, blob: Blob, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** If an object holds a document of a collection, returns the document's current JSON; otherwise undefined. */
@@ -75,9 +81,9 @@ export class BackedBucket {
   /** Remembers deletions, to protect them against the late upload of an older write by a disconnected node. */
   readonly tombstones: Tombstones;
   readonly #options: BackedBucketOptions;
-  readonly #storage: Storage;
+  readonly #node: NodeServices;
   /** Sends writes and deletions to the store, unless the store has a version with a later timestamp. */
-  readonly #order: WriteOrder;
+  readonly #orderedWrites: WriteOrder;
   readonly #queue: UploadQueue;
   /** By key: aborts the running upload. */
   readonly #runningUploads = new Map<string, AbortController>();
@@ -87,22 +93,23 @@ export class BackedBucket {
   readonly #directWrites = new Set<{ readonly key: string; isOvertaken: boolean }>();
   /** The callers that wait for another uploader. All are resumed when any change record is written or deleted. */
   #waitingForOthers: (() => void)[] = [];
+  /** Aborted by `stop`. */
   readonly #closed = new AbortController();
 
-  constructor(options: BackedBucketOptions, storage: Storage) {
+  constructor(options: BackedBucketOptions, node: NodeServices) {
     const { bucket, backing } = options;
-    const { records, caughtUp } = storage;
+    const { records, caughtUp } = node;
     this.#options = options;
-    this.#storage = storage;
+    this.#node = node;
     this.isWriteThrough = options.isWriteThrough;
     this.maxVerifiedBytes = options.maxVerifiedBytes;
-    const warn = (key: string, cause: string): void => storage.orderUnprotected(bucket, key, cause);
-    this.#order = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp, warn });
-    this.cache = new BackedCache(options, storage, this.#closed.signal);
-    this.tombstones = new Tombstones(bucket, storage, this.#order);
+    const warn = (key: string, cause: string): void => node.orderUnprotected(bucket, key, cause);
+    this.#orderedWrites = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp, warn });
+    this.cache = new BackedCache(options, node, this.#closed.signal);
+    this.tombstones = new Tombstones(bucket, node, this.#orderedWrites);
     this.#queue = new UploadQueue(
-      (key, signal) => this.#upload(key, signal),
-      (key, error) => storage.uploadFailed(bucket, key, error),
+      (key, signal) => this.#attemptUpload(key, signal),
+      (key, error) => node.uploadFailed(bucket, key, error),
     );
     // Removes the limit on listeners, because each request to the store adds one.
     setMaxListeners(0, this.#closed.signal);
@@ -113,17 +120,18 @@ export class BackedBucket {
   /** Resumes the uploads and registers the cached objects that the node has recovered from its disk. */
   async start(): Promise<void> {
     await this.takeOver();
-    const cachedKeys = await this.#storage.records.backedKeys(this.#options.bucket);
+    const cachedKeys = await this.#node.records.backedKeys(this.#options.bucket);
     await this.#visitInTurns(cachedKeys, (key) => this.cache.noteRecord(key));
   }
 
   /** Rescans all change records and tombstones, because this node may have inherited the work of a lost node. */
   async takeOver(): Promise<void> {
     await this.#visitInTurns(await this.changedKeys(), (key) => this.noteChange(key));
-    const deletedKeys = await this.#storage.records.tombstoneKeys(this.#options.bucket);
+    const deletedKeys = await this.#node.records.tombstoneKeys(this.#options.bucket);
     await this.#visitInTurns(deletedKeys, (key) => this.tombstones.noteRecord(key));
   }
 
+  /** Calls `visit` for each key, and regularly yields to the event loop. Ends early after `stop`. */
   async #visitInTurns(keys: readonly string[], visit: (key: string) => void): Promise<void> {
     const turn = new Turn();
     for (const key of keys) {
@@ -151,7 +159,7 @@ export class BackedBucket {
     return place === undefined ? undefined : hashText(place) >>> 0;
   }
 
-  // Questions about changes.
+  // Queries about changes.
 
   /** The timestamp of the last change of an object, if it has a record. */
   timestampOf(key: string): number | undefined {
@@ -165,7 +173,12 @@ export class BackedBucket {
 
   /** The keys of the changes that the store lacks, whichever node uploads them. */
   changedKeys(prefix = ''): Promise<string[]> {
-    return this.#storage.records.objectKeys(this.#options.bucket, prefix, '', Number.POSITIVE_INFINITY);
+    return this.#node.records.objectKeys(
+      this.#options.bucket,
+      prefix,
+      /* after */ '',
+      /* limit */ Number.POSITIVE_INFINITY,
+    );
   }
 
   /** Whether an object has a change record, or is in the cache. */
@@ -184,7 +197,7 @@ export class BackedBucket {
   }
 
   #changeOf(key: string): ChangeRecord | undefined {
-    return this.#storage.records.object(this.#options.bucket, key).get();
+    return this.#node.records.object(this.#options.bucket, key).get();
   }
 
   // Step 1: accepting a change.
@@ -201,13 +214,14 @@ export class BackedBucket {
    * client waits for it, and the document could expire while the store is down
    */
   mustAwaitStore(isDocument: boolean): boolean {
-    return !(this.#options.isUnsafe || isDocument) || this.#storage.hasMembers();
+    const isExemptWhenAlone = this.#options.isUnsafe || isDocument;
+    return !isExemptWhenAlone || this.#node.hasMembers();
   }
 
   /** Whether the store might reject this object for good. If so, the client must wait for the store's answer. */
   mayRefuse(key: string, { blobs, headers }: ObjectRecord): boolean {
     const partSizes = blobs.map(({ size }) => size);
-    // The timestamp counts towards the store's limit for metadata.
+    // An upload adds a timestamp header, which counts towards the store's limit for metadata. Assume the longest one.
     const sentHeaders = withTimestamp(headers, Number.MAX_SAFE_INTEGER);
     return this.#options.backing.mayRefuse?.(key, sentHeaders, partSizes) === true;
   }
@@ -218,7 +232,7 @@ export class BackedBucket {
    * @param madeAt backdates the change, as for a document from a backup. A later version in the store then wins
    */
   planUpload(key: string, madeAt?: number): Required<UploadPlan> {
-    const { cluster } = this.#storage;
+    const { cluster } = this.#node;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
     return { uploader: staysUploader ? previous : cluster.self, timestamp: this.#nextTimestamp(key, madeAt) };
@@ -228,10 +242,11 @@ export class BackedBucket {
   #nextTimestamp(key: string, madeAt?: number): number {
     const known = [
       this.#changeOf(key)?.timestamp,
+      // A backdated change must not overtake the version in the store, so it ignores the cached record.
       madeAt === undefined ? this.cache.recordOf(key)?.timestamp : undefined,
       this.tombstones.timestampOf(key),
     ];
-    return Math.max(madeAt ?? this.#storage.records.nextTimestamp(), ...known.map((timestamp = 0) => timestamp + 1));
+    return Math.max(madeAt ?? this.#node.records.nextTimestamp(), ...known.map((timestamp = 0) => timestamp + 1));
   }
 
   // Step 2: choosing the uploader.
@@ -242,16 +257,30 @@ export class BackedBucket {
    * @param isNew whether this process has just made the change
    */
   noteChange(key: string, isNew = false): void {
-    const isReady = this.#storage.isReady();
+    const isReady = this.#node.isReady();
     const change = this.#changeOf(key);
+    // Reads from the store that are in flight may return the old version. Keep their answers out of the cache.
     this.cache.outdateRequests(key);
-    if (change === undefined || !this.#isUploader(key, change)) this.#runningUploads.get(key)?.abort();
-    // Do not queue old records before the node is ready: the cluster may have uploaded a record from disk long ago.
-    else if (isNew || isReady) this.#queue.add(key, change.modified);
-    // Once a change is uploaded, drop a cached record that may describe the previous version. A record written by an
-    // upload names its `uploader`, and stays. A record without that field comes from a read or a direct write.
+    if (change === undefined || !this.#isUploader(key, change)) {
+      this.#runningUploads.get(key)?.abort();
+    } else if (isNew || isReady) {
+      // An old record is queued only once the node is ready: the cluster may have uploaded a record from disk long ago.
+      this.#queue.add(key, change.modified);
+    }
     const isUploaded = change === undefined && isReady;
-    if (isUploaded && this.cache.recordOf(key)?.uploader === undefined) this.cache.drop(key);
+    if (isUploaded) this.#dropCachedUnlessFromUpload(key);
+    this.#resumeWaiting();
+  }
+
+  /**
+   * After an upload, a cached record that comes from a read or a direct write may describe the previous version, so it
+   * is dropped. A record that an upload has cached stays. It is recognised by its field `uploader`.
+   */
+  #dropCachedUnlessFromUpload(key: string): void {
+    if (this.cache.recordOf(key)?.uploader === undefined) this.cache.drop(key);
+  }
+
+  #resumeWaiting(): void {
     const waiting = this.#waitingForOthers;
     this.#waitingForOthers = [];
     for (const resume of waiting) resume();
@@ -259,7 +288,7 @@ export class BackedBucket {
 
   /** Whether this node must upload a change. If the node that the record names is down, a hash chooses another one. */
   #isUploader(key: string, { uploader }: ChangeRecord): boolean {
-    const { cluster } = this.#storage;
+    const { cluster } = this.#node;
     if (uploader === undefined || uploader === cluster.self) return true;
     const othersUp = otherUploaders(cluster, this.#options.bucket);
     if (othersUp.includes(uploader)) return false;
@@ -272,20 +301,25 @@ export class BackedBucket {
    * Makes one attempt to upload the present change of an object, if that is still the task of this node.
    * @param stopped aborted when the node stops
    */
-  async #upload(key: string, stopped: AbortSignal): Promise<void> {
+  async #attemptUpload(key: string, stopped: AbortSignal): Promise<void> {
     const change = this.#changeOf(key);
-    if (change === undefined || !this.#isUploader(key, change)) return void this.#failedChanges.delete(key);
-    // A fenced node accepts no writes. It could not delete the change record, and would repeat the upload forever.
-    if (this.#storage.records.isFenced)
+    if (change === undefined || !this.#isUploader(key, change)) {
+      this.#failedChanges.delete(key);
+      return;
+    }
+    // A fenced (evicted or stopping) node accepts no writes. It could not delete the change record, and would repeat
+    // the upload forever.
+    if (this.#node.records.isFenced)
       throw new MerganserError('SHUTTING_DOWN', 'this node accepts no writes, and uploads nothing');
     const upload = new AbortController();
     const removeAbortListener = onAbort(stopped, () => upload.abort(stopped.reason));
     this.#runningUploads.set(key, upload);
     try {
-      const stored = await this.#send(key, change, upload.signal);
+      const stored = await this.#sendChange(key, change, upload.signal);
       upload.signal.throwIfAborted();
       this.#finishChange(key, change, stored);
-      return void this.#failedChanges.delete(key);
+      this.#failedChanges.delete(key);
+      return;
     } catch (error) {
       this.#failedChanges.set(key, change);
       const wasWithdrawn = upload.signal.aborted && !stopped.aborted;
@@ -297,37 +331,42 @@ export class BackedBucket {
     // Reached only if `noteChange` or `discard` has aborted the upload. Drop the cached record, because the store may
     // have executed the request anyway. Then retry, because this node may have become the uploader again.
     this.cache.drop(key);
-    return this.#upload(key, stopped);
+    return this.#attemptUpload(key, stopped);
   }
 
   /**
    * Sends a change to the store. Returns the record to cache; undefined for a deletion, or if the store has a later
    * version.
    */
-  async #send(key: string, change: ChangeRecord, signal: AbortSignal): Promise<BackedRecord | undefined> {
+  async #sendChange(key: string, change: ChangeRecord, signal: AbortSignal): Promise<BackedRecord | undefined> {
     const { timestamp = this.#nextTimestamp(key) } = change;
     if (isDeletion(change)) {
-      await this.#order.delete(key, timestamp, signal, (deleted) => this.tombstones.add(key, deleted));
+      await this.#orderedWrites.delete(key, timestamp, signal, (deleted) => this.tombstones.add(key, deleted));
       return undefined;
     }
-    const backedEtag = await this.#write(key, change, timestamp, signal);
+    const backedEtag = await this.#putObject(key, change, timestamp, signal);
     return backedEtag === undefined ? undefined : { ...change, backedEtag, checked: Date.now() };
   }
 
   /** Uploads an object, and returns its ETag in the store; undefined if the store has a later version. */
-  async #write(key: string, change: ObjectRecord, timestamp: number, signal: AbortSignal): Promise<string | undefined> {
+  async #putObject(
+    key: string,
+    change: ObjectRecord,
+    timestamp: number,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
     const { size, etag, headers } = change;
     try {
-      return await this.#order.write(key, this.#partsOf(change, signal), headers, timestamp, signal);
+      return await this.#orderedWrites.write(key, this.#partsOf(change, signal), headers, timestamp, signal);
     } catch (error) {
       if (!(error instanceof MerganserError) || error.code !== 'OBJECT_UNAVAILABLE') throw error;
       // No node has the bytes, for example because the record comes from a backup. The upload can still succeed if the
       // store already has this write, or if the bytes can be rebuilt from the document that the object holds.
-      if (await this.#order.has(key, etag, timestamp, signal)) return etag;
-      const bytes = await this.#storage.readDocument(this.#options.bucket, key);
+      if (await this.#orderedWrites.has(key, etag, timestamp, signal)) return etag;
+      const bytes = await this.#node.readDocument(this.#options.bucket, key);
       // Fail if the document is gone or has changed. The next save of a changed document replaces this change record.
       if (bytes === undefined || hash('md5', bytes) !== etag) throw error;
-      return this.#order.write(
+      return this.#orderedWrites.write(
         key,
         [{ size, md5: etag, read: () => Readable.from(bytes) }],
         headers,
@@ -338,7 +377,7 @@ export class BackedBucket {
   }
 
   #partsOf(record: ObjectRecord, signal: AbortSignal): BackedPart[] {
-    const { read } = this.#storage;
+    const { read } = this.#node;
     return record.blobs.map((blob) => ({
       size: blob.size,
       md5: blob.md5 ?? '',
@@ -352,13 +391,13 @@ export class BackedBucket {
    * @param stored the record to cache; undefined if the next reader must query the store
    */
   #finishChange(key: string, change: ChangeRecord, stored: BackedRecord | undefined): void {
-    const register = this.#storage.records.object(this.#options.bucket, key);
+    const register = this.#node.records.object(this.#options.bucket, key);
     this.cache.outdateRequests(key);
-    for (const write of this.#directWrites) write.isOvertaken ||= write.key === key;
+    for (const write of this.#directWrites) if (write.key === key) write.isOvertaken = true;
     this.cache.replace(key, stored);
     // A newer change, made during the upload, keeps its record.
     if (isDeepStrictEqual(register.get(), change)) register.delete();
-    if (!isDeletion(change)) this.#storage.release(change.blobs);
+    if (!isDeletion(change)) this.#node.release(change.blobs);
   }
 
   /**
@@ -371,7 +410,7 @@ export class BackedBucket {
     // The operator wants to keep the version in the store. Abort the upload in flight and remove the tombstone, because
     // either could still destroy that version.
     this.#runningUploads.get(key)?.abort();
-    this.#storage.records.tombstone(this.#options.bucket, key).delete();
+    this.#node.records.tombstone(this.#options.bucket, key).delete();
     // Cache nothing, because a failed attempt may have changed the store.
     this.#finishChange(key, change, undefined);
     // Trigger one more attempt. It finds no change, and so removes the key from the queue.
@@ -389,7 +428,8 @@ export class BackedBucket {
         if (!this.#queue.has(key)) this.#queue.add(key, change.modified);
         await this.#queue.uploadAndWait(key);
         // The queue also reports success for a key that has passed to another node. Then the wait continues.
-        if (this.#isUploader(key, this.#changeOf(key) ?? change)) return;
+        const isStillUploader = this.#isUploader(key, this.#changeOf(key) ?? change);
+        if (isStillUploader) return;
       } else {
         // The other node deletes the change record after its upload.
         const anyRecordChanged = new Promise<void>((resolve) => this.#waitingForOthers.push(resolve));

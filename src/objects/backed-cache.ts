@@ -1,6 +1,7 @@
 /**
- * Reads the objects of a backing store ("the store"), and caches their metadata for the whole cluster. Changes that the
- * store lacks are not seen here: callers look for a change record first (backed-bucket.ts).
+ * Reads the objects of an external backing store such as S3 ("the store"), and caches their metadata for the whole
+ * cluster. A write or deletion that has not been uploaded to the store yet is described by a *change record*. This
+ * class ignores change records, so callers look for one first (backed-bucket.ts).
  *
  * The cache consists of *backed records* (records.ts). Each describes one object in the store, and replicates to all
  * nodes. Other programs may write to the store, so an old record is *validated*: compared with the store again. Any
@@ -34,9 +35,9 @@ import { type Blob, checkBlobSize } from './slices/slice.js';
 import { within } from './within.js';
 import { timestampIn, withoutTimestamp } from './write-order.js';
 
-/** How long a reader waits for the validation of a record, before it receives the old one. */
-const VALIDATION_MS = 1_000;
-/** The beginning of the headers with checksums, which the store does not receive. */
+/** How long a reader waits for a validation. After this time, the reader receives the stale record. */
+const VALIDATION_TIMEOUT_MS = 1_000;
+/** The prefix of checksum headers. The cluster does not upload these headers to the store. */
 const CHECKSUM_HEADER_PREFIX = 'x-amz-checksum-';
 
 export interface BackedCacheOptions {
@@ -79,7 +80,7 @@ export class BackedCache {
   /** The running calls of `readUncached`. */
   readonly #uncachedReads = new Set<{ readonly key: string; isOutdated: boolean }>();
   /** The number of requests that wait for the store. */
-  #requests = 0;
+  #requestsInFlight = 0;
 
   constructor(options: BackedCacheOptions, storage: CacheStorage, closed: AbortSignal) {
     this.#options = options;
@@ -113,16 +114,17 @@ export class BackedCache {
   forget(key: string, blob: Blob): void {
     // Outdate a validation in flight, because it may be about to write a record with this blob.
     this.#outdateValidation(key);
-    if (this.#recordWith(key, blob) !== undefined) this.drop(key);
+    if (this.#recordWithBlob(key, blob) !== undefined) this.drop(key);
   }
 
-  #recordWith(key: string, blob: Blob): BackedRecord | undefined {
+  #recordWithBlob(key: string, blob: Blob): BackedRecord | undefined {
     const record = this.recordOf(key);
     return record?.blobs.some(({ id }) => id === blob.id) === true ? record : undefined;
   }
 
   /** Must be called when this node or another one has written or deleted a backed record. */
   noteRecord(key: string): void {
+    // If several nodes have written the record concurrently, `values` returns all their versions, the winner first.
     const concurrent = this.#storage.records.backed(this.#options.bucket, key).values();
     const [winner] = concurrent;
     if (winner === undefined) return this.#known.delete(key);
@@ -161,7 +163,7 @@ export class BackedCache {
    *   30 to 60 s   the record is returned, and validated in the background, so that regular readers never wait
    *   over 60 s    the reader waits for the validation. If the store fails or is slow, the old record is returned
    *
-   * @param purpose unless it is 'describe', the request for an object without a record fetches its bytes as well
+   * @param purpose unless it is 'describe', a cache miss also starts to download the object's bytes
    * @param onUnknown called if the object has no record
    */
   async find(key: string, purpose: Purpose, onUnknown?: () => void): Promise<BackedRecord | undefined> {
@@ -169,14 +171,15 @@ export class BackedCache {
     const cached = this.recordOf(key);
     if (cached === undefined) {
       onUnknown?.();
-      return this.#validate(key, cached, purpose !== 'describe');
+      const wantsBytes = purpose !== 'describe';
+      return this.#validate(key, cached, wantsBytes);
     }
     const local = this.#known.use(key);
     const age = ageOf(cached, local.checkedAt);
     if (age < freshMs / 2) return cached;
     const validation = this.#validate(key, cached, /* wantsBytes */ false).catch(() => 'failed' as const);
     if (age < freshMs) return cached;
-    const found = await within(VALIDATION_MS, validation);
+    const found = await within(VALIDATION_TIMEOUT_MS, validation);
     if (found !== 'failed' && found !== 'timeout') return found;
     // The store is down or slow. Set the age to half of `freshMs`, so that the next readers do not wait for it.
     local.checkedAt = Date.now() - freshMs / 2;
@@ -198,12 +201,14 @@ export class BackedCache {
   #validate(key: string, cached: BackedRecord | undefined, wantsBytes: boolean): Promise<BackedRecord | undefined> {
     const running = this.#validations.get(key);
     if (running !== undefined) return running.result;
+    // Unregisters the validation, and caches its answer. An outdated validation is already unregistered, and a newer
+    // one may have taken its place.
     const finish = (found: BackedRecord | undefined | 'failed'): void => {
       if (validation.isOutdated) return;
       this.#validations.delete(key);
       if (found !== 'failed') this.#cacheAnswer(key, cached, found);
     };
-    const result = this.#limited(() => this.#request(key, cached, wantsBytes)).then((found) => {
+    const result = this.#withRequestLimit(() => this.#queryStore(key, cached, wantsBytes)).then((found) => {
       const isReaderWaitingForBytes = wantsBytes && found !== undefined;
       // Write the record in the next turn, so that the reader gets its first bytes sooner. A failure of that write is
       // harmless: the next reader queries the store.
@@ -224,42 +229,44 @@ export class BackedCache {
    * Runs `request` unless `maxRequests` are in flight. Without this limit, requests to a hanging store would fill the
    * heap. Errors: OVER_BUDGET.
    */
-  async #limited<T>(request: () => Promise<T>): Promise<T> {
-    if (this.#requests >= this.#storage.maxRequests) {
-      const cause = `${this.#requests} requests already wait for the backing store of ${this.#options.bucket}`;
+  async #withRequestLimit<T>(request: () => Promise<T>): Promise<T> {
+    if (this.#requestsInFlight >= this.#storage.maxRequests) {
+      const cause = `${this.#requestsInFlight} requests already wait for the backing store of ${this.#options.bucket}`;
       throw new MerganserError('OVER_BUDGET', `${cause}; try again, or give the node a larger heap`);
     }
-    this.#requests++;
+    this.#requestsInFlight++;
     try {
       return await request();
     } finally {
-      this.#requests--;
+      this.#requestsInFlight--;
     }
   }
 
   /** Requests the description of an object, and with `wantsBytes` its bytes too. Returns a record, but writes none. */
-  async #request(
+  async #queryStore(
     key: string,
     cached: BackedRecord | undefined,
     wantsBytes: boolean,
   ): Promise<BackedRecord | undefined> {
     const { backing, bucket } = this.#options;
-    const request = new AbortController();
+    const controller = new AbortController();
     // Avoid `AbortSignal.any`, which would leak some memory in the bucket's long-lived signal for each request.
-    const removeAbortListener = onAbort(this.#closed, () => request.abort());
+    const removeAbortListener = onAbort(this.#closed, () => controller.abort());
     let info: BackedInfo | undefined;
     let content: BackedContent | undefined;
     try {
-      if (wantsBytes) content = await backing.read(key, 0, undefined, request.signal);
-      else info = await backing.info(key, request.signal);
+      if (wantsBytes) content = await backing.read(key, /* start */ 0, /* etag */ undefined, controller.signal);
+      else info = await backing.info(key, controller.signal);
       info ??= content?.info;
+      // If the key itself is a checksum (content addressing), verify the bytes against the key. The store's checksum
+      // would also match wrong bytes that another program has written.
       info &&= withChecksumOfKey(bucket, key, info);
       if (info !== undefined) checkBlobSize(info.size);
       // Verify an empty object here. Other objects are verified while their bytes are read (blob-checks.ts).
-      if (info?.size === 0 && !(await isChecksumOfNothing(info)))
+      if (info?.size === 0 && !(await matchesEmptyBody(info)))
         throw new Error(`it sent no bytes for ${key}, whose checksum needs some`);
     } catch (error) {
-      request.abort();
+      controller.abort();
       throw toBackingError(error);
     } finally {
       removeAbortListener();
@@ -267,7 +274,7 @@ export class BackedCache {
     const record = info && toBackedRecord(bucket, info, cached);
     const [blob] = record?.blobs ?? [];
     if (content !== undefined && record !== undefined && blob !== undefined)
-      this.#fetchFromAnswer(key, record, blob, content, request);
+      this.#fetchFromAnswer(key, record, blob, content, controller);
     return record;
   }
 
@@ -295,18 +302,19 @@ export class BackedCache {
     record: BackedRecord,
     blob: Blob,
     content: BackedContent,
-    request: AbortController,
+    controller: AbortController,
   ): void {
-    if (blob.size === 0) return request.abort();
+    if (blob.size === 0) return controller.abort();
     const source = this.sourceOf(key, record, blob);
     let isAnswerUsed = false;
-    const isNew = this.#storage.fetch(blob, (start, signal) => {
+    const hasStarted = this.#storage.fetch(blob, (start, signal) => {
       if (isAnswerUsed || start > 0) return source(start, signal);
       isAnswerUsed = true;
-      onAbort(signal, () => request.abort());
+      onAbort(signal, () => controller.abort());
       return Promise.resolve(content.body);
     });
-    if (!isNew) request.abort();
+    // If another download of the blob is in flight, the open answer is not needed.
+    if (!hasStarted) controller.abort();
   }
 
   /** Returns a function that reads a blob from the store, and fails if the object there is no longer this version. */
@@ -326,9 +334,12 @@ export class BackedCache {
     };
   }
 
-  /** Like `sourceOf`, for the blob of a change record; undefined until the store has received the change. */
+  /**
+   * Like `sourceOf`, for a blob that a client has written to the cluster. Undefined until the blob has been uploaded to
+   * the store, and a backed record refers to it.
+   */
   sourceOfWritten(key: string, blob: Blob): BlobSource | undefined {
-    const record = this.#recordWith(key, blob);
+    const record = this.#recordWithBlob(key, blob);
     return record && this.sourceOf(key, record, blob);
   }
 
@@ -354,9 +365,9 @@ export class BackedCache {
     const etagBefore = this.recordOf(key)?.backedEtag;
     this.#uncachedReads.add(read);
     try {
-      const found = await this.#limited(() => readWhole(this.#options.backing, key, maxBytes, this.#closed));
-      // Also compare the backed records: a `writeDirectly` at another node creates no change record, so it does not set
-      // `isOutdated`.
+      const found = await this.#withRequestLimit(() => readWhole(this.#options.backing, key, maxBytes, this.#closed));
+      // Also compare the backed records. Another node may have written straight to the store (`writeDirectly`). Such a
+      // write creates no change record, so it does not set `isOutdated`.
       const etagAfter = this.recordOf(key)?.backedEtag;
       const hasNewRecord = etagAfter !== undefined && etagAfter !== etagBefore;
       return read.isOutdated || hasNewRecord ? 'changed' : found;
@@ -365,10 +376,10 @@ export class BackedCache {
     }
   }
 
-  /** Lists the objects in the store, without the changes that it lacks. Errors: BACKING_STORE_FAILED. */
+  /** Lists the objects in the store, ignoring changes that are not uploaded yet. Errors: BACKING_STORE_FAILED. */
   async list(options: ListOptions): Promise<ObjectPage> {
     try {
-      const page = await this.#limited(() => this.#options.backing.list(options, this.#closed));
+      const page = await this.#withRequestLimit(() => this.#options.backing.list(options, this.#closed));
       return { ...page, objects: page.objects.map((info) => ({ ...info, headers: withoutTimestamp(info.headers) })) };
     } catch (error) {
       throw toBackingError(error);
@@ -379,6 +390,8 @@ export class BackedCache {
 /** The backed record for the store's description of an object. Returns `cached` itself if nothing has changed. */
 function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord | undefined): BackedRecord {
   const { key, size, etag, modified, md5, checksum } = info;
+  // The cluster stores the timestamp of each change in a header, to order its writes (write-order.ts). Move it to a
+  // field of the record, so that clients do not see it.
   const headers = withoutTimestamp(info.headers);
   const timestamp = timestampIn(info.headers);
   const validated = { checked: Date.now(), ...(timestamp !== undefined && { timestamp }) };
@@ -397,11 +410,12 @@ function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord |
 }
 
 /** Whether the checksum in `info` matches an empty body. Also true if there is no checksum that can be verified. */
-async function isChecksumOfNothing(info: BackedInfo): Promise<boolean> {
+async function matchesEmptyBody(info: BackedInfo): Promise<boolean> {
   const expected = await expectChecksum(
     info,
     // The sizes of the parts need no request, because all parts of an empty object are empty.
     async (_, count) => Array.from({ length: count }, () => 0),
+    // Do not request the size of the object again.
     () => Promise.resolve(undefined),
   );
   await expected?.update(Buffer.alloc(0));

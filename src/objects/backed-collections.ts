@@ -1,19 +1,42 @@
 /**
- * Saves the documents of collections in backing stores, and loads them from there. The policy of a collection names the
- * bucket. Each document becomes an object (document-objects.ts), which the bucket then uploads like every other one.
+ * Saves the documents of collections in backing stores (external storage such as S3), and loads them from there. The
+ * policy of a collection names a bucket. Each document becomes a JSON object in that bucket, which then uploads it like
+ * any other object. In this file, a document is *saved* once the bucket has it, even if the upload is still pending.
+ * `store` is always the node's own database, and `backed` is a bucket with its backing store.
  *
- * Each saved document has a replicated "saved record" (records.ts) with the checksum of the version that the bucket has
- * received. That record is written in one transaction with the record of the object. If nodes write a saved record
- * concurrently, it has several versions. A document is unsaved unless all versions have its present checksum. So every
- * node can find the unsaved documents, also after a crash of any other node. A hash of the key chooses the one node
- * that saves a document: its owner.
+ * Saving is write-behind:
+ *
+ *   1. `queueUnsaved` runs every second, and collects the keys that have changed (`#examineChanges`).
+ *   2. `#examineKeys` adds the unsaved documents among them to the queue of their bucket.
+ *   3. The queue calls `#writeToBucket`, and retries after errors.
+ *   4. The bucket uploads the object.
+ *
+ * `save` queues documents directly, and waits for step 4. `fresh` and `load` go the other way (`#loadDocument`).
+ *
+ * Each saved document has a *saved record*: a replicated register with the checksum of the content that the bucket has
+ * received. It is written in one transaction with the object's metadata. So every node can find the unsaved documents,
+ * even after another node has crashed. A hash of the key chooses the one node that saves a document: its *owner*.
+ *
+ * If nodes write a saved record concurrently, it keeps all their *versions*. `#isUnsaved` decides as follows:
+ *
+ *   document   versions of its saved record               result
+ *   exists     all have the document's checksum           saved
+ *   exists     none, or one has another checksum          unsaved: write the object
+ *   gone       none, or only deletion markers             saved
+ *   gone       one shows a possible expiry or eviction    saved: the object stays
+ *   gone       otherwise                                  unsaved: delete the object
  *
  * Example: two regions change different fields of a document while they cannot reach each other, and each saves its
- * version. When they meet again, the merged document has the checksum of neither, and is saved once more.
+ * result. When they meet again, the merged document has the checksum of neither, and is saved once more.
  *
- * A deletion writes a saved record too, a *deletion marker*, because it can delete the object of a version that another
- * region has saved concurrently. That version survives as a document, and the marker beside its saved record makes it
- * unsaved. The owner removes a marker once no concurrent record can arrive any more (`forgetDeletions`).
+ * Saving a deletion leaves a *deletion marker* (a tombstone) as the saved record. Example: `us` deletes a document and
+ * its object, while `eu` updates and saves the document. The update survives, but `us` may have deleted its object. The
+ * saved record now has two versions, the marker and the checksum from `eu`, so the document is saved again. The owner
+ * removes a marker once all members have received it (`forgetDeletions`).
+ *
+ * Long work shares the event loop through a `Turn`, a time slice of a few milliseconds: `isOver` tells when to pause,
+ * `next` pauses, and `run` drives a generator with such pauses. `objectAt` serialises a document at once. A *large*
+ * document needs `objectAtInSteps`.
  *
  * Invariants: loading never replaces an unsaved change, and the expiry of a document never deletes its object.
  * Cost: some microseconds for each changed document, and for each of all documents after a node has come or gone.
@@ -64,19 +87,19 @@ const POLICIES = POLICY_PREFIX.slice(1);
 /** `watchReservedNames` selects names by this many characters. */
 const WATCHED_CHARACTERS = 3;
 /** The number of keys or objects that are listed at once. */
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 /** The number of documents that `save` and `load` transfer at the same time. */
-const AT_ONCE = 16;
-/** Backpressure: while a bucket has more pending uploads, `#write` waits for its upload, to bound the memory. */
+const CONCURRENCY = 16;
+/** Backpressure: while a bucket has more pending uploads, each save waits for its upload, to bound the memory. */
 const MAX_UPLOADS = 1000;
 /** A checksum that no document has. */
 const NO_MD5 = '';
 
-/** Callbacks for `Storage.change`. It calls both when it writes the record of a document's object. */
+/** Callbacks for `Storage.change`. It calls both when it writes the metadata of a document's object. */
 export interface DocumentSave {
   /** The timestamp to which the change is backdated; undefined to use the current time. */
   readonly madeAt: () => number | undefined;
-  /** Runs in the same transaction as the write of the record. */
+  /** Runs in the same transaction as the write of the metadata. */
   readonly otherChanges: () => void;
 }
 
@@ -86,6 +109,7 @@ interface Storage extends Replication {
   readonly records: Records;
   readonly cluster: Cluster;
   readonly backed: ReadonlyMap<string, BackedBucket>;
+  /** Whether the cluster has other members than this node. */
   readonly hasMembers: () => boolean;
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. */
@@ -93,9 +117,17 @@ interface Storage extends Replication {
 }
 
 /** A document at one moment. A deleted one has no object. */
-interface Version {
+interface Content {
   readonly object: DocumentObject | undefined;
   readonly expires: number | undefined;
+}
+
+/** A restored backup whose documents are not all saved yet. */
+interface Restore {
+  /** Tells which documents are unchanged since the restore. */
+  readonly documents: OldDocuments;
+  /** Set once all restored documents are queued. One function per queue: whether the queue has written them all. */
+  completionChecks?: (() => boolean)[];
 }
 
 export class BackedCollections {
@@ -104,32 +136,32 @@ export class BackedCollections {
   #buckets = new Map<string, string>();
   /** The unsaved documents, by bucket. */
   readonly #queues = new Map<string, UploadQueue>();
-  /** By bucket: detects that this node reaches a different backing store than the nodes that saved the documents. */
+  /**
+   * By bucket: detects that this node reaches another backing store than the nodes that saved the documents, for
+   * example because a drive is not mounted. Saved records name their *place*, a hash of the backing store's address.
+   */
   readonly #places = new Map<string, StorePlaces>();
   /** The keys passed to an explicit `save`. These documents are written even if they are unchanged. */
-  readonly #requested = new Set<string>();
+  readonly #forcedKeys = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
   #changes: ChangedKeys | undefined;
   /** Further documents for the next `queueUnsaved`: their saved record has changed, or their expiry is in doubt. */
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  /**
-   * Set from the restore of a backup until its documents are saved. `documents` tells which are unchanged since the
-   * restore. `areSaved` is added once all are queued, with one function per queue that reports their completion.
-   */
-  #restored: { readonly documents: OldDocuments; areSaved?: (() => boolean)[] } | undefined;
-  /** Whether a policy may have changed since the last `#readPolicies`. */
+  /** Set from the restore of a backup until its documents are saved. */
+  #restored: Restore | undefined;
+  /** Whether a policy may have changed since the last `#updateBuckets`. */
   #hasNewPolicy = true;
-  /** A fingerprint of the other nodes at the last `#readNodes`. When it changes, documents may have new owners. */
+  /** A fingerprint of the other nodes at the last `#updateNodes`. When it changes, documents may have new owners. */
   #nodesFingerprint = '';
   /** All nodes that are up. Owners are chosen among them if a bucket has no entry in `#uploaders`. */
   #nodes: readonly string[] = [];
   /** By bucket: the nodes that can upload to it, among which the owners of its documents are chosen. */
   readonly #uploaders = new Map<string, readonly string[]>();
   /** The last call of `queueUnsaved`. The calls run one after the other. */
-  #following: Promise<void> = Promise.resolve();
-  /** The tail of the promise chain with which `#run` serialises the work on large documents. */
+  #lastExamination: Promise<void> = Promise.resolve();
+  /** The tail of the promise chain with which `#runInTurns` runs the work on large documents in sequence. */
   #lastLargeWork: Promise<unknown> = Promise.resolve();
   /** The time slice that all work on large documents shares. */
   readonly #largeTurn = new Turn();
@@ -174,11 +206,11 @@ export class BackedCollections {
       const result = await (method === 'save' ? this.save(name, id, signal) : this.load(name, signal));
       return new Turn().run(encode(result));
     }
-    const key = await this.#refresh(name, id as string, signal);
+    const key = await this.#loadDocument(name, id as string, signal);
     function* answer(): Steps<T> {
       return yield* encode(yield* valueInSteps(store, key));
     }
-    return this.#run(key, answer(), signal);
+    return this.#runInTurns(key, answer(), signal);
   }
 
   /**
@@ -190,7 +222,7 @@ export class BackedCollections {
     const { bucket, backed } = this.#targetOf(collection);
     const saveOne = async (key: string): Promise<void> => {
       const queue = this.#queueOf(bucket);
-      this.#requested.add(key);
+      this.#forcedKeys.add(key);
       queue.add(key, Date.now());
       // Jump the queue, which can be long: after a membership change, it has all large documents of the bucket.
       queue.prioritise(key);
@@ -217,18 +249,20 @@ export class BackedCollections {
    * BAD_CONFIG, BAD_KEY, BACKING_STORE_FAILED, BAD_VALUE, and those of writing a document.
    */
   async fresh(collection: string, id: string): Promise<unknown> {
-    return valueAt(this.#storage.store, await this.#refresh(collection, id));
+    return valueAt(this.#storage.store, await this.#loadDocument(collection, id));
   }
 
   /** Like `fresh`, but returns the key of the document. */
-  async #refresh(collection: string, id: string, signal?: AbortSignal): Promise<string> {
+  async #loadDocument(collection: string, id: string, signal?: AbortSignal): Promise<string> {
     const { store } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
     const key = keyOf(collection, id);
     const places = this.#places.get(bucket);
     let arePlacesChecked = false;
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
-    while (!this.#isUnsaved(bucket, key, await this.#run(key, objectAtInSteps(store, key), signal))) {
+    for (;;) {
+      const present = await this.#runInTurns(key, objectAtInSteps(store, key), signal);
+      if (this.#isUnsaved(bucket, key, present)) break;
       const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The cluster has a newer change than the backing store, so keep the document.
       if (found === 'changed') break;
@@ -242,8 +276,8 @@ export class BackedCollections {
         arePlacesChecked = true;
         continue;
       }
-      const load = this.#tryLoad(bucket, key, found, this.#savedChecksum(bucket, key));
-      const isDone = await this.#run(key, load, signal);
+      const load = this.#tryReplace(bucket, key, found, this.#savedChecksum(bucket, key));
+      const isDone = await this.#runInTurns(key, load, signal);
       if (isDone) break;
     }
     return key;
@@ -251,10 +285,10 @@ export class BackedCollections {
 
   /**
    * Replaces a document with `found`, the object from the backing store, unless a client has changed the document.
-   * Returns false if the caller must read the object again, because another version was saved or loaded meanwhile.
+   * Returns false if the caller must read the object again, because the document was saved or loaded meanwhile.
    * @param savedAtArrival the result of `#savedChecksum` when `found` arrived
    */
-  *#tryLoad(bucket: string, key: string, found: StoredObject | undefined, savedAtArrival: string): Steps<boolean> {
+  *#tryReplace(bucket: string, key: string, found: StoredObject | undefined, savedAtArrival: string): Steps<boolean> {
     const { store } = this.#storage;
     // Reading a large document takes several steps, so watch for writes in between.
     const watch = isLarge(store, key) ? store.keyWatches.add(key) : undefined;
@@ -265,7 +299,7 @@ export class BackedCollections {
       if (savedAtArrival !== this.#savedChecksum(bucket, key)) return false;
       if (watch?.hasChanged() === true || this.#isUnsaved(bucket, key, present)) return true;
       const isUnchanged = found === undefined ? present === undefined : present?.bytes.equals(found.bytes) === true;
-      if (!isUnchanged) this.#replace(bucket, key, found);
+      if (!isUnchanged) this.#replaceDocument(bucket, key, found);
       return true;
     } finally {
       watch?.end();
@@ -273,10 +307,10 @@ export class BackedCollections {
   }
 
   /** Replaces a document and its saved record in one transaction. */
-  #replace(bucket: string, key: string, found: StoredObject | undefined): void {
+  #replaceDocument(bucket: string, key: string, found: StoredObject | undefined): void {
     const { store, records } = this.#storage;
     records.write(() => {
-      // The loaded version gets an old timestamp, so that a concurrent change in another region wins over it.
+      // The loaded content gets an old timestamp, so that a concurrent change in another region wins over it.
       store.replica.clock.backdated(() => (found === undefined ? store.delete(key) : writeFrom(store, key, found)));
       const expires = store.expiryTime(key);
       const loaded = objectAt(store, key);
@@ -284,7 +318,7 @@ export class BackedCollections {
       // Record NO_MD5 in that case, so that the loaded document counts as unsaved.
       const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
       const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
-      this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
+      this.#writeSavedRecord(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
     });
   }
 
@@ -294,9 +328,9 @@ export class BackedCollections {
     const idStart = documentPrefix(collection).length;
     let count = 0;
     for (let after: string | undefined = ''; after !== undefined;) {
-      const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE });
+      const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE_SIZE });
       const keys = page.objects.flatMap(({ key }) => documentKeyOf(collection, key) ?? []);
-      await inParallel(keys, (key) => this.#refresh(collection, key.slice(idStart)), signal);
+      await inParallel(keys, (key) => this.#loadDocument(collection, key.slice(idStart)), signal);
       count += keys.length;
       after = page.next;
     }
@@ -330,23 +364,26 @@ export class BackedCollections {
    * @param timestamp later than all of these writes; the documents are saved with it
    */
   noteRestore(writes: VersionVector, timestamp: number): void {
-    if (this.#storage.backed.size === 0 || !writes.dots.some((dot) => dot > 0)) return;
+    if (this.#storage.backed.size === 0) return;
+    const isBackupEmpty = !writes.dots.some((dot) => dot > 0);
+    if (isBackupEmpty) return;
     this.#restored?.documents.close();
     this.#restored = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
   async bytesOf(bucket: string, objectKey: string): Promise<Buffer | undefined> {
+    // The first folder of the object's key is the URL-encoded name of the collection.
     const key = documentKeyOf(unescape(objectKey.split('/')[0] ?? ''), objectKey);
     if (key === undefined || this.#storage.records.saved(bucket, key).get() === undefined) return undefined;
-    return (await this.#run(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
+    return (await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
   }
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
   queueUnsaved(): Promise<void> {
-    const followed = this.#following.then(() => this.#followAndFinishRestore());
-    this.#following = followed.catch(() => undefined);
-    return followed.catch((error: unknown) => {
+    const examination = this.#lastExamination.then(() => this.#examineAndFinishRestore());
+    this.#lastExamination = examination.catch(() => undefined);
+    return examination.catch((error: unknown) => {
       if (!this.#isStopped) throw error;
     });
   }
@@ -364,43 +401,48 @@ export class BackedCollections {
     const turn = new Turn();
     for (const [key, { bucket, versions }] of delivered) {
       if (turn.isOver) await turn.next();
+      // A fenced node (evicted or stopping) cannot write.
       if (this.#isStopped || records.isFenced) return;
       const register = records.saved(bucket, key);
+      // Keep the record if it has changed while the markers were being delivered.
       if (isDeepStrictEqual(register.values(), versions)) register.delete();
     }
   }
 
-  /** Runs `#follow`, and clears `#restored` once all restored documents are saved. */
-  async #followAndFinishRestore(): Promise<void> {
-    // Read `#restored` first, because only a `#follow` that begins after the restore queues all restored documents.
-    const old = this.#restored;
-    await this.#follow();
-    if (old === undefined || old !== this.#restored) return;
-    old.areSaved ??= [...this.#queues.values()].map((queue) => queue.track());
-    if (!old.areSaved.every((isSaved) => isSaved())) return;
-    old.documents.close();
+  /** Runs `#examineChanges`, and clears `#restored` once all restored documents are saved. */
+  async #examineAndFinishRestore(): Promise<void> {
+    // Read `#restored` first: only an examination that begins after the restore queues all restored documents.
+    const restored = this.#restored;
+    await this.#examineChanges();
+    if (restored === undefined || restored !== this.#restored) return;
+    restored.completionChecks ??= [...this.#queues.values()].map((queue) => queue.track());
+    if (!restored.completionChecks.every((isSaved) => isSaved())) return;
+    restored.documents.close();
     this.#restored = undefined;
   }
 
   /** Examines the documents that have changed, or all documents if the buckets or the nodes have changed. */
-  async #follow(): Promise<void> {
+  async #examineChanges(): Promise<void> {
     const { store, cluster } = this.#storage;
-    const hasNewBuckets = this.#hasNewPolicy && (await this.#readPolicies());
+    const hasNewBuckets = this.#hasNewPolicy && (await this.#updateBuckets());
     if (this.#changes === undefined && !hasNewBuckets) return;
-    if (hasNewBuckets || describeUploaders(cluster, this.#buckets.values()) !== this.#nodesFingerprint) {
-      this.#readNodes();
+    const mayHaveNewOwners =
+      hasNewBuckets || describeUploaders(cluster, this.#buckets.values()) !== this.#nodesFingerprint;
+    if (mayHaveNewOwners) {
+      this.#updateNodes();
       await this.#examineAll();
     }
     const turn = new Turn();
     if (this.#changes === undefined || store.isFenced) return;
     const further = [...this.#toExamine];
     this.#toExamine.clear();
-    await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
+    const changed = await turn.run(this.#changes.take());
+    await this.#examineKeys(new Set([...changed, ...further]));
     // Do not await the checks, because a hanging backing store must not delay the next `queueUnsaved`.
     if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
   }
 
-  #readNodes(): void {
+  #updateNodes(): void {
     const { backed, cluster } = this.#storage;
     this.#nodesFingerprint = describeUploaders(cluster, this.#buckets.values());
     this.#nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
@@ -412,7 +454,7 @@ export class BackedCollections {
   }
 
   /** Updates `#buckets` and `#changes` from the policies. Returns whether the bucket of any collection has changed. */
-  async #readPolicies(): Promise<boolean> {
+  async #updateBuckets(): Promise<boolean> {
     const { store } = this.#storage;
     const turn = new Turn();
     const before = JSON.stringify([...this.#buckets]);
@@ -425,7 +467,8 @@ export class BackedCollections {
       if (turn.isOver) await turn.next();
     }
     this.#buckets = buckets;
-    if (buckets.size > 0) this.#changes ??= new ChangedKeys(store.replica, (key) => this.#bucketOf(key) !== undefined);
+    if (buckets.size > 0)
+      this.#changes ??= new ChangedKeys(store.replica, (key) => this.#cachedBucketOf(key) !== undefined);
     else {
       this.#changes?.close();
       this.#changes = undefined;
@@ -433,7 +476,7 @@ export class BackedCollections {
     return JSON.stringify([...buckets]) !== before;
   }
 
-  #bucketOf(key: string): string | undefined {
+  #cachedBucketOf(key: string): string | undefined {
     const [collection = '', id = ''] = readDocumentKey(key) ?? [];
     return id === '' ? undefined : this.#buckets.get(collection);
   }
@@ -444,15 +487,15 @@ export class BackedCollections {
   async #examineAll(): Promise<void> {
     const { records, store } = this.#storage;
     for (const collection of this.#buckets.keys())
-      for await (const keys of this.#keysOf(collection)) await this.#examine(keys);
+      for await (const keys of this.#keysOf(collection)) await this.#examineKeys(keys);
     for await (const [bucket, key] of this.#savedKeys('')) {
-      if (bucket === this.#policyBucketOf(key)) await this.#examine([key]);
+      if (bucket === this.#currentBucketOf(key)) await this.#examineKeys([key]);
       else if (this.#isOwner(bucket, key) && !store.isFenced) records.saved(bucket, key).delete();
     }
   }
 
   /** The bucket of a document according to the present policy, which `#buckets` may not have yet. */
-  #policyBucketOf(key: string): string | undefined {
+  #currentBucketOf(key: string): string | undefined {
     const [collection = ''] = readDocumentKey(key) ?? [];
     return this.#storage.store.collection(collection).policy().backing;
   }
@@ -460,18 +503,19 @@ export class BackedCollections {
   /**
    * For each of `keys` that this node owns: queues the document if it may be unsaved, and tracks its deletion markers.
    */
-  async #examine(keys: Iterable<string>): Promise<void> {
+  async #examineKeys(keys: Iterable<string>): Promise<void> {
     const { store } = this.#storage;
     const turn = new Turn();
     for (const key of keys) {
       if (turn.isOver) await turn.next();
-      const bucket = this.#bucketOf(key);
+      const bucket = this.#cachedBucketOf(key);
       if (bucket === undefined || this.#isStopped) continue;
+      // Offer the document as a sample for the next check of the backing store.
       this.#places.get(bucket)?.note(key);
       if (!this.#isOwner(bucket, key)) continue;
       const isExpiryRecorded = this.#recordExpiry(bucket, key);
-      // Queue a large document unchecked; `#write` compares it later. Hashing it here would delay `#recordExpiry` for
-      // the other keys.
+      // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `#recordExpiry`
+      // for the other keys.
       if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
         this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
@@ -480,9 +524,11 @@ export class BackedCollections {
   }
 
   /**
-   * Copies a document's expiry time and `isCached` flag (it may be evicted) into its saved record. This bypasses the
-   * queue: a document that expired or was evicted before its record showed that possibility would count as deleted, and
-   * lose its object. Returns whether the record is now up to date.
+   * Copies a document's expiry time and `isCached` flag (it may be evicted) into its saved record. Returns whether the
+   * record is now up to date.
+   *
+   * This must not wait in the queue. If the document expired or was evicted first, `#isUnsaved` would mistake that for
+   * a deletion, and the object would be deleted.
    */
   #recordExpiry(bucket: string, key: string): boolean {
     const { store, records } = this.#storage;
@@ -494,10 +540,11 @@ export class BackedCollections {
     const isCurrent = (record: SavedRecord): boolean =>
       record.expires === expires && (type !== 'register' || isCached === (record.isCached === true));
     if (versions.every((record) => isMarker(record) || isCurrent(record))) return true;
+    // The document is gone: only maps and registers can be saved.
     if (type !== 'map' && type !== 'register') return false;
     // The new record replaces all concurrent versions. If they disagree, it gets NO_MD5, so the document stays unsaved.
     const saved = { md5: this.#savedChecksum(bucket, key), isRegister: type === 'register', isCached };
-    return records.tryWrite(() => this.#noteSaved(bucket, key, saved, expires));
+    return records.tryWrite(() => this.#writeSavedRecord(bucket, key, saved, expires));
   }
 
   /**
@@ -511,7 +558,7 @@ export class BackedCollections {
     const queue =
       this.#queues.get(bucket) ??
       new UploadQueue(
-        (key) => this.#write(bucket, key),
+        (key) => this.#writeToBucket(bucket, key),
         (key, error) => this.#storage.uploadFailed(bucket, key, error),
       );
     this.#queues.set(bucket, queue);
@@ -532,10 +579,10 @@ export class BackedCollections {
     if (object !== undefined) return object.md5 !== this.#savedChecksum(bucket, key);
     const { store, records } = this.#storage;
     const versions = records.saved(bucket, key).values();
-    // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. The wall clock
-    // and the expiry clock can differ after a clock jump. To be safe, assume an expiry if either has passed the expiry
-    // time.
+    // The document is gone. Only a deletion must be saved, not an eviction or an expiry. The wall clock and the expiry
+    // clock can differ after a clock jump. To be safe, assume an expiry if either clock has passed the expiry time.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
+    // A register may have been evicted if its record says so, or if this node has declared a cache for its key.
     const isInOwnCache = store.replica.caches?.isCacheKey(key) === true;
     const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
@@ -553,13 +600,13 @@ export class BackedCollections {
   }
 
   /** The worker of `#queues`: writes or deletes the object of a document, and updates its saved record. */
-  async #write(bucket: string, key: string): Promise<void> {
-    const isRequested = this.#requested.delete(key);
-    if (this.#policyBucketOf(key) !== bucket) return;
+  async #writeToBucket(bucket: string, key: string): Promise<void> {
+    const isForced = this.#forcedKeys.delete(key);
+    if (this.#currentBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
-    const version = await this.#run(key, this.#versionToSend(bucket, key, isRequested));
-    if (version === undefined) return;
-    const { object, expires } = version;
+    const content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
+    if (content === undefined) return;
+    const { object, expires } = content;
     if (object !== undefined && object.bytes.length > MAX_DOCUMENT_BYTES)
       throw new MerganserError(
         'VALUE_TOO_LARGE',
@@ -567,30 +614,34 @@ export class BackedCollections {
       );
     const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
     await this.#storage.change(bucket, objectKeyOf(key), object, {
-      madeAt: () => (isRequested ? undefined : this.#restoredTimestamp(bucket, key, version)),
+      madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, content)),
       otherChanges: () =>
-        object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires, origin()),
+        object === undefined
+          ? this.#writeDeletionMarker(bucket, key)
+          : this.#writeSavedRecord(bucket, key, object, expires, origin()),
     });
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
-  /** The timestamp for saving a version that comes from a backup; undefined for all other versions. */
-  #restoredTimestamp(bucket: string, key: string, { object }: Version): number | undefined {
+  /** The backdated timestamp for saving content that comes from a backup (`noteRestore`); otherwise undefined. */
+  #restoredTimestamp(bucket: string, key: string, { object }: Content): number | undefined {
     const { records, hasMembers } = this.#storage;
-    const old = this.#restored?.documents;
-    if (old === undefined || hasMembers() || !old.isUnchanged(key)) return undefined;
+    const restored = this.#restored?.documents;
+    if (restored === undefined || hasMembers() || !restored.isUnchanged(key)) return undefined;
     const saved = records.saved(bucket, key);
-    // A deleted document may have left no trace for `old.has`, so check that its saved record is from the backup too.
-    if (object === undefined && !old.isUnchanged(saved.key)) return undefined;
-    return Math.max(old.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
+    // A document that was deleted after the restore may have left no trace, and would look unchanged. So check that its
+    // saved record is from the backup too.
+    if (object === undefined && !restored.isUnchanged(saved.key)) return undefined;
+    // The timestamp must still be later than every recorded save of this document.
+    return Math.max(restored.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
 
   /**
-   * Reads the version of a document to send to its bucket. Returns undefined if nothing must be sent, after updating
+   * Reads the content of a document to send to its bucket. Returns undefined if nothing must be sent, after updating
    * the saved record if necessary.
-   * @param isRequested whether to send the document even if it is already saved
+   * @param isForced whether to send the document even if it is already saved
    */
-  *#versionToSend(bucket: string, key: string, isRequested: boolean): Steps<Version | undefined> {
+  *#prepareSave(bucket: string, key: string, isForced: boolean): Steps<Content | undefined> {
     const { store, records } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
@@ -598,28 +649,30 @@ export class BackedCollections {
       const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
       const expiresAfter = store.expiryTime(key);
-      const isGone = object !== undefined && store.type(key) === undefined;
-      const expires = isGone ? expiresBefore : expiresAfter;
+      const hasVanishedDuringRead = object !== undefined && store.type(key) === undefined;
+      const expires = hasVanishedDuringRead ? expiresBefore : expiresAfter;
       // Retry if the document was deleted during the read, or its saved checksum has changed. Do not retry after a mere
       // update or expiry, or a busy document would never be saved.
-      const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
+      const isDeleted =
+        hasVanishedDuringRead && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) {
         // Decide at a later `queueUnsaved` whether the document has expired or was deleted.
         this.#toExamine.add(key);
         return undefined;
       }
-      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
-      // Write the saved record only if it is out of date. Each write queues a large document again, so this would loop.
+      if (this.#isUnsaved(bucket, key, object) || (isForced && object !== undefined)) return { object, expires };
+      // Nothing must be sent. Write the saved record only if it is out of date: each write of the record queues a large
+      // document again, so an unconditional write would loop forever.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))
-        this.#noteSaved(bucket, key, object, expires);
+        this.#writeSavedRecord(bucket, key, object, expires);
       return undefined;
     }
   }
 
   /** Runs work that reads the document `key`. Work on large documents runs one at a time, to bound the memory. */
-  #run<T>(key: string, work: Steps<T>, signal?: AbortSignal): Promise<T> {
+  #runInTurns<T>(key: string, work: Steps<T>, signal?: AbortSignal): Promise<T> {
     if (!isLarge(this.#storage.store, key)) return new Turn().run(work);
     const result = this.#lastLargeWork.then(async () => {
       if (this.#largeTurn.isOver) await this.#largeTurn.next();
@@ -636,7 +689,7 @@ export class BackedCollections {
    * @param object undefined if the document is gone. The record is then deleted, unless it has a deletion marker
    * @param origin identifies the backing store and the object's version there; by default it stays unchanged
    */
-  #noteSaved(
+  #writeSavedRecord(
     bucket: string,
     key: string,
     object: Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> | undefined,
@@ -645,7 +698,7 @@ export class BackedCollections {
   ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
-      return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();
+      return register.values().some(isMarker) ? this.#writeDeletionMarker(bucket, key) : register.delete();
     const { md5, isRegister, isCached } = object;
     const { place, timestamp, crc } = origin ?? register.get() ?? {};
     register.set({
@@ -660,7 +713,7 @@ export class BackedCollections {
   }
 
   /** Replaces the saved record of a document with a deletion marker. */
-  #noteDeleted(bucket: string, key: string): void {
+  #writeDeletionMarker(bucket: string, key: string): void {
     const { records } = this.#storage;
     records.saved(bucket, key).set({ md5: NO_MD5, deleted: records.nextTimestamp() });
   }
@@ -669,10 +722,10 @@ export class BackedCollections {
   async *#keysOf(collection: string): AsyncGenerator<readonly string[], void, undefined> {
     const prefix = documentPrefix(collection);
     for (let after: string | undefined = prefix; after !== undefined;) {
-      const keys: string[] = await new Turn().run(this.#storage.store.keysInSteps(prefix, after, PAGE));
+      const keys: string[] = await new Turn().run(this.#storage.store.keysInSteps(prefix, after, PAGE_SIZE));
       yield keys;
       // Undefined after a page that is not full, which ends the loop.
-      after = keys[PAGE - 1];
+      after = keys[PAGE_SIZE - 1];
       await new Turn().next();
     }
   }
@@ -681,12 +734,12 @@ export class BackedCollections {
   async *#savedKeys(prefix: string): AsyncGenerator<readonly [bucket: string, key: string], void, undefined> {
     const turn = new Turn();
     for (let after: string | undefined = ''; after !== undefined;) {
-      const names: string[] = await this.#storage.records.savedNames(prefix, after, PAGE);
+      const names: string[] = await this.#storage.records.savedNames(prefix, after, PAGE_SIZE);
       for (const name of names) {
         if (turn.isOver) await turn.next();
         yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
       }
-      after = names[PAGE - 1];
+      after = names[PAGE_SIZE - 1];
     }
   }
 }
@@ -700,7 +753,7 @@ function keyOf(collection: string, id: string): string {
   return checkKey(documentKey(documentPrefix(checkCollectionName(collection)), id));
 }
 
-/** Calls `work` for AT_ONCE keys at a time. After an error or an abort, it rejects and begins no further keys. */
+/** Calls `work` for CONCURRENCY keys at a time. After an error or an abort, it rejects and begins no further keys. */
 async function inParallel(
   keys: readonly string[],
   work: (key: string) => Promise<unknown>,
@@ -713,5 +766,5 @@ async function inParallel(
       await work(key);
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, run)).finally(() => (rest.length = 0));
+  await Promise.all(Array.from({ length: CONCURRENCY }, run)).finally(() => (rest.length = 0));
 }

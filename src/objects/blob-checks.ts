@@ -1,14 +1,15 @@
 /**
- * Verifies blobs that may come from a backing store while clients read them. A reader passes on the last bytes of a
- * slice only after its check (body.ts), so an answer with a wrong byte never arrives as a whole.
+ * Verifies blobs that may come from a backing store, such as S3, while clients read them. A *blob* is the content of an
+ * object. It is read and cached in *slices* of 4 MB. A reader withholds the last bytes of a slice until the slice has
+ * passed its check (body.ts), so a client never receives a complete answer with a wrong byte.
  *
  * Each reader compares each of its slices with a CRC, because a slice can be evicted at any time and arrive again with
- * other bytes. The CRCs have two origins:
+ * other bytes. The expected CRCs have two origins:
  *
- *   the cluster has written the blob      its record has them, so every range is verified
- *   the store has described the blob      its checksum covers all bytes, so only readers of the whole blob can verify
- *                                         it. They share one hash, which the fastest reader continues, and note the CRC
- *                                         of each hashed slice. If the checksum matches, these CRCs serve all readers
+ * - If this cluster wrote the blob, its *record* (its metadata) lists the CRCs, so every range can be verified.
+ * - Otherwise, there is only the checksum that the backing store reports for the whole blob. The readers then share a
+ *   `Comparison`: the first reader to reach a slice adds it to a running hash, and notes its CRC. If the final hash
+ *   matches the checksum, the noted CRCs are correct, and later readers use them.
  *
  * If a reader wants only a range and the CRCs are unknown, it first reads all slices that are not hashed yet. Other
  * range readers wait for it. If the blob is too large for that, the range is served unverified.
@@ -30,6 +31,7 @@ export type SliceCheck = (index: number, bytes: Buffer) => Promise<void>;
 export interface BlobOrigin {
   /** Requests the sizes of the object's parts, which are needed to verify a multipart checksum. */
   readonly partSizes: PartSizes;
+  /** Requests the size of the object again, to detect bytes that were lost or added in transit. */
   readonly storedSize: StoredSize;
   /** The largest blob that is read completely to verify a range of it. */
   readonly maxVerifiedBytes: number;
@@ -49,7 +51,8 @@ interface Comparison {
   /** The CRCs of the slices passed to the hash so far. The length is the index of the next slice to hash. */
   readonly crcs: number[];
   /**
-   * Resolves to the running hash once it includes these slices. Undefined before the first slice and after the last.
+   * The running hash. Resolves once it includes all slices in `crcs`. Undefined before the first slice is added, and
+   * after the last slice is hashed.
    */
   hashed: Promise<ExpectedChecksum | undefined> | undefined;
   /** The `readRest` in flight, for which all range readers wait. */
@@ -66,11 +69,11 @@ export class BlobChecks {
   /** Counts towards MAX_SLICES: the slices of each comparison and 1 for each failed check, since the last reset. */
   #sliceCount = 0;
   /** The buffers that have passed a check as slice 0 of their blob, for `isCorrect`. */
-  readonly #correct = new WeakSet<Buffer>();
+  readonly #verifiedFirstSlices = new WeakSet<Buffer>();
 
   /** Whether this copy of the first slice of a blob needs no check. */
   isCorrect(blob: Blob, bytes: Buffer): boolean {
-    return this.#correct.has(bytes) || this.#isUnverifiable(blob);
+    return this.#verifiedFirstSlices.has(bytes) || this.#isUnverifiable(blob);
   }
 
   /** Whether a blob has failed a check. Other nodes may then have cached the same wrong bytes. */
@@ -85,27 +88,34 @@ export class BlobChecks {
   checkFor(blob: Blob, readsAllSlices: boolean, origin: BlobOrigin): SliceCheck | undefined {
     const known = this.#comparisons.get(blob.id);
     const crcs = blob.crcs ?? (known?.state === 'correct' ? known.crcs : undefined);
-    if (crcs !== undefined)
-      return async (index, bytes) => {
-        if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index])
-          await this.#reject(blob, origin, /* mayRecordBeWrong */ false);
-        if (index === 0) this.#correct.add(bytes);
-      };
-    if (this.#isUnverifiable(blob) || !(readsAllSlices || blob.size <= origin.maxVerifiedBytes)) return undefined;
+    if (crcs !== undefined) return this.#newCrcCheck(blob, crcs, origin);
+    if (this.#isUnverifiable(blob)) return undefined;
+    const canHashWholeBlob = readsAllSlices || blob.size <= origin.maxVerifiedBytes;
+    if (!canHashWholeBlob) return undefined;
     const comparison = known ?? { crcs: [], hashed: undefined, state: 'running' };
     if (known === undefined) {
       this.#makeRoom(sliceCount(blob));
       this.#comparisons.set(blob.id, comparison);
     }
-    const compare: SliceCheck = (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
+    const compare: SliceCheck = (index, bytes) => this.#checkSlice(blob, comparison, origin, index, bytes);
     if (readsAllSlices) return compare;
-    // A range reader first has the rest of the blob hashed. It loops to take over if the reader doing so disconnects.
+    // A range reader must wait until the whole blob is hashed. One reader runs `readRest` for all. If that reader
+    // disconnects, the loop lets another reader take over.
     return async (index, bytes) => {
       while (comparison.state === 'running' && comparison.crcs.length < sliceCount(blob)) {
         comparison.reading ??= readRest(comparison, origin, compare).finally(() => (comparison.reading = undefined));
         await waitUnlessAborted(comparison.reading, origin.signal);
       }
       await compare(index, bytes);
+    };
+  }
+
+  /** Creates the check for a blob with known, correct CRCs. */
+  #newCrcCheck(blob: Blob, crcs: readonly number[], origin: BlobOrigin): SliceCheck {
+    return async (index, bytes) => {
+      if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index])
+        await this.#discardAndThrow(blob, origin, /* mayRecordBeWrong */ false);
+      if (index === 0) this.#verifiedFirstSlices.add(bytes);
     };
   }
 
@@ -118,35 +128,46 @@ export class BlobChecks {
    * Checks one slice for a reader. The first reader to reach a slice adds it to the shared hash; later readers compare
    * their bytes with the CRC that the first one has noted. Errors: BAD_CHECKSUM.
    */
-  async #compare(blob: Blob, comparison: Comparison, origin: BlobOrigin, index: number, bytes: Buffer): Promise<void> {
+  async #checkSlice(
+    blob: Blob,
+    comparison: Comparison,
+    origin: BlobOrigin,
+    index: number,
+    bytes: Buffer,
+  ): Promise<void> {
     const { crcs } = comparison;
     const crc = crcOf(sliceName(blob.id, index), bytes);
     if (index === crcs.length && comparison.state === 'running') {
       crcs.push(crc);
-      comparison.hashed = this.#hash(blob, comparison, origin, bytes);
+      comparison.hashed = this.#addToHash(blob, comparison, origin, bytes);
     }
     await comparison.hashed;
     if (comparison.state === 'impossible') return;
-    // Two readers received different bytes for this slice. The hashed copy may be the wrong one, so fail the
-    // comparison.
-    if (crc !== crcs[index] && comparison.state === 'running') comparison.state = 'damaged';
-    if (comparison.state === 'damaged') this.#forget(blob, comparison);
-    if (comparison.state === 'damaged' || crc !== crcs[index])
-      await this.#reject(blob, origin, comparison.state === 'damaged');
-    if (index === 0 && comparison.state === 'correct') this.#correct.add(bytes);
+    const differsFromHashedCopy = crc !== crcs[index];
+    // Until the checksum has matched, either copy may be the wrong one, so a difference fails the whole comparison.
+    if (differsFromHashedCopy && comparison.state === 'running') comparison.state = 'damaged';
+    if (comparison.state === 'damaged') {
+      this.#forget(blob, comparison);
+      await this.#discardAndThrow(blob, origin, /* mayRecordBeWrong */ true);
+    } else if (differsFromHashedCopy) {
+      // The checksum has confirmed the hashed copy, so this reader's copy is wrong.
+      await this.#discardAndThrow(blob, origin, /* mayRecordBeWrong */ false);
+    }
+    if (index === 0 && comparison.state === 'correct') this.#verifiedFirstSlices.add(bytes);
   }
 
   /**
    * Adds a slice to the hash, once the earlier slices are hashed. Its CRC must already be in `comparison.crcs`. Returns
    * the running hash, or undefined after setting the final `comparison.state`.
    */
-  async #hash(
+  async #addToHash(
     blob: Blob,
     comparison: Comparison,
     { partSizes, storedSize }: BlobOrigin,
     bytes: Buffer,
   ): Promise<ExpectedChecksum | undefined> {
     const isLast = comparison.crcs.length === sliceCount(blob);
+    // The first slice creates the hash. Each later slice waits for the slice before it.
     const expected = await (comparison.hashed ?? expectChecksum(blob, partSizes, storedSize));
     if (expected === undefined) {
       comparison.state = 'impossible';
@@ -154,6 +175,7 @@ export class BlobChecks {
     }
     await expected.update(bytes);
     if (!isLast) return expected;
+    // `matches` returns undefined if the part sizes of a multipart checksum have proved unusable.
     const isMatch = await expected.matches();
     const result = isMatch === true ? 'correct' : 'damaged';
     if (comparison.state === 'running') comparison.state = isMatch === undefined ? 'impossible' : result;
@@ -166,7 +188,7 @@ export class BlobChecks {
     if (this.#comparisons.get(id) === comparison) this.#comparisons.delete(id);
   }
 
-  async #reject({ id }: Blob, origin: BlobOrigin, mayRecordBeWrong: boolean): Promise<never> {
+  async #discardAndThrow({ id }: Blob, origin: BlobOrigin, mayRecordBeWrong: boolean): Promise<never> {
     this.#makeRoom(1);
     this.#damaged.add(id);
     await origin.discard(mayRecordBeWrong);
@@ -195,7 +217,7 @@ async function readRest(comparison: Comparison, origin: BlobOrigin, compare: Sli
   }
 }
 
-/** Errors: that of `work`, and the reason of the signal. */
+/** Waits for `work`, but throws the signal's reason as soon as it is aborted. Also throws if `work` fails. */
 async function waitUnlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   let removeAbortListener: (() => void) | undefined;
   const aborted = new Promise<void>((resolve) => (removeAbortListener = onAbort(signal, resolve)));

@@ -29,7 +29,7 @@ class SliceBuffer {
     this.#bytes = Buffer.allocUnsafeSlow(expected);
   }
 
-  get usedBytes(): number {
+  get capacity(): number {
     return this.#bytes.length;
   }
 
@@ -67,8 +67,8 @@ export interface BodySink {
   readonly uploads: Set<IncomingBody>;
 }
 
-/** The slices that an upload has passed to its sink. They are stored one at a time. */
-class StoredSlices implements IncomingBody {
+/** One upload in flight. Passes its slices to the sink, one at a time, and can discard them again. */
+class Upload implements IncomingBody {
   /** The size of the slices that the sink has received and not discarded. */
   storedBytes = 0;
   /** The size of the slice that is being stored; 0 if there is none. */
@@ -125,7 +125,7 @@ class StoredSlices implements IncomingBody {
 }
 
 /**
- * Stores a body as a new blob. Each slice is stored while the next one arrives. Errors: those of the body, of `store`
+ * Stores a body as a new blob. Each slice is stored while the next one arrives. Errors: those of the body, of the sink
  * and of `checkMd5`, and the reasons of the signal and of `Upload.end`.
  * @param size the length of the body, if it is known in advance
  */
@@ -140,21 +140,23 @@ export async function storeBody(
   let size = 0;
   const nextBuffer = (): SliceBuffer => new SliceBuffer(Math.max(0, Math.min(SLICE_BYTES, expected - size)));
   let slice = nextBuffer();
-  const stored = new StoredSlices(id, sink);
-  sink.uploads.add(stored);
-  const stopCounting = countMemory(signal, () => slice.usedBytes + stored.storingBytes);
+  const upload = new Upload(id, sink);
+  sink.uploads.add(upload);
+  // Charge the buffers to the memory of the request, which its `signal` identifies.
+  const stopCounting = countMemory(signal, () => slice.capacity + upload.storingBytes);
   const storeSlice = async (): Promise<void> => {
-    await stored.storing;
+    await upload.storing;
     signal.throwIfAborted();
     const bytes = slice.finish();
-    stored.store(bytes);
+    upload.store(bytes);
     slice = nextBuffer();
+    // Hash the slice while it is being stored, with pauses for the event loop.
     await hashInTurns(hash, bytes);
   };
   const receive = async (): Promise<void> => {
     for await (const chunk of body) {
       signal.throwIfAborted();
-      stored.throwIfEnded();
+      upload.throwIfEnded();
       for (let at = 0; at < chunk.length;) {
         const taken = slice.append(at === 0 ? chunk : chunk.subarray(at));
         at += taken;
@@ -171,17 +173,17 @@ export async function storeBody(
     await Promise.race([received, aborted]);
     signal.throwIfAborted();
     if (slice.length > 0) await storeSlice();
-    await stored.storing;
-    stored.throwIfEnded();
+    await upload.storing;
+    upload.throwIfEnded();
     const md5 = hash.digest('hex');
     checkMd5?.(md5);
     return { id, size, md5, node };
   } catch (error) {
-    await stored.discard();
+    await upload.discard();
     throw error;
   } finally {
     removeAbortListener?.();
-    sink.uploads.delete(stored);
+    sink.uploads.delete(upload);
     stopCounting();
   }
 }
@@ -210,8 +212,10 @@ export async function* joinSlices(
     return slice;
   };
   const stopCounting = countMemory(signal, () => held.usedBytes);
+  // `next` is the part to yield next, and `reading` is the read of its slice, which is already in flight.
   let next = parts.next().value;
   let reading = next && readPart(next);
+  // The check of the current blob, which all its slices share.
   let checked: { readonly blob: Blob; readonly check: SliceCheck | undefined } | undefined;
   try {
     while (next !== undefined && reading !== undefined) {
@@ -247,9 +251,11 @@ async function* chunksOf(
   const isArriving = slice instanceof ArrivingSlice;
   const bytes = isArriving ? slice.bytes : slice;
   let at = from;
-  if (isArriving && (check === undefined || to - from === bytes.length))
+  const mayStreamEarly = check === undefined || to - from === bytes.length;
+  if (isArriving && mayStreamEarly)
     for await (const arrived of slice.read(from, to, signal)) {
-      if (at + arrived.length === to) break;
+      const isLastPiece = at + arrived.length === to;
+      if (isLastPiece) break;
       at += arrived.length;
       yield* inChunks(arrived);
     }

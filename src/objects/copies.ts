@@ -41,13 +41,13 @@ export interface Cluster {
   /** Whether requests to a node time out, although it is up. Such a node is tried last. */
   isSilent(node: string): boolean;
   /** Reads a sealed slice: its bytes and their checksum. Undefined if the node lacks it or cannot be reached. */
-  read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
+  read(node: string, sliceName: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
-  send(node: string, name: string, sealed: Sealed): Promise<boolean>;
+  send(node: string, sliceName: string, sealed: Sealed): Promise<boolean>;
   /** Requests that a node keep the slices in `names`, if it has them. Returns the names that the node has confirmed. */
   keep(node: string, names: readonly string[]): Promise<readonly string[]>;
   /** Allows a node to evict a slice that no object will use. Returns whether the node has confirmed the request. */
-  release(node: string, name: string): Promise<boolean>;
+  release(node: string, sliceName: string): Promise<boolean>;
 }
 
 /** The `Cluster` of a standalone node. */
@@ -63,20 +63,20 @@ export const ALONE: Cluster = {
   release: () => Promise.resolve(false),
 };
 
-/** The nodes that are asked for a slice. The owners suffice if a backing store has the slice as well. */
+/** Where to look for a slice. The owners suffice if a backing store (external storage such as S3) has it as well. */
 export type Search = 'all nodes' | 'owners in this region';
 
 export class Copies {
   readonly #cluster: Cluster;
   /** The number of owners in each region. */
   readonly #ownerCount: number;
-  readonly #received: (name: string, bytes: Buffer) => Promise<void>;
+  readonly #received: (sliceName: string, bytes: Buffer) => Promise<void>;
   /** The reads from other nodes that are in flight, by slice name. Concurrent readers of a slice share one read. */
   readonly #reads = new Map<string, Promise<Buffer | undefined>>();
   readonly #closed = new AbortController();
 
   /** @param received called with each slice that another node has sent, before readers receive it */
-  constructor(cluster: Cluster, ownerCount: number, received: (name: string, bytes: Buffer) => Promise<void>) {
+  constructor(cluster: Cluster, ownerCount: number, received: (sliceName: string, bytes: Buffer) => Promise<void>) {
     this.#cluster = cluster;
     this.#ownerCount = ownerCount;
     this.#received = received;
@@ -124,23 +124,29 @@ export class Copies {
    * Sends a slice to the other owners. If this node is alone in its region, it sends the slice to other regions
    * instead. Returns how many other nodes have stored the slice.
    */
-  async send(blob: Blob, name: string, bytes: Buffer): Promise<number> {
+  async send(blob: Blob, sliceName: string, bytes: Buffer): Promise<number> {
     const wanted = this.#ownerCount - 1;
     const others = this.#reachable();
     const inRegion = namesInRegion(others);
-    return this.#sendTo(ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)), name, bytes, wanted);
+    return this.#sendTo(
+      ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)),
+      sliceName,
+      bytes,
+      wanted,
+    );
   }
 
   /**
-   * The fallback if `send` has stored no copy: sends the slice to one node in another region. Does nothing if only one
-   * copy is configured, or no other node is reachable. Errors: NO_SECOND_COPY.
+   * Sends a slice to one node in another region. The fallback for a slice that exists only in this node's memory,
+   * because it is not on disk and `send` has stored no copy. Does nothing if only one copy is configured, or no other
+   * node is reachable. Errors: NO_SECOND_COPY.
    */
-  async sendToOtherRegion(blob: Blob, name: string, bytes: Buffer): Promise<void> {
+  async sendToOtherRegion(blob: Blob, sliceName: string, bytes: Buffer): Promise<void> {
     const others = this.#reachable();
     if (this.#ownerCount === 1 || others.length === 0) return;
     // If this node is alone in its region, `send` has already tried the other regions.
     const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
-    if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
+    if ((await this.#sendTo(ranked(blob, untried), sliceName, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
     throw new MerganserError('NO_SECOND_COPY', `this node has no disk, and none of the nodes ${names} took the bytes`);
   }
@@ -150,20 +156,21 @@ export class Copies {
    * the region, and returns whether that succeeded.
    * @param read supplies the bytes; called only if too few nodes have the slice already
    */
-  async keepElsewhere(blob: Blob, name: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
+  async keepElsewhere(blob: Blob, sliceName: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
     const nodes = ranked(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
+    // First count the nodes that already have the slice. Then send the missing copies to the nodes that lack it.
     const lacking: string[] = [];
     let wanted = this.#ownerCount;
     if (nodes.length < wanted) return false;
     for (const node of nodes) {
-      const kept = await this.#cluster.keep(node, [name]);
-      if (kept.includes(name)) {
+      const kept = await this.#cluster.keep(node, [sliceName]);
+      if (kept.includes(sliceName)) {
         wanted--;
         if (wanted === 0) return true;
       } else lacking.push(node);
     }
     const bytes = await read();
-    return bytes !== undefined && (await this.#sendTo(lacking, name, bytes, wanted)) === wanted;
+    return bytes !== undefined && (await this.#sendTo(lacking, sliceName, bytes, wanted)) === wanted;
   }
 
   /**
@@ -172,21 +179,21 @@ export class Copies {
    */
   async release(blob: Blob): Promise<void> {
     const releaseAt = async ({ name: node }: OtherNode): Promise<void> => {
-      for (const name of sliceNamesOf(blob)) if (!(await this.#cluster.release(node, name))) return;
+      for (const sliceName of sliceNamesOf(blob)) if (!(await this.#cluster.release(node, sliceName))) return;
     };
     await Promise.all(this.#cluster.others().map(releaseAt));
   }
 
   /** Sends a slice to `nodes`, in order of preference, until `wanted` have stored it. Returns how many have. */
-  async #sendTo(nodes: readonly string[], name: string, bytes: Buffer, wanted: number): Promise<number> {
+  async #sendTo(nodes: readonly string[], sliceName: string, bytes: Buffer, wanted: number): Promise<number> {
     const candidates = silentLast(nodes, (node) => this.#cluster.isSilent(node));
     if (candidates.length === 0 || wanted === 0) return 0;
-    const sealed = seal(name, bytes);
+    const sealed = seal(sliceName, bytes);
     let sent = 0;
     // A node that refuses is replaced by the next one.
     while (sent < wanted && candidates.length > 0) {
       const next = candidates.splice(0, wanted - sent);
-      const results = await Promise.all(next.map((node) => this.#cluster.send(node, name, sealed)));
+      const results = await Promise.all(next.map((node) => this.#cluster.send(node, sliceName, sealed)));
       sent += results.filter(Boolean).length;
     }
     return sent;
@@ -196,28 +203,29 @@ export class Copies {
    * Reads a slice from the nearest node that has it. Undefined if none has it. The read continues if a reader gives up,
    * because other readers may share it.
    */
-  read(blob: Blob, name: string, search: Search): Promise<Buffer | undefined> {
-    let read = this.#reads.get(name);
+  read(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
+    let read = this.#reads.get(sliceName);
     if (read === undefined) {
-      read = this.#ask(blob, name, search).finally(() => this.#reads.delete(name));
-      this.#reads.set(name, read);
+      read = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#reads.delete(sliceName));
+      this.#reads.set(sliceName, read);
     }
     return read;
   }
 
-  async #ask(blob: Blob, name: string, search: Search): Promise<Buffer | undefined> {
-    for (const node of silentLast(this.#nodesToAsk(blob, search), (one) => this.#cluster.isSilent(one))) {
-      const sealed = await this.#cluster.read(node, name, this.#closed.signal);
-      const bytes = sealed && unseal(name, sealed);
+  /** Tries one node after the other, until one returns the slice with a valid checksum (`unseal`). */
+  async #fetchFromNodes(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
+    for (const node of silentLast(this.#sourcesOf(blob, search), (one) => this.#cluster.isSilent(one))) {
+      const sealed = await this.#cluster.read(node, sliceName, this.#closed.signal);
+      const bytes = sealed && unseal(sliceName, sealed);
       if (bytes === undefined) continue;
       // The readers receive the bytes even if this node cannot store them.
-      await this.#received(name, bytes).catch(() => undefined);
+      await this.#received(sliceName, bytes).catch(() => undefined);
       return bytes;
     }
     return undefined;
   }
 
-  #nodesToAsk(blob: Blob, search: Search): string[] {
+  #sourcesOf(blob: Blob, search: Search): string[] {
     const others = this.#reachable();
     const inRegion = ranked(blob, namesInRegion(others));
     if (search === 'owners in this region') return inRegion.slice(0, this.#ownerCount);

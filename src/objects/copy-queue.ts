@@ -14,9 +14,15 @@ const MAX_RUNNING_BYTES = SLICE_BYTES;
 
 export class CopyQueue {
   readonly #copy: (blob: Blob) => Promise<void>;
-  /** The ids of all waiting and running blobs, so that `add` can ignore duplicates. */
+  /**
+   * The ids of all waiting and running blobs, so that `add` can ignore duplicates. A `SplitMap` is a sharded map, which
+   * avoids long pauses for rehashing.
+   */
   readonly #ids = new SplitMap<true>();
-  /** The waiting blobs, in two stacks: `#next` has the oldest on top, and is refilled from `#added`. */
+  /**
+   * The waiting blobs: a FIFO queue made of two stacks. Blobs are pushed onto `#added` and popped from `#next`. When
+   * `#next` is empty, the reversed `#added` takes its place.
+   */
   #next: Blob[] = [];
   #added: Blob[] = [];
   readonly #running = new Set<Promise<void>>();
@@ -54,6 +60,7 @@ export class CopyQueue {
     this.#ids.clear();
   }
 
+  /** Starts waiting copies until a limit is reached. Called whenever a blob is added or a copy ends. */
   #startCopies(): void {
     while (this.#running.size < MAX_RUNNING && this.#runningBytes < MAX_RUNNING_BYTES) {
       if (this.#next.length === 0) [this.#next, this.#added] = [this.#added.reverse(), this.#next];

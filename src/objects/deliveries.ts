@@ -5,6 +5,12 @@
  *
  * The tombstones, called *records* here, wait in batches, so the cost does not depend on their number. They accumulate
  * while a member is down.
+ *
+ * The stages of a record:
+ *
+ *   1. `add` puts it into `#next`.
+ *   2. A `take` turns `#next` into `#batch`, and starts tracking the delivery of that batch.
+ *   3. A later `take` finds both conditions above fulfilled, and returns the batch. The caller can drop its records.
  */
 
 /** Reports the progress of replication between this node and the other members. */
@@ -43,12 +49,12 @@ export class Deliveries<T> {
     const { caughtUp, trackDelivery } = this.#replication;
     const batch = this.#batch;
     // The last comparison detects a concurrent `take` that has returned this batch during the `await`.
-    const isDelivered = batch?.isDelivered() === true && (await caughtUp()) && batch === this.#batch;
-    if (isDelivered) this.#batch = undefined;
+    const mayDrop = batch?.isDelivered() === true && (await caughtUp()) && batch === this.#batch;
+    if (mayDrop) this.#batch = undefined;
     if (this.#batch === undefined && this.#next.size > 0) {
       this.#batch = { records: this.#next, isDelivered: trackDelivery() };
       this.#next = new Map();
     }
-    return isDelivered ? batch.records : new Map();
+    return mayDrop ? batch.records : new Map();
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Documents as objects in a bucket. The document `web/1` of the collection `jobs` is the object `jobs/web%2F1.json`,
- * with the JSON that HTTP clients receive. In the store, that document is a map with the key `jobs:web/1`. If that key
- * is a register instead, its value is saved in the same way.
+ * Converts documents to objects, to save them in a bucket, and back. The document `web/1` of the collection `jobs` is
+ * the object `jobs/web%2F1.json`, with the JSON that HTTP clients receive. In the database (`store`), that document is
+ * a map with the key `jobs:web/1`. If that key is a register (a single value) instead, its value is saved in the same
+ * way.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { isPlainObject } from '../base/argument.js';
@@ -70,6 +71,7 @@ export function* valueInSteps(store: Engine, key: string): Steps<unknown> {
   if (type === 'register') return store.register(key).getInSteps();
   const [collection = '', id = ''] = readDocumentKey(key) ?? [];
   const read = type === 'map' ? store.collection(collection).getInSteps(id) : undefined;
+  // `getInSteps` returns either the document itself, or a generator (`Steps`) that reads it with pauses.
   return isSteps(read) ? yield* read as Steps<unknown> : read;
 }
 
@@ -126,7 +128,8 @@ function newChecksum(isRegister: boolean): Hash {
 
 /** The JSON of a document, field by field. Arrays come item by item, because a set can have any number of elements. */
 function* jsonTexts(fields: Readonly<Record<string, unknown>>, names: readonly string[]): Generator<string, void> {
-  // Like `toJson`, wrap a document if its field names could be mistaken for the JSON encoding of a special value.
+  // `toJson` represents bytes as an object with one special field. A document that looks like such a special form must
+  // be escaped by wrapping it in the field OBJECT, as `toJson` does.
   yield isAmbiguous(names) ? `{"${OBJECT}":{` : '{';
   for (const [n, name] of names.entries()) {
     const value = fields[name];
@@ -185,6 +188,7 @@ function deleteChangedCounters(store: Engine, key: string, fields: Readonly<Reco
 function parse(store: Engine, key: string, bytes: Buffer): unknown {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    // Throws OUT_OF_MEMORY if the parsed value would not fit into the heap.
     makeRoomForJson(store.replica, text);
     return JSON.parse(text);
   } catch (error) {

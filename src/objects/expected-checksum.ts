@@ -3,7 +3,12 @@
  *
  * An object that was uploaded in parts can have a *composite* checksum, written `VALUE-N`: the checksum of the
  * checksums of its N parts. Computing it requires the part boundaries, so the part sizes are requested from the store.
- * If the store does not report usable sizes, the object cannot be verified.
+ *
+ * For a composite checksum, the outcomes are:
+ *
+ *   the part sizes add up to the object's size         compare the checksums
+ *   they are unusable, and the object's size is wrong  damaged
+ *   they are unusable for another reason               unknown
  */
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -36,7 +41,10 @@ export interface ExpectedChecksum {
 /** The verifier for an object that is known to be damaged before any byte is hashed. */
 const NO_MATCH: ExpectedChecksum = { update: () => Promise.resolve(), matches: () => Promise.resolve(false) };
 
-/** Creates a verifier for an object. Returns undefined if it has no checksum, or the checksum cannot be computed. */
+/**
+ * Creates a verifier for an object. It uses `md5`, the plain MD5 of all bytes, if that is known, and otherwise
+ * `checksum`, which may be composite. Returns undefined if the object has neither, or the checksum cannot be computed.
+ */
 export async function expectChecksum(
   { size, md5, checksum }: Pick<Blob, 'size' | 'md5' | 'checksum'>,
   partSizes: PartSizes,
@@ -47,25 +55,29 @@ export async function expectChecksum(
   const { ALGORITHMS, CompositeChecksum } = await import('./checksums.js');
   const create = checksum.algorithm === 'md5' ? newMd5 : ALGORITHMS[checksum.algorithm];
   if (create === undefined) return undefined;
-  const [value = '', count] = checksum.value.split('-');
-  if (count === undefined) return createVerifier(create(), value, 'base64');
-  const parts = new Parts(Number(count), size, partSizes);
-  // Called if the part sizes are unusable. The fault may lie with `size` instead, if the object lost or gained bytes in
-  // transit. So request the size again. If that fails, part sizes that contradict `size` count as damage.
+  const [value = '', partCount] = checksum.value.split('-');
+  if (partCount === undefined) return createVerifier(create(), value, 'base64');
+  const parts = new Parts(Number(partCount), size, partSizes);
+  // Part sizes can seem unusable because `size` itself is wrong: the object has lost or gained bytes in transit. To
+  // find out, request the size again. If the store gives no size, trust the parts: a contradiction counts as damage.
   const isSizeWrong = async (): Promise<boolean> => {
     const stored = await storedSize().catch(() => undefined);
     return stored === undefined ? parts.contradictSize : stored !== size;
   };
-  if (!(await parts.loadUpTo(0))) return (await isSizeWrong()) ? NO_MATCH : undefined;
+  await parts.loadUpTo(0);
+  if (!parts.areUsable) return (await isSizeWrong()) ? NO_MATCH : undefined;
+  // `CompositeChecksum` shares the array `parts.sizes`, which `loadUpTo` extends ahead of the hashed bytes.
   const composite = createVerifier(new CompositeChecksum(create, parts.sizes), value, 'base64');
-  let length = 0;
+  let receivedBytes = 0;
   return {
     update: async (bytes) => {
-      length += bytes.length;
-      if (await parts.loadUpTo(length)) await composite.update(bytes);
+      receivedBytes += bytes.length;
+      await parts.loadUpTo(receivedBytes);
+      if (parts.areUsable) await composite.update(bytes);
     },
     matches: async () => {
-      if (await parts.loadUpTo(length)) return composite.matches();
+      await parts.loadUpTo(receivedBytes);
+      if (parts.areUsable) return composite.matches();
       return (await isSizeWrong()) ? false : undefined;
     },
   };
@@ -74,6 +86,8 @@ export async function expectChecksum(
 /** The sizes of the parts of an object. They are requested as its bytes arrive, because there can be 10,000. */
 class Parts {
   readonly sizes: number[] = [];
+  /** Becomes false for good once part sizes are missing, or contradict the size of the object. */
+  areUsable: boolean;
   /** Whether the number or the sizes of the parts do not fit the size of the object. */
   contradictSize: boolean;
   readonly #count: number;
@@ -81,22 +95,20 @@ class Parts {
   readonly #request: PartSizes;
   /** The sum of `sizes`. */
   #knownBytes = 0;
-  /** Becomes false for good once part sizes are missing, or contradict the size of the object. */
-  #isUsable: boolean;
 
   constructor(count: number, objectSize: number, request: PartSizes) {
     this.#count = count;
     this.#objectSize = objectSize;
     this.#request = request;
-    // Reject a large part count that is impossible for this size, so that a small object cannot cause thousands of
-    // requests.
-    this.#isUsable = count <= PARTS_AT_ONCE || (count - 1) * MIN_PART_BYTES <= objectSize;
-    this.contradictSize = !this.#isUsable;
+    // Distrust a large part count that is impossible for the object's size, so that a small object cannot cause
+    // thousands of requests.
+    this.areUsable = count <= PARTS_AT_ONCE || (count - 1) * MIN_PART_BYTES <= objectSize;
+    this.contradictSize = !this.areUsable;
   }
 
-  /** Requests the sizes of all parts that begin up to this offset. Returns false if they are unknown, or wrong. */
-  async loadUpTo(offset: number): Promise<boolean> {
-    while (this.#isUsable && this.sizes.length < this.#count && this.#knownBytes <= offset) {
+  /** Requests the sizes of all parts that begin at or before this byte offset. Check `areUsable` afterwards. */
+  async loadUpTo(offset: number): Promise<void> {
+    while (this.areUsable && this.sizes.length < this.#count && this.#knownBytes <= offset) {
       const wanted = Math.min(PARTS_AT_ONCE, this.#count - this.sizes.length);
       // Treat an error as "sizes unknown", because it must not fail a read of bytes that have arrived already.
       const sizes = (await this.#request(this.sizes.length + 1, wanted).catch(() => undefined)) ?? [];
@@ -105,10 +117,9 @@ class Parts {
       // Check the sum, because a server may ignore the part number, or report the sizes of its internal storage format.
       const isComplete = this.sizes.length === this.#count;
       const fits = isComplete ? this.#knownBytes === this.#objectSize : this.#knownBytes <= this.#objectSize;
-      this.#isUsable = sizes.length === wanted && fits;
+      this.areUsable = sizes.length === wanted && fits;
       this.contradictSize = !fits;
     }
-    return this.#isUsable;
   }
 }
 

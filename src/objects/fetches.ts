@@ -9,6 +9,10 @@
  * reader is busy with these slices, or if the pause has reached MAX_PAUSE_MS.
  *
  * An interrupted request is retried from the byte at which it ended.
+ *
+ * Example: a reader wants slice 0 of a long blob, which begins a request. A second reader wants slice 2, and joins: the
+ * request now runs up to slice 2, and pauses there. A third reader wants slice 50, which is too far ahead, and so
+ * begins another request.
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
@@ -40,22 +44,22 @@ export class Fetches {
   readonly #running = new Map<string, Fetch[]>();
 
   /**
-   * @param received stores each complete slice on this node, before readers receive its last bytes
+   * @param storeSlice stores each complete slice on this node, before readers receive its last bytes
    * @param readers tells which slices are still being sent to clients
    */
-  constructor(received: SliceReceiver, readers: SliceReaders) {
-    this.#storeSlice = received;
+  constructor(storeSlice: SliceReceiver, readers: SliceReaders) {
+    this.#storeSlice = storeSlice;
     this.#readers = readers;
   }
 
-  /** Returns a slice that will arrive. Joins a running request, or begins one. */
+  /** Returns a slice as a buffer that can be read while it fills. Joins a running request, or begins one. */
   slice(blob: Blob, index: number, source: BlobSource): ArrivingSlice {
     const arriving = this.join(blob, index);
     if (arriving !== undefined) return arriving;
     const fetch = new Fetch(blob, index, source, this.#storeSlice, this.#readers);
     this.#running.set(blob.id, [...(this.#running.get(blob.id) ?? []), fetch]);
     const slice = fetch.want(index);
-    void this.#run(blob, fetch);
+    void this.#runAndRemove(blob, fetch);
     return slice;
   }
 
@@ -75,7 +79,7 @@ export class Fetches {
   }
 
   /** Runs a fetch to its end, and then removes it from `#running`. */
-  async #run(blob: Blob, fetch: Fetch): Promise<void> {
+  async #runAndRemove(blob: Blob, fetch: Fetch): Promise<void> {
     await fetch.run();
     const others = (this.#running.get(blob.id) ?? []).filter((other) => other !== fetch);
     if (others.length === 0) this.#running.delete(blob.id);
@@ -95,7 +99,8 @@ class Fetch {
   readonly #source: BlobSource;
   readonly #storeSlice: SliceReceiver;
   readonly #readers: SliceReaders;
-  readonly #ended = new AbortController();
+  /** Aborted by `end`, after a final error or at shutdown. A fetch that ends normally sets `#isOver` instead. */
+  readonly #failure = new AbortController();
   /** The slices that readers want or that have begun to arrive, by index. */
   readonly #slices = new Map<number, ArrivingSlice>();
   /** The slice that arrives now, or is next. */
@@ -109,10 +114,10 @@ class Fetch {
   /** Whether the blob is complete, or no reader has wanted the next slice in time. */
   #isOver = false;
 
-  constructor(blob: Blob, index: number, source: BlobSource, received: SliceReceiver, readers: SliceReaders) {
+  constructor(blob: Blob, index: number, source: BlobSource, storeSlice: SliceReceiver, readers: SliceReaders) {
     this.#blob = blob;
     this.#source = source;
-    this.#storeSlice = received;
+    this.#storeSlice = storeSlice;
     this.#readers = readers;
     this.#index = index;
     this.#wanted = index;
@@ -122,7 +127,7 @@ class Fetch {
   /** Whether the slice arrives now, or soon. */
   willReach(index: number): boolean {
     return (
-      !this.#isOver && !this.#ended.signal.aborted && index >= this.#index && index - this.#index <= MAX_SLICES_AHEAD
+      !this.#isOver && !this.#failure.signal.aborted && index >= this.#index && index - this.#index <= MAX_SLICES_AHEAD
     );
   }
 
@@ -145,13 +150,13 @@ class Fetch {
   /** Aborts the request, and fails the readers of all unfinished slices. */
   end(reason: MerganserError): void {
     for (const slice of this.#slices.values()) slice.fail(reason);
-    this.#ended.abort(reason);
+    this.#failure.abort(reason);
     this.#resume();
   }
 
   /** Runs until the blob is complete or no reader wants more. Never rejects: errors go to the readers of the slices. */
   async run(): Promise<void> {
-    for (let attempts = 0; this.#index < sliceCount(this.#blob);) {
+    for (let failures = 0; this.#index < sliceCount(this.#blob);) {
       const positionBefore = this.#position;
       try {
         const hasAllWanted = await this.#receive();
@@ -161,8 +166,8 @@ class Fetch {
           `the answer ended after ${this.#position} of ${this.#blob.size} bytes`,
         );
       } catch (error) {
-        attempts = this.#position > positionBefore ? 1 : attempts + 1;
-        const mayRetry = attempts < MAX_ATTEMPTS && !this.#ended.signal.aborted && !isPermanent(error);
+        failures = this.#position > positionBefore ? 1 : failures + 1;
+        const mayRetry = failures < MAX_ATTEMPTS && !this.#failure.signal.aborted && !isPermanent(error);
         if (!mayRetry) return this.end(toBackingError(error));
       }
     }
@@ -171,24 +176,24 @@ class Fetch {
 
   /** Makes one attempt, starting at `#position`. Returns false if the answer ended before all wanted bytes arrived. */
   async #receive(): Promise<boolean> {
-    const stop = new AbortController();
-    const { signal } = this.#ended;
+    const attempt = new AbortController();
+    const { signal } = this.#failure;
     // Forward the abort by hand, because Node.js 20 leaks a signal of `AbortSignal.any` that has a listener.
-    const removeAbortListener = onAbort(signal, () => stop.abort());
+    const removeAbortListener = onAbort(signal, () => attempt.abort());
     try {
-      const body = await this.#source(this.#position, stop.signal);
+      const body = await this.#source(this.#position, attempt.signal);
       for await (const chunk of body) {
         signal.throwIfAborted();
         const mustStop = await this.#appendChunk(chunk);
         if (mustStop) {
-          stop.abort();
+          attempt.abort();
           return true;
         }
       }
       // The answer was read to its end without an abort, so its connection can be used again.
       return this.#position === this.#blob.size;
     } catch (error) {
-      stop.abort();
+      attempt.abort();
       throw error;
     } finally {
       removeAbortListener();
@@ -226,9 +231,10 @@ class Fetch {
 
   /** Waits until a reader wants the next slice. Returns false if none does. */
   async #waitUntilWanted(): Promise<boolean> {
-    if (this.#ended.signal.aborted) return false;
+    if (this.#failure.signal.aborted) return false;
     if (this.#wanted >= this.#index) return true;
     await new Promise<void>((resolve) => {
+      // The pause ends when `want` or `end` calls `#resume`, or when the timer gives up.
       let pausedMs = 0;
       const timer = setTimeout(() => {
         pausedMs += IDLE_MS;
@@ -244,7 +250,7 @@ class Fetch {
       };
     });
     this.#resume = () => undefined;
-    return !this.#isOver && !this.#ended.signal.aborted;
+    return !this.#isOver && !this.#failure.signal.aborted;
   }
 
   /** Whether a reader is still busy with one of the preceding slices, and so may want the next slice later. */

@@ -3,19 +3,24 @@
  * (the replicated metadata of an object) refers to it. Garbage is deleted after an hour, so that reads that began
  * earlier can finish.
  *
- * Before that, garbage is *released*: its slices (pieces of 4 MB) may be evicted when room is short. If this process
- * has seen a record of the blob, the blob is released as soon as a search finds the record gone. Otherwise it is
- * released only after ten minutes, because the bytes of a new object arrive before its record. `releaseInherited` skips
- * this wait after a restart. A blob that a client is still sending here is never released.
+ * Before that, garbage is *released*: its slices (pieces of 4 MB) may be evicted when room is short. The timeline,
+ * counted from the first *search* (scan of all records) that finds no record of a blob:
  *
- * Cost: each search takes some 60 bytes per blob and a microsecond per slice. Clients are served in between.
+ *   at once      released if this process has seen a record of the blob earlier (`hadRecord`)
+ *   10 minutes   released in any case. The delay protects a new object, because its bytes arrive before its record
+ *   1 hour       deleted
+ *
+ * After a restart, `releaseInherited` skips the ten minutes. A blob that a client is still sending is never released.
+ *
+ * Cost: each search takes some 60 bytes per blob and a microsecond per slice. To keep serving clients, the loops yield
+ * every few milliseconds (`Turn`), and the maps are sharded against long rehashing (`SplitMap`).
  */
 import { type Blob, blobIdOf, sliceNamesOf } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import { SplitMap } from './slices/split-map.js';
 import { Turn } from './turn.js';
 
-const EVICT_AFTER_MS = 600_000;
+const RELEASE_AFTER_MS = 600_000;
 const DELETE_AFTER_MS = 3_600_000;
 
 /** Reads all records, and calls `note` for each blob to which one refers. */
@@ -27,7 +32,7 @@ export class Garbage {
   readonly #arriving = new Set<string>();
   /** Blobs for which the present search has found no record yet. */
   readonly #unreferenced = new SplitMap<true>();
-  /** Blobs without a record, with the time when a search first found that. */
+  /** Blobs without a record, with the time of the first search that found none. */
   readonly #unreferencedSince = new SplitMap<number>();
   /** Blobs that were on the disk at startup, and for which no record or further slice has been seen since. */
   readonly #inherited = new SplitMap<true>();
@@ -99,7 +104,7 @@ export class Garbage {
       const since = this.#unreferencedSince.get(id) ?? now;
       this.#unreferencedSince.set(id, since);
       if (now - since >= DELETE_AFTER_MS) await this.#slices.delete(name);
-      else if (now - since >= EVICT_AFTER_MS || this.#slices.hadRecord(name)) this.#slices.release(name);
+      else if (now - since >= RELEASE_AFTER_MS || this.#slices.hadRecord(name)) this.#slices.release(name);
     }
   }
 }

@@ -1,5 +1,7 @@
 /**
- * Counts the memory that reads and writes of objects hold, besides the slices that the node keeps in memory anyway.
+ * Counts the memory that reads and writes of objects hold. Objects are transferred in *slices* of up to 4 MB. Slices
+ * in the node's cache are not counted, because they would be in memory anyway.
+ *
  * Each request holds some megabytes for as long as its client likes, so the node limits this memory with a budget.
  *
  * All work for a request has the same `AbortSignal`, which therefore identifies the request.
@@ -22,18 +24,21 @@ export function heldBytes(signal: AbortSignal | undefined): number {
   return bytes;
 }
 
-/** By buffer: the number of readers that share it. A slice that was loaded twice has two buffers. */
-const readerCounts = new WeakMap<Buffer, number>();
+/**
+ * The number of readers that share each buffer, among which `HeldSlices` divides its size. This differs from the count
+ * by name in `SliceReaders`, because a slice that was loaded twice has two buffers.
+ */
+const readersPerBuffer = new WeakMap<Buffer, number>();
 
 /**
- * Counts the readers of each slice (up to 4 MB of an object) across the node. fetches.ts uses the counts to keep a
+ * Counts the readers of each slice, by its name, across the node. fetches.ts uses the counts to keep a
  * request to the backing store open for slow readers.
  */
 export class SliceReaders {
   /** Whether this very buffer is in the node's slice cache. If so, its readers are not charged for it. */
   readonly isInMemory: (name: string, bytes: Buffer) => boolean;
   /** The number of readers, by slice name. */
-  readonly #counts = new Map<string, number>();
+  readonly #readersPerName = new Map<string, number>();
 
   constructor(isInMemory: (name: string, bytes: Buffer) => boolean) {
     this.isInMemory = isInMemory;
@@ -41,14 +46,14 @@ export class SliceReaders {
 
   /** Whether any reader holds the slice, to send it to its client now or next. Changes nothing. */
   isHeld(name: string): boolean {
-    return this.#counts.has(name);
+    return this.#readersPerName.has(name);
   }
 
   /** Called by `HeldSlices` when a reader acquires (1) or drops (-1) a slice. */
   adjustCount(name: string, change: 1 | -1): void {
-    const count = (this.#counts.get(name) ?? 0) + change;
-    if (count === 0) this.#counts.delete(name);
-    else this.#counts.set(name, count);
+    const count = (this.#readersPerName.get(name) ?? 0) + change;
+    if (count === 0) this.#readersPerName.delete(name);
+    else this.#readersPerName.set(name, count);
   }
 }
 
@@ -65,7 +70,8 @@ export class HeldSlices {
   get usedBytes(): number {
     let sum = 0;
     for (const [name, bytes] of this.#slices)
-      if (!this.#readers.isInMemory(name, bytes)) sum += Math.ceil(bytes.length / (readerCounts.get(bytes) as number));
+      if (!this.#readers.isInMemory(name, bytes))
+        sum += Math.ceil(bytes.length / (readersPerBuffer.get(bytes) as number));
     return sum;
   }
 
@@ -73,13 +79,13 @@ export class HeldSlices {
     if (this.#isClosed || this.#slices.has(name)) return;
     this.#slices.set(name, bytes);
     this.#readers.adjustCount(name, 1);
-    readerCounts.set(bytes, (readerCounts.get(bytes) ?? 0) + 1);
+    readersPerBuffer.set(bytes, (readersPerBuffer.get(bytes) ?? 0) + 1);
   }
 
   remove(name: string): void {
     const bytes = this.#slices.get(name);
     if (bytes === undefined) return;
-    readerCounts.set(bytes, (readerCounts.get(bytes) as number) - 1);
+    readersPerBuffer.set(bytes, (readersPerBuffer.get(bytes) as number) - 1);
     this.#readers.adjustCount(name, -1);
     this.#slices.delete(name);
   }

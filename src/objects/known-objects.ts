@@ -19,12 +19,12 @@ interface Known {
 export class KnownObjects {
   /** The entries by object key. A `SliceTable` provides the order of eviction; it holds no slices here. */
   readonly #table: SliceTable<Known>;
-  readonly #forget: (key: string) => void;
+  readonly #deleteRecord: (key: string) => void;
 
-  /** @param forget deletes the record of an object */
-  constructor(limit: number, forget: (key: string) => void) {
+  /** @param limit the maximum number of objects with a record */
+  constructor(limit: number, deleteRecord: (key: string) => void) {
     this.#table = new SliceTable(limit);
-    this.#forget = forget;
+    this.#deleteRecord = deleteRecord;
   }
 
   /** Counts a read of the object, and returns its entry. Creates a missing entry. */
@@ -43,9 +43,10 @@ export class KnownObjects {
   }
 
   #insert(key: string): Known {
-    // At the limit, evict the least used object first. Only the number of entries is limited, so each has `bytes: 0`.
-    while (this.#table.isCrowded) this.#forget(this.#table.evict() as string);
+    // At the limit, evict the least used object first. `evict` returns its key.
+    while (this.#table.isCrowded) this.#deleteRecord(this.#table.evict() as string);
     const known = { checkedAt: 0 };
+    // Only the number of entries is limited, so `bytes` is 0. `isKept: false` makes the entry evictable.
     this.#table.add(key, { content: known, bytes: 0, isKept: false });
     return known;
   }

@@ -76,7 +76,9 @@ export function isCommonPrefix(name: string, prefix: string, delimiter: string):
 
 /** Merges the pages that two sources returned for the same options. If both list the same key, `first` wins. */
 export function mergePages(first: ObjectPage, second: ObjectPage, limit: number): ObjectPage {
-  // A source may have further names after its `next`. So the merged page must not extend beyond the smaller `next`.
+  // `next` is set if a source's page is truncated, and marks where it stopped. Its later names are unknown, so the
+  // merged page must end at the smaller `next`. Example: the truncated pages [a, c] and [b, e] merge to [a, b, c],
+  // because the first source may still have d.
   const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareUtf8);
   // The value of a common prefix is undefined.
   const merged = new Map<string, ObjectInfo | undefined>();

@@ -2,6 +2,8 @@
  * The interface of object storage: buckets of named byte sequences, as in S3. The endpoints for S3 clients and for
  * plain HTTP use only this interface.
  *
+ * A bucket can have a *backing store*: external storage, such as S3 or a folder, for which the nodes act as a cache.
+ *
  * Rules for every implementation:
  *
  * - An object is replaced as a whole. A reader gets the bytes of one version, also if the object is replaced meanwhile.
@@ -135,7 +137,10 @@ export interface CompleteOptions extends Condition {
   readonly partChecksums?: readonly string[] | undefined;
 }
 
-/** Methods with an `id` throw NOT_FOUND if no such upload exists. */
+/**
+ * Multipart uploads: `create`, then `putPart` for each part, and finally `complete` or `abort`. Methods with an `id`
+ * throw NOT_FOUND if no such upload exists.
+ */
 export interface Uploads {
   create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload>;
   /**
@@ -171,8 +176,9 @@ export interface Uploads {
     options: CompleteOptions,
   ): Promise<ObjectInfo>;
   /**
-   * Waits until an object is as durable as a successful `complete` leaves it. A `complete` can fail after it has ended
-   * the upload and written the object. Call this method before reporting that object to a client as a success.
+   * Waits until an object is as durable as after a successful `complete`. Needed because `complete` can fail after it
+   * has ended the upload and written the object. A client that retries then finds the object, which may not be durable
+   * yet. Call this method before reporting success to that client.
    */
   confirm(bucket: string, key: string): Promise<void>;
   abort(bucket: string, id: string): Promise<void>;
@@ -192,7 +198,10 @@ export interface ObjectStore {
   readonly uploads: Uploads;
   /** Opens the present version of an object; undefined if there is none. */
   open(bucket: string, key: string, purpose?: Purpose): Promise<ObjectReader | undefined>;
-  /** @param key if a function, it is called after the end of the body, so that the key can be the body's checksum */
+  /**
+   * Creates or replaces an object.
+   * @param key if a function, it is called after the end of the body, so that the key can be the body's checksum
+   */
   put(
     bucket: string,
     key: string | (() => string),

@@ -7,6 +7,15 @@
  * A slice on a node is either *kept*, and never evicted, or *released*, and evicted when room is short. A collection
  * with a backing store saves each of its *documents* as an object (backed-collections.ts).
  *
+ * Each record is a *register*, a replicated single value. Besides the record of each bucket, there are these kinds:
+ *
+ *   'object'           an object that was written to the cluster. With a backing store, it is a *change*: a write or a
+ *                      deletion that still waits for its upload to the backing store
+ *   'backed'           cached metadata of an object that the backing store has (`BackedRecord`)
+ *   'tombstone'        a write that was deleted from the backing store, and must not reappear there
+ *   'upload', 'part'   a client's multipart upload, and its parts
+ *   'saved'            the version of a document that its bucket has received
+ *
  * A reader looks for each slice on this node, then on other nodes, and then in the backing store.
  *
  * A write first stores the bytes and then the record, so a record never refers to bytes that do not exist. Bytes
@@ -14,6 +23,16 @@
  *
  * A write is answered when it would survive the end of this process: on the disk, on another node, or else in the
  * backing store. It does not wait for other regions. Instead, a reader that finds no object waits for their records.
+ *
+ * Example: a `put` into a bucket with a backing store.
+ *
+ *   1. `#storeBody` stores the slices here and on other nodes.
+ *   2. `#writeObject` writes the 'object' record.
+ *   3. `#finishChange` waits until the record is safe, and queues the upload. The client gets its answer.
+ *   4. After the upload, a 'backed' record replaces the 'object' record, and the slices are released.
+ *
+ * The node calls `start` after reading its disk, `resume` once it is ready, `tick` every second and `maintain` every
+ * minute. At its end it calls `handOver`, `stop` and `closeDisk`.
  */
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
@@ -81,6 +100,8 @@ import { WorkQueue } from './work-queue.js';
 const MAX_LISTED_FAILURES = 1000;
 /** The most listings that read records at a time. A page and the answer that follows can take several megabytes. */
 const MAX_LISTINGS = 4;
+/** Each listing takes one of the MAX_LISTINGS places. */
+const LISTING_WEIGHT = 1;
 /** Each bucket may have this many requests waiting for its backing store, however many buckets share the limit. */
 const MIN_BACKING_REQUESTS = 100;
 
@@ -135,6 +156,7 @@ const MAX_TRACKED_OBJECTS = 100_000;
 
 export class Objects implements ObjectStore {
   readonly buckets: Buckets;
+  /** The multipart uploads of clients. Uploads to backing stores are queued by the buckets in `#backed`. */
   readonly uploads: PartUploads;
   readonly collections: BackedCollections;
   readonly #options: ObjectsOptions;
@@ -147,26 +169,30 @@ export class Objects implements ObjectStore {
   readonly #checks = new BlobChecks();
   /** Chooses the owners of blobs, and exchanges slices with other nodes. */
   readonly #copies: Copies;
+  /** The buckets for which this node has a backing store, by name. The `cache` of each manages its 'backed' records. */
   readonly #backed: ReadonlyMap<string, BackedBucket>;
   /** The blobs that this node owns and must still copy from other nodes. */
-  readonly #copyQueue = new CopyQueue((blob) => this.#copy(blob));
+  readonly #copyQueue = new CopyQueue((blob) => this.#copyMissingSlices(blob));
+  /** Detects objects without bytes, and changes that no member can upload, for the status. */
   readonly #problems = new RecordProblems((bucket) => this.#isBackedAnywhere(bucket));
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
-  /** Describes the other nodes that were up at the last call of `queueUnsaved`, so that the next call can detect a change. */
+  /** Describes the other nodes that were up at the last `tick`, so that the next `tick` can detect a change. */
   #clusterFingerprint = '';
+  /** Accounts for the memory of the slices that readers hold. */
   readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
   /** Set by `handOver`. From then on, this node refuses slices from other nodes. */
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
-  readonly #keeping = new Set<Promise<void>>();
+  readonly #peerSliceWrites = new Set<Promise<void>>();
   /** The bodies that clients send now. */
-  readonly #arriving = new Set<IncomingBody>();
+  readonly #incomingBodies = new Set<IncomingBody>();
   /**
    * By `BUCKET/KEY`: the blobs of each object that has changed since startup. When a record is replaced or deleted, its
    * old value is gone, so only this map tells which blobs to release.
    */
   readonly #lastKnownBlobs = new Map<string, readonly Blob[]>();
+  /** Clients' reads of slices that this node had, and that it lacked. */
   #hits = 0;
   #misses = 0;
 
@@ -200,6 +226,7 @@ export class Objects implements ObjectStore {
       release: (blobs) => this.#release(blobs),
       abandon: (blob) => this.#abandon(blob),
     });
+    // The services that backed buckets and collections use. The two limits are divided among the backed buckets.
     const storage = {
       records: this.#records,
       read: (record: ObjectRecord, blob: Blob, signal: AbortSignal) =>
@@ -252,6 +279,7 @@ export class Objects implements ObjectStore {
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
     await this.#takeOverUploads();
+    // Blobs that an earlier process left on disk start as kept. Release those to which no record refers.
     if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobThenAwaitWatcher(note));
   }
 
@@ -295,6 +323,7 @@ export class Objects implements ObjectStore {
   /** Allows the eviction of those blobs to which no version of an object refers, once this node's writes are saved. */
   #releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void {
     const release = (): void => {
+      // Concurrent writes leave several versions in the register.
       const versions = this.#records.object(bucket, key).values();
       const used = new Set(versions.flatMap((one) => (isDeletion(one) ? [] : one.blobs.map(({ id }) => id))));
       this.#release(blobs.filter(({ id }) => !used.has(id)));
@@ -319,7 +348,7 @@ export class Objects implements ObjectStore {
    * records.
    */
   async tick(): Promise<void> {
-    await endSlowUploads(this.#arriving, this.#slices.roomBytes);
+    await endSlowUploads(this.#incomingBodies, this.#slices.roomBytes);
     const fingerprint = describeUploaders(this.#cluster, this.#backed.keys());
     // A hash over the running nodes assigns the uploads of a lost node, so a new node changes the assignment too.
     const haveNodesChanged = fingerprint !== this.#clusterFingerprint;
@@ -362,7 +391,7 @@ export class Objects implements ObjectStore {
    */
   async copyToOthers(options: HandoverOptions): Promise<number> {
     if (this.#cluster.others().length === 0 && options.isForGood !== true) return 0;
-    await Promise.allSettled(this.#keeping);
+    await Promise.allSettled(this.#peerSliceWrites);
     await this.#slices.findReturned();
     const own: OwnSlice[] = [];
     await this.#records.eachBlob((blob, isBacked) => {
@@ -461,6 +490,8 @@ export class Objects implements ObjectStore {
    */
   async maintain(now: number): Promise<void> {
     const earlierFailure = this.#copyQueue.failure;
+    // One pass over all records. It tells the garbage collector which blobs are in use (`note`), and also keeps or
+    // releases each blob.
     const search = (note: (blob: Blob) => void): Promise<void> =>
       this.#records.eachBlobThenAwaitWatcher(
         (blob, isBacked) => {
@@ -479,6 +510,7 @@ export class Objects implements ObjectStore {
     await this.#takeOverUploads();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
+    // Wait until each queued copy has succeeded or failed.
     await this.#copyQueue.attempted();
     // Clear the reported failure if no copy has failed in this round.
     if (this.#copyQueue.failure === earlierFailure) this.#copyQueue.failure = undefined;
@@ -505,8 +537,8 @@ export class Objects implements ObjectStore {
       throw new MerganserError('BAD_ARGUMENT', 'the slice does not have its name or its checksum');
     this.#garbage.noteUse(blobIdOf(name));
     const written = this.#slices.write(name, bytes, 'kept');
-    this.#keeping.add(written);
-    await written.finally(() => this.#keeping.delete(written));
+    this.#peerSliceWrites.add(written);
+    await written.finally(() => this.#peerSliceWrites.delete(written));
   }
 
   /** Keeps the named slices at the request of another node. Returns the names of the slices that this node has kept. */
@@ -540,12 +572,13 @@ export class Objects implements ObjectStore {
    * Copies the missing slices of a blob from other nodes. If a slice cannot be stored here, for example on a full disk,
    * other nodes of the region are requested to keep it and the remaining slices instead. Throws if that fails too.
    */
-  async #copy(blob: Blob): Promise<void> {
+  async #copyMissingSlices(blob: Blob): Promise<void> {
     let failure: Error | undefined;
     for (const name of sliceNamesOf(blob)) {
       // The slice may have arrived while earlier ones were copied.
       const isHere = this.#slices.keep(name);
       if (isHere) continue;
+      // Download the slice at most once, although both the local write and `keepElsewhere` may need it.
       let reading: Promise<Buffer | undefined> | undefined;
       const read = (): Promise<Buffer | undefined> => (reading ??= this.#copies.read(blob, name, 'all nodes'));
       if (failure === undefined) {
@@ -558,7 +591,9 @@ export class Objects implements ObjectStore {
           failure = error as Error;
         }
       }
-      if (failure !== undefined && !(await this.#copies.keepElsewhere(blob, name, read))) throw failure;
+      if (failure === undefined) continue;
+      const isKeptElsewhere = await this.#copies.keepElsewhere(blob, name, read);
+      if (!isKeptElsewhere) throw failure;
     }
   }
 
@@ -585,7 +620,7 @@ export class Objects implements ObjectStore {
     this.#checkBucket(name);
     if (this.#backed.has(name))
       throw new MerganserError('BAD_ARGUMENT', `the bucket ${name} has a backing store; remove it from --objects`);
-    const refusal = await this.#whyBucketStays(name);
+    const refusal = await this.#findDeletionError(name);
     if (refusal !== undefined) throw refusal;
     for (const { id } of await this.uploads.list(name)) await this.uploads.abort(name, id);
     const register = this.#records.bucket(name);
@@ -593,14 +628,14 @@ export class Objects implements ObjectStore {
     register.delete();
     // Other nodes accept objects until the deletion reaches them. So check again, and restore the bucket if an object
     // may have been written meanwhile.
-    const lateRefusal = record && (await this.#whyBucketStays(name));
+    const lateRefusal = record && (await this.#findDeletionError(name));
     if (record !== undefined && lateRefusal !== undefined) register.set(record);
     await this.#options.saved();
     if (lateRefusal !== undefined) throw lateRefusal;
   }
 
   /** Returns the error that forbids deleting a bucket; undefined if it is empty here and at all linked nodes. */
-  async #whyBucketStays(name: string): Promise<MerganserError | undefined> {
+  async #findDeletionError(name: string): Promise<MerganserError | undefined> {
     const hasAllRecords = await this.#options.caughtUpWithLinked();
     if (await this.#records.hasObjects(name))
       return new MerganserError('BUCKET_NOT_EMPTY', `the bucket ${name} contains objects`);
@@ -639,23 +674,28 @@ export class Objects implements ObjectStore {
   // Reading.
 
   /**
-   * Opens the present version of an object. If the object is not found, another node may have just written it, with the
-   * record still in flight. So this node catches up with the other nodes, and looks again. The catch-up runs
-   * concurrently with the request to the backing store.
+   * Opens the present version of an object; undefined if there is none.
+   * @param purpose 'describe' needs only the metadata, and 'read' also the bytes. 'send' is like 'read', but the caller
+   *   promises not to change the buffers, so they are not copied
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
-    const reader = await this.#open(bucket, key, purpose);
+    const reader = await this.#openWithCatchUp(bucket, key, purpose);
     return reader === undefined || purpose === 'send' ? reader : copyingReader(reader);
   }
 
-  async #open(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
+  /**
+   * Opens an object in up to two attempts. If the object is not found, another node may have just written it, with the
+   * record still in flight. So this node catches up with the other nodes, and looks again. The catch-up runs
+   * concurrently with the request to the backing store.
+   */
+  async #openWithCatchUp(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
     let caughtUp: Promise<unknown> | undefined;
     // If the backing store has the object, `caughtUp` is never awaited. The `catch` prevents an unhandled rejection.
     const beginCatchUp = (): void => {
       caughtUp = this.#options.caughtUp();
       void caughtUp.catch(() => undefined);
     };
-    const firstAttempt = this.#openNow(bucket, key, purpose, beginCatchUp);
+    const firstAttempt = this.#openOnce(bucket, key, purpose, beginCatchUp);
     try {
       const reader = await firstAttempt;
       if (reader !== undefined) return reader;
@@ -667,14 +707,14 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     // The catch-up brought no record, so the first answer or error of the backing store stands.
     if (backed !== undefined && !backed.hasRecord(key)) return firstAttempt;
-    return this.#openNow(bucket, key, purpose);
+    return this.#openOnce(bucket, key, purpose);
   }
 
   /**
    * Opens an object by the records that this node has, or else from the backing store.
    * @param onUnknown called if the object has no record, so that it must be requested from the backing store
    */
-  async #openNow(
+  async #openOnce(
     bucket: string,
     key: string,
     purpose: Purpose,
@@ -718,6 +758,7 @@ export class Objects implements ObjectStore {
     const checksFor = (signal: AbortSignal) =>
       backed &&
       ((blob: Blob, readsAllSlices: boolean) => {
+        // Lets the check read the blob itself, from the slice `index` to the end.
         const readFrom: BlobOrigin['readFrom'] = (index, check) =>
           joinSlices([blob], index * SLICE_BYTES, blob.size, signal, readSlice, this.#readers, () => check);
         return this.#checks.checkFor(
@@ -729,6 +770,7 @@ export class Objects implements ObjectStore {
     return {
       info: infoOf(key, record),
       isCurrent,
+      // As in S3, the ETag of a multipart upload contains '-'. Each of its parts is one blob.
       parts: () =>
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
@@ -804,10 +846,12 @@ export class Objects implements ObjectStore {
     }
     if (isClient) this.#misses++;
     let source = findSource?.();
+    // If a download of the slice from the backing store is in flight, share it.
     const arriving = source && this.#fetches.join(blob, index);
     if (arriving !== undefined) return arriving;
     // After a failed checksum, skip the other nodes, because they may have cached the same wrong bytes.
     if (source !== undefined && this.#checks.wasDamaged(blob)) return this.#fetches.slice(blob, index, source);
+    // Try other nodes. If the backing store has the slice, only the owners in this region are tried.
     const bytes = await this.#copies.read(blob, name, source === undefined ? 'all nodes' : 'owners in this region');
     if (bytes !== undefined) return bytes;
     // The request of another reader may have brought the slice while this one waited for the other nodes.
@@ -829,14 +873,15 @@ export class Objects implements ObjectStore {
     if (!this.#hasBucket(bucket)) await this.#options.caughtUp();
     this.#checkBucket(bucket);
     const backed = this.#backed.get(bucket);
-    if (backed === undefined) return this.#listings.run(1, signal, () => this.#listRecords(bucket, options));
+    if (backed === undefined)
+      return this.#listings.run(LISTING_WEIGHT, signal, () => this.#listRecords(bucket, options));
     // Merges the backing store's listing with the changes that it lacks. Skips pages that deletions have left empty.
     for (let { after } = options; ;) {
       const rest = { ...options, after };
       // Read the records before the backing store. A record is deleted only after its upload, so a change that is
       // uploaded meanwhile appears in at least one of the two listings.
       const deleted = new Set<string>();
-      const changed = await this.#listings.run(1, signal, () => this.#listRecords(bucket, rest, deleted));
+      const changed = await this.#listings.run(LISTING_WEIGHT, signal, () => this.#listRecords(bucket, rest, deleted));
       const stored = await backed.cache.list(rest);
       const remaining = stored.objects.filter(({ key }) => !deleted.has(key));
       const page = mergePages(changed, { ...stored, objects: remaining }, options.limit);
@@ -875,7 +920,11 @@ export class Objects implements ObjectStore {
 
   // Writing.
 
-  /** @param save given if the object is the saved form of a document */
+  /**
+   * Creates or replaces an object.
+   * @param key a function is called after the body has arrived, so that the key can be the body's checksum
+   * @param save given if the object is the saved form of a document
+   */
   async put(
     bucket: string,
     key: string | (() => string),
@@ -935,7 +984,7 @@ export class Objects implements ObjectStore {
         void this.#copies.release(received);
         return this.#garbage.delete([received]);
       },
-      uploads: this.#arriving,
+      uploads: this.#incomingBodies,
     };
     try {
       const stored = await storeBody(blob, body, options, sink);
@@ -963,8 +1012,9 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Replaces an object, whose bytes are stored already. Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing
-   * store must have the object now.
+   * Replaces an object after its bytes were stored. `otherChanges` runs in the same transaction as the write of the
+   * record, and `madeAt` can backdate the change. Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing store
+   * must have the object now.
    */
   async #writeObject(
     bucket: string,
@@ -981,6 +1031,7 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
+    // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
     const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
     const mustWriteDirectly =
       backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
@@ -993,6 +1044,7 @@ export class Objects implements ObjectStore {
     } else {
       const previous = register.get();
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
+      // The plan names the node that will upload the change, and the `timestamp` that orders the change.
       const plan = backed?.planUpload(key, madeAt?.());
       this.#records.write(() => {
         register.set({ ...record, ...plan });
@@ -1036,6 +1088,7 @@ export class Objects implements ObjectStore {
     await this.#finishChange(bucket, key, record, save !== undefined);
   }
 
+  /** Deletes an object if `holds` accepts its present version. Errors: VERSION_CHANGED if it does not. */
   async deleteIf(
     bucket: string,
     key: string,

@@ -1,7 +1,7 @@
 /**
- * Keeps a restore from overwriting newer objects in a backing store. This module finds the documents that have not
- * changed since the restore. The node saves them with the timestamp of the backup, so newer objects win
- * (write-order.ts).
+ * Keeps the restore of a backup from overwriting newer data in a *backing store*: an external store, such as S3, in
+ * which a collection saves each document as an object. This module finds the documents that have not changed since the
+ * restore. The node saves them with the timestamp of the backup, so newer objects win (write-order.ts).
  *
  * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new
  * cluster restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
@@ -18,10 +18,11 @@ import { hasDotsBeyond } from '../crdt/chain.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Replica } from '../store/replica.js';
 
-/** Limits the size of `#changed`. At this size tracking ends, and all documents count as changed. */
+/** Limits the size of `#keysWithRemovals`. At this size tracking ends, and all documents count as changed. */
 const MAX_CHANGED = 100_000;
 
 export class OldDocuments {
+  /** The timestamp with which unchanged documents are saved. */
   readonly timestamp: number;
   readonly #replica: Replica;
   readonly #backupVersion: VersionVector;
@@ -29,7 +30,7 @@ export class OldDocuments {
    * The keys of documents with a removal since the restore. A removal leaves a ghost (a tombstone cell). Once the ghost
    * is dropped, only this set shows that the document has changed. Undefined after `close`.
    */
-  #changed: Set<string> | undefined = new Set();
+  #keysWithRemovals: Set<string> | undefined = new Set();
 
   /**
    * @param writes the version vector of the backup
@@ -44,7 +45,7 @@ export class OldDocuments {
 
   /** Whether the document with this key is unchanged since the restore. Always false after `close`. */
   isUnchanged(key: string): boolean {
-    if (this.#changed === undefined || this.#changed.has(key)) return false;
+    if (this.#keysWithRemovals === undefined || this.#keysWithRemovals.has(key)) return false;
     const cells = this.#replica.cells.cellsOfKey(key);
     // First merge the changes from peers that are still pending for these cells.
     for (const cell of cells) this.#replica.resolveTree(cell);
@@ -53,7 +54,7 @@ export class OldDocuments {
 
   close(): void {
     this.#replica.ghosts.beforeDrop.delete(this.#noteGhost);
-    this.#changed = undefined;
+    this.#keysWithRemovals = undefined;
   }
 
   /** Whether a cell, or any cell below it, has a write that the backup lacks. */
@@ -70,8 +71,8 @@ export class OldDocuments {
     if (!hasDotsBeyond(slots, cells.head(cell), this.#backupVersion)) return;
     const key = cells.name(this.#replica.keyCellOf(cell));
     const isDocument = readDocumentKey(key) !== undefined;
-    if (!isDocument || this.#changed === undefined) return;
-    this.#changed.add(key);
-    if (this.#changed.size === MAX_CHANGED) this.close();
+    if (!isDocument || this.#keysWithRemovals === undefined) return;
+    this.#keysWithRemovals.add(key);
+    if (this.#keysWithRemovals.size === MAX_CHANGED) this.close();
   };
 }

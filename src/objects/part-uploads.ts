@@ -3,8 +3,14 @@
  * replicated record describes the part. When the upload is complete, the record of the object refers to these blobs,
  * so no byte is copied.
  *
- * Each node watches the records of the parts, and allows the eviction of its copy of a part that no object will use. A
- * node that has missed a record, for example during a restart, leaves that copy to garbage.ts.
+ *   `create`     writes the upload's record
+ *   `putPart`    stores a blob, and writes the part's record
+ *   `complete`   replaces these records with the object's record, and releases the blobs of unused parts
+ *   `abort`      deletes the records, and releases all blobs
+ *
+ * To *release* a blob means to allow its eviction. Other nodes can have copies of it, so every node watches the
+ * records (`noteRecord`), and releases its own copies. If a node misses a record, for example during a restart, its
+ * garbage collector (garbage.ts) finds the blob later.
  */
 import { randomUUID } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
@@ -37,11 +43,15 @@ const MAX_DETAILED_PARTS = 3500;
 /** The id of an upload begins with its time in milliseconds, in this many hexadecimal digits. */
 const TIME_DIGITS = 12;
 
+/** Both the weight of a listing and the capacity of the queue `#listings`. */
+const ONE_LISTING = 1;
+
 /** A part as a client names it. */
 type NamedPart = Pick<Part, 'number' | 'etag'>;
 
 /** How the record of an object is written. */
 export interface WriteOptions {
+  /** The precondition for the existing object, as in `If-Match`. */
   readonly condition: Condition;
   /** Whether some of the bytes are only in the memory of one node. */
   readonly areBytesUnsaved: boolean;
@@ -80,6 +90,7 @@ interface Storage {
 }
 
 export class PartUploads implements Uploads {
+  /** The replicated metadata. `upload`, `part` and `object` each return the register that holds one record. */
   readonly #records: Records;
   readonly #storage: Storage;
   /**
@@ -88,7 +99,7 @@ export class PartUploads implements Uploads {
    */
   readonly #tracked = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
   /** One listing runs at a time, because each holds all uploads of its bucket in memory. */
-  readonly #listings = new WorkQueue(1);
+  readonly #listings = new WorkQueue(ONE_LISTING);
 
   constructor(records: Records, storage: Storage) {
     this.#records = records;
@@ -98,11 +109,12 @@ export class PartUploads implements Uploads {
   async create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload> {
     // Refuses an invalid key before its parts arrive.
     this.#storage.checkTarget(bucket, key);
+    // Refuses a content-addressed key, because the checksum of an object cannot be derived from those of its parts.
     checkKeyForParts(bucket, key);
     // Called only because it throws for an empty, malformed or overlong key.
     this.#records.object(bucket, key);
-    // The two clocks differ after a jump of the wall clock, and either may prove right. Take the later time, so that
-    // `abortAbandoned` cannot end the upload too soon.
+    // `now` is the wall clock, and `steadyTime` ignores a jump of that clock until the jump is confirmed. Either may
+    // prove right, so take the later time. Otherwise `abortAbandoned` could end the upload too soon.
     const record = { key, created: Math.max(this.#storage.now(), this.#records.steadyTime()), headers };
     // Listings are ordered by id, and clients expect the oldest upload of a key first.
     const id = `${record.created.toString(16).padStart(TIME_DIGITS, '0')}-${randomUUID()}`;
@@ -112,10 +124,10 @@ export class PartUploads implements Uploads {
   }
 
   list(bucket: string, signal?: AbortSignal): Promise<readonly Upload[]> {
-    return this.#listings.run(1, signal, () => this.#list(bucket));
+    return this.#listings.run(ONE_LISTING, signal, () => this.#readUploads(bucket));
   }
 
-  async #list(bucket: string): Promise<readonly Upload[]> {
+  async #readUploads(bucket: string): Promise<readonly Upload[]> {
     this.#storage.checkTarget(bucket);
     const ids = await this.#records.uploadIds(bucket);
     const uploads = ids.flatMap((id) => {
@@ -132,9 +144,10 @@ export class PartUploads implements Uploads {
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
   ): Promise<Part> {
-    await this.#findUpload(bucket, id);
+    await this.#awaitUpload(bucket, id);
     return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
+      // `isAtRisk` makes `complete` wait for the backing store, because only one node has the bytes, in its memory.
       return this.#writePart(bucket, id, number, { ...record, ...(areBytesUnsaved && { isAtRisk: true }) });
     });
   }
@@ -159,13 +172,14 @@ export class PartUploads implements Uploads {
     return (await this.#arrivedParts(bucket, id, expected)).map(([number, record]) => partOf(number, record));
   }
 
+  /** Creates the object from the `chosen` parts, and ends the upload. Errors: BAD_ARGUMENT, NOT_FOUND. */
   async complete(
     bucket: string,
     id: string,
     chosen: readonly NamedPart[],
     options: CompleteOptions,
   ): Promise<ObjectInfo> {
-    const { key, headers: initialHeaders } = await this.#findUpload(bucket, id);
+    const { key, headers: initialHeaders } = await this.#awaitUpload(bucket, id);
     const { headers = initialHeaders, partChecksums, ...condition } = options;
     const all = await this.#arrivedParts(bucket, id, chosen);
     const parts = chosen.map(({ number, etag }) => {
@@ -198,6 +212,10 @@ export class PartUploads implements Uploads {
     return info;
   }
 
+  /**
+   * Waits until the object is durable. `complete` can fail after it has written the object, so call this method before
+   * reporting success to a client that retries.
+   */
   confirm(bucket: string, key: string): Promise<void> {
     return this.#storage.finishChange(bucket, key);
   }
@@ -225,6 +243,7 @@ export class PartUploads implements Uploads {
       return;
     }
     const blob = number === undefined ? undefined : this.#records.part(bucket, id, Number(number)).get()?.blob;
+    // Only a new or replaced part needs tracking.
     if (blob === undefined) return;
     tracked ??= { key: upload.key, blobs: new Map() };
     this.#tracked.set(`${bucket}/${id}`, tracked);
@@ -237,6 +256,7 @@ export class PartUploads implements Uploads {
   async deleteStrayParts(): Promise<void> {
     const turn = new Turn();
     for (const name of await this.#records.partNames()) {
+      // Yield to the event loop every few milliseconds.
       if (turn.isOver) await turn.next();
       const [bucket = '', id = '', number] = name.split('/');
       if (this.#records.upload(bucket, id).get() === undefined) this.#records.forgetPart(bucket, id, Number(number));
@@ -256,7 +276,7 @@ export class PartUploads implements Uploads {
   }
 
   async describe(bucket: string, id: string): Promise<Pick<ObjectInfo, 'key' | 'headers'>> {
-    const { key, headers } = await this.#findUpload(bucket, id);
+    const { key, headers } = await this.#awaitUpload(bucket, id);
     return { key, headers };
   }
 
@@ -264,7 +284,7 @@ export class PartUploads implements Uploads {
    * The record of an upload. If it or an expected part is missing, first waits for the records of the other nodes,
    * because the client may have sent its earlier requests there. Errors: NOT_FOUND.
    */
-  async #findUpload(bucket: string, id: string, expected: readonly NamedPart[] = []): Promise<UploadRecord> {
+  async #awaitUpload(bucket: string, id: string, expected: readonly NamedPart[] = []): Promise<UploadRecord> {
     const isHere = ({ number, etag }: NamedPart): boolean =>
       this.#records.part(bucket, id, number).get()?.etag === etag;
     if (this.#records.upload(bucket, id).get() === undefined || !expected.every(isHere)) await this.#storage.caughtUp();
@@ -281,7 +301,7 @@ export class PartUploads implements Uploads {
 
   /** The records of the parts that have arrived, by number. Errors: NOT_FOUND. */
   async #arrivedParts(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<[number, PartRecord][]> {
-    await this.#findUpload(bucket, id, expected);
+    await this.#awaitUpload(bucket, id, expected);
     const numbers = await this.#records.partNumbers(bucket, id);
     return numbers.flatMap((number): [number, PartRecord][] => {
       const record = this.#records.part(bucket, id, number).get();

@@ -4,8 +4,9 @@
  * - An object has a record (its metadata), but no node has its bytes, as after the restore of a backup.
  * - A change waits for its upload, but no member is configured with the backing store of its bucket.
  *
- * A *round* is one run of `Objects.maintain`. It calls `noteRecord` for each object, `noteMissing` for each blob that
- * it fails to find on other nodes, and finally `endRound`.
+ * A *round* is one run of `Objects.maintain`. That background task copies the *blobs* (the bytes of objects) that this
+ * node lacks from other nodes. It calls `noteRecord` for each object, `noteMissing` for each blob that it fails to find
+ * on other nodes, and finally `endRound`.
  *
  * A single failed copy proves nothing: the object may just have been deleted, or a connection may have broken. So an
  * object is reported only if its bytes were missing in two consecutive rounds, and all members answered after both.
@@ -14,7 +15,7 @@ import type { AnyRecord } from './records.js';
 import type { Blob } from './slices/slice.js';
 import type { ObjectsStatus } from './status.js';
 
-/** Limits the memory, because the bytes of all objects can be missing. */
+/** The most missing blobs that a round remembers. The limit saves memory if the bytes of all objects are missing. */
 const MAX_MISSING = 1000;
 
 export class RecordProblems {
@@ -41,7 +42,7 @@ export class RecordProblems {
     if (uploader !== undefined && !this.#isBacked(name.slice(0, name.indexOf('/')))) this.#stranded ??= name;
   }
 
-  /** Call it if no node could supply a slice of a blob. */
+  /** Records that no node could supply some part of a blob. */
   noteMissing({ id }: Blob): void {
     if (this.#missing.size < MAX_MISSING) this.#missing.add(id);
   }

@@ -1,6 +1,10 @@
 /**
- * The records that describe buckets, objects and uploads. Each is a register under a reserved name, which applications
- * cannot see. Records replicate like all data; the bytes of the objects (blobs) do not.
+ * The metadata of object storage: the *records* that describe buckets, objects and uploads. Each record is a register
+ * (a single replicated value) under a reserved name, which applications cannot see. Records replicate like all data;
+ * the bytes of the objects (*blobs*) do not.
+ *
+ * A bucket can have a *backing store*, such as S3, to which changes are uploaded. Documents of the database can also be
+ * *saved* as objects in a bucket.
  *
  *   obj/bucket/BUCKET              when the bucket was created
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
@@ -12,6 +16,9 @@
  *   obj/saved/BUCKET/KEY           the version of a document that the bucket has received (backed-collections.ts)
  *
  * Names of buckets contain no slash, so names are unambiguous.
+ *
+ * `Records` has an accessor for each kind of record, a watcher for changes, and listings. The watcher and the listings
+ * can take long, so they use a `Turn`: a time budget of a few milliseconds, after which they yield to the event loop.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkBucket } from '../base/bucket-name.js';
@@ -31,7 +38,7 @@ import { Turn } from './turn.js';
 /** The beginning of the names of all records. */
 const ROOT = 'obj';
 /** The number of names that are read from the index at once. */
-const PAGE = 500;
+const NAMES_PER_PAGE = 500;
 /** The most names in one batch of `#unreported`. Rehashing a single huge `Set` would block the event loop. */
 const BATCH_NAMES = 4096;
 /**
@@ -102,13 +109,16 @@ export interface SavedOrigin {
 export interface SavedRecord extends SavedOrigin {
   /** The checksum of the saved version (document-objects.ts). */
   readonly md5: string;
-  /** Set for a register, which a cache may evict. */
+  /** Set if the document is a register rather than a map. A cache may evict registers. */
   readonly isRegister?: true;
-  /** Set if the register was written as part of a cache, which not all nodes may have declared. */
+  /**
+   * Set if the register belongs to a cache, so a missing value may have been evicted rather than deleted. The record
+   * states this because not every node may have declared the cache.
+   */
   readonly isCached?: true;
   /** When the document expires, in milliseconds since 1970. */
   readonly expires?: number;
-  /** Set if the saved change is a deletion; `md5` is then empty. A hybrid timestamp, which tells deletions apart. */
+  /** For a deleted document, the hybrid timestamp that identifies the deletion. `md5` is empty in that case. */
   readonly deleted?: number;
 }
 
@@ -136,14 +146,15 @@ export class Records {
     return this.#store.isFenced;
   }
 
-  /** Whole milliseconds since 1970, without the unconfirmed jumps of the wall clock (store/expiry/steady-clock.ts). */
+  /** Whole milliseconds since 1970. Unlike the wall clock, this time ignores a sudden jump until it is confirmed. */
   steadyTime(): number {
     return Math.floor(this.#store.replica.expiryIndex.clock.now());
   }
 
   /**
-   * A new hybrid timestamp: later than those of all writes that this node has made or received (base/hlc.ts). It does
-   * not follow an unconfirmed jump back of the wall clock, because older changes would then seem to be later.
+   * A new timestamp of the hybrid logical clock. The replica's clock makes it later than all writes that this node has
+   * made or received. `#steadyTimestamps` keeps it from following a backward jump of the wall clock, which would make a
+   * new change seem older than earlier changes.
    */
   nextTimestamp(): number {
     return Math.max(this.#steadyTimestamps.next(), this.#store.replica.clock.next());
@@ -165,6 +176,14 @@ export class Records {
     return this.#register(`tombstone/${bucket}/${checkObjectKey(key)}`);
   }
 
+  upload(bucket: string, id: string): Register<UploadRecord> {
+    return this.#register(`upload/${bucket}/${id}`);
+  }
+
+  part(bucket: string, id: string, number: number): Register<PartRecord> {
+    return this.#register(`part/${bucket}/${id}/${String(number).padStart(PART_DIGITS, '0')}`);
+  }
+
   /** @param key the key of the document in the database, not the key of its object */
   saved(bucket: string, key: string): Register<SavedRecord> {
     return this.#register(`saved/${bucket}/${key}`);
@@ -174,20 +193,28 @@ export class Records {
    * Calls `changed` after a record has changed, here or at another node, until the signal is aborted. Many changes are
    * reported over several turns of the event loop, so that clients are served in between. `changed` must not throw.
    *
-   * Reports pause while a large frame from a peer is being merged (`replica.overlay`), because the work that they cause
+   * Reports pause while a large frame (batch of changes) from a peer is being merged, because the work that they cause
    * would make the merge many times longer. The merge is urgent: until it ends, the node replicates no writes, and so
    * cannot acknowledge writes of objects.
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const batches = this.#unreported;
-    // The names of all batches. Each name waits only once, however often its record changes.
+    // The union of all batches, so that a name is queued only once. `SplitMap` shards the names over 256 maps by one
+    // byte of their hash, which keeps each rehash short.
     const waiting = new SplitMap<true>((name) => hashText(name) & 0xff);
     const report = (): void => {
       const turn = new Turn();
       for (let names = batches[0]; names !== undefined; names = batches[0]) {
         for (const name of names) {
-          if (signal.aborted) return void batches.splice(0);
-          if (turn.isOver || this.#store.replica.overlay !== undefined) return void setImmediate(report);
+          if (signal.aborted) {
+            batches.splice(0);
+            return;
+          }
+          const isMergingLargeFrame = this.#store.replica.overlay !== undefined;
+          if (turn.isOver || isMergingLargeFrame) {
+            setImmediate(report);
+            return;
+          }
           const [, kind = '', bucket = '', ...keyParts] = name.split('/');
           if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
           names.delete(name);
@@ -200,21 +227,13 @@ export class Records {
       if (signal.aborted || waiting.has(name)) return;
       waiting.set(name, true);
       const last = batches.at(-1);
-      // The first waiting name schedules the report. Reporting is deferred, because this callback runs in the middle of
-      // a change, when the database must not be used. The extra microtask queues the report behind the step that
-      // replicates or acknowledges the change, so that a waiting client is served first.
+      // The first name in an empty queue schedules `report`. It cannot run now, because this callback runs in the
+      // middle of a change, when the database must not be used. The microtask lets the node schedule the replication
+      // and acknowledgement of the change first, so that `report` does not delay a waiting client.
       if (last === undefined) queueMicrotask(() => setImmediate(report));
       if (last === undefined || last.size >= BATCH_NAMES) batches.push(new Set([name]));
       else last.add(name);
     });
-  }
-
-  upload(bucket: string, id: string): Register<UploadRecord> {
-    return this.#register(`upload/${bucket}/${id}`);
-  }
-
-  part(bucket: string, id: string, number: number): Register<PartRecord> {
-    return this.#register(`part/${bucket}/${id}/${String(number).padStart(PART_DIGITS, '0')}`);
   }
 
   #register<T>(name: string): Register<T> {
@@ -243,7 +262,7 @@ export class Records {
     }
   }
 
-  /** Deletes a `backed` record, also without free memory. Does nothing on a fenced (stopping or evicted) node. */
+  /** Deletes a `backed` record, even if the node is short of memory. Does nothing if the node refuses all writes. */
   forgetBacked(bucket: string, key: string): void {
     if (!this.#store.isFenced) this.backed(bucket, key).delete();
   }
@@ -254,43 +273,43 @@ export class Records {
   }
 
   bucketNames(): Promise<string[]> {
-    return this.#names('bucket/');
+    return this.#listNames('bucket/');
   }
 
   async hasObjects(bucket: string): Promise<boolean> {
-    return (await this.#names(`object/${bucket}/`, { limit: 1 })).length > 0;
+    return (await this.#listNames(`object/${bucket}/`, { limit: 1 })).length > 0;
   }
 
   /** Up to `limit` keys of objects, in the order of their bytes. */
   objectKeys(bucket: string, prefix: string, after: string, limit: number): Promise<string[]> {
-    return this.#names(`object/${bucket}/`, { prefix, after, limit });
+    return this.#listNames(`object/${bucket}/`, { prefix, after, limit });
   }
 
   /** The keys of all objects in a backing store that have a record. */
   backedKeys(bucket: string): Promise<string[]> {
-    return this.#names(`backed/${bucket}/`);
+    return this.#listNames(`backed/${bucket}/`);
   }
 
   tombstoneKeys(bucket: string): Promise<string[]> {
-    return this.#names(`tombstone/${bucket}/`);
+    return this.#listNames(`tombstone/${bucket}/`);
   }
 
   /** The buckets and keys of up to `limit` saved documents, as `BUCKET/KEY`. */
   savedNames(prefix: string, after: string, limit: number): Promise<string[]> {
-    return this.#names('saved/', { prefix, after, limit });
+    return this.#listNames('saved/', { prefix, after, limit });
   }
 
   uploadIds(bucket: string): Promise<string[]> {
-    return this.#names(`upload/${bucket}/`);
+    return this.#listNames(`upload/${bucket}/`);
   }
 
   async partNumbers(bucket: string, id: string): Promise<number[]> {
-    return (await this.#names(`part/${bucket}/${id}/`)).map(Number);
+    return (await this.#listNames(`part/${bucket}/${id}/`)).map(Number);
   }
 
   /** The parts of all uploads, as `BUCKET/ID/NUMBER`. */
   partNames(): Promise<string[]> {
-    return this.#names('part/');
+    return this.#listNames('part/');
   }
 
   /**
@@ -309,14 +328,16 @@ export class Records {
   }
 
   /**
-   * Like `eachBlob`, but then waits until `watchObjects` has reported all changes made during the scan. The scan misses
-   * a record that is written behind its position, so each blob reaches either `visit` or the watcher.
+   * Like `eachBlob`, but then waits until `watchObjects` has reported all changes made during the scan. The scan alone
+   * misses a new record with a name that it has already passed. After the wait, every blob has reached either `visit`
+   * or the watcher.
    */
   async eachBlobThenAwaitWatcher(
     visit: (blob: Blob, isBacked: boolean) => void,
     visitObject?: RecordVisitor,
   ): Promise<void> {
     await this.eachBlob(visit, visitObject);
+    // Batches are reported in order, so wait until the batch that is now the newest has left the queue.
     const last = this.#unreported.at(-1);
     while (this.#unreported.some((batch) => batch === last)) await nextTurn();
   }
@@ -325,7 +346,7 @@ export class Records {
     const start = `${ROOT}/${kind}/`;
     const turn = new Turn();
     for (let after = ''; ;) {
-      const names = await turn.run(this.#store.reservedNamesInSteps(start, after, PAGE));
+      const names = await turn.run(this.#store.reservedNamesInSteps(start, after, NAMES_PER_PAGE));
       for (const name of names) {
         const record = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
         visitRecord?.(name.slice(start.length), record);
@@ -334,18 +355,21 @@ export class Records {
         for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
       }
-      if (names.length < PAGE) return;
+      if (names.length < NAMES_PER_PAGE) return;
       after = names.at(-1) as string;
     }
   }
 
   /** The sorted names in a folder such as `bucket/`. The results, `prefix` and `after` are relative to the folder. */
-  async #names(folder: string, { prefix = '', after = '', limit = Number.POSITIVE_INFINITY } = {}): Promise<string[]> {
+  async #listNames(
+    folder: string,
+    { prefix = '', after = '', limit = Number.POSITIVE_INFINITY } = {},
+  ): Promise<string[]> {
     const start = `${ROOT}/${folder}`;
     const turn = new Turn();
     const names: string[] = [];
     for (let from = after === '' ? '' : start + after; ;) {
-      const wanted = Math.min(PAGE, limit - names.length);
+      const wanted = Math.min(NAMES_PER_PAGE, limit - names.length);
       const page = await turn.run(this.#store.reservedNamesInSteps(start + prefix, from, wanted));
       for (const name of page) names.push(name.slice(start.length));
       if (page.length < wanted || names.length === limit) return names;

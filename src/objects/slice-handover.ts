@@ -16,6 +16,7 @@ const SENT_AT_ONCE = 8;
 /** The most names in one request. */
 export const NAMES_AT_ONCE = 2000;
 
+/** A slice on this node: the blob (the bytes of an object) to which it belongs, and the name of the slice. */
 export type OwnSlice = readonly [blob: Blob, name: string];
 
 export interface HandoverOptions {
@@ -56,19 +57,21 @@ export class SliceHandover {
   async run(own: readonly OwnSlice[]): Promise<number> {
     this.#total = own.length;
     for (let at = 0; at < own.length && this.#hasTime; at += NAMES_AT_ONCE) {
-      const missing = await this.#findMissing(own.slice(at, at + NAMES_AT_ONCE));
-      const sendRest = async (): Promise<void> => {
+      const missing = await this.#requestKeeping(own.slice(at, at + NAMES_AT_ONCE));
+      // SENT_AT_ONCE workers share the list. A slice that fails to be sent stays unconfirmed.
+      const worker = async (): Promise<void> => {
         for (let next = missing.pop(); next !== undefined && this.#hasTime; next = missing.pop())
           await this.#send(next).catch(() => undefined);
       };
-      await Promise.all(Array.from({ length: SENT_AT_ONCE }, sendRest));
+      await Promise.all(Array.from({ length: SENT_AT_ONCE }, worker));
     }
     return own.length - this.#confirmed + this.#countStaleReceipts();
   }
 
+  /** Records that a node has confirmed this many slices, which restarts the timeout. */
   #noteReceipt(node: string, slices: number): void {
     if (slices === 0) return;
-    const receipts = this.#receipts.get(node) ?? { incarnation: this.#find(node)?.incarnation, slices: 0 };
+    const receipts = this.#receipts.get(node) ?? { incarnation: this.#otherNode(node)?.incarnation, slices: 0 };
     receipts.slices += slices;
     this.#receipts.set(node, receipts);
     this.#confirmed += slices;
@@ -80,13 +83,13 @@ export class SliceHandover {
   #countStaleReceipts(): number {
     let count = 0;
     for (const [node, { incarnation, slices }] of this.#receipts) {
-      const other = this.#find(node);
+      const other = this.#otherNode(node);
       if (other === undefined || other.incarnation !== incarnation) count += slices;
     }
     return count;
   }
 
-  #find(node: string): OtherNode | undefined {
+  #otherNode(node: string): OtherNode | undefined {
     return this.#deps.cluster.others().find(({ name }) => name === node);
   }
 
@@ -96,6 +99,7 @@ export class SliceHandover {
     return performance.now() < Math.min(this.#progressAt + timeoutMs, this.#beganAt + Math.max(timeoutMs, longestMs));
   }
 
+  /** The names of the nodes that may receive the slices of a blob, the preferred node first. */
   #receiversOf(blob: Blob): string[] {
     return this.#deps.copies.receiversOf(blob, this.#options.isForGood === true);
   }
@@ -105,7 +109,7 @@ export class SliceHandover {
    * own ranking of receivers. The first pass tries the first receiver of each slice, the next pass the second, and so
    * on.
    */
-  async #findMissing(batch: readonly OwnSlice[]): Promise<OwnSlice[]> {
+  async #requestKeeping(batch: readonly OwnSlice[]): Promise<OwnSlice[]> {
     const { cluster } = this.#deps;
     let missing = [...batch];
     // Half of the time must remain for sending.
@@ -131,6 +135,7 @@ export class SliceHandover {
     const namesByNode = new Map<string, string[]>();
     const turn = new Turn();
     for (const [blob, name] of own) {
+      // Yield to the event loop every few milliseconds.
       if (turn.isOver) await turn.next();
       // Rely on a node that may end soon only if there is no other receiver.
       const staying = this.#deps.copies.receiversOf(blob, /* mustStay */ true);
@@ -155,6 +160,7 @@ export class SliceHandover {
       }
       // One slow receiver can use up the time. Still try the remaining receivers, except those known to time out.
       if (!this.#hasTime && cluster.isSilent(node)) continue;
+      // `seal` adds a checksum.
       if (await cluster.send(node, name, seal(name, bytes))) return this.#noteReceipt(node, 1);
     }
   }

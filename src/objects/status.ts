@@ -1,6 +1,8 @@
 /**
  * The section on object storage in the status of a node. The metrics and the console read their figures from it.
  *
+ * A *backing store* is external storage, such as S3 or a folder, to which the nodes upload the objects of a bucket.
+ *
  * The published types of the package refer to this file. It uses no types of Node.js, so that projects without them
  * compile.
  */

@@ -9,6 +9,13 @@
  * node finds one object of that place in its own store, with the recorded version. Nothing is written to the store for
  * this.
  *
+ * Example: `eu` saves a document to a shared drive at /mnt/a, and `us` has mounted that drive at /mnt/b. `us` finds the
+ * recorded version there, which confirms the place of `eu`. Without the mount, `us` finds nothing, and reports a
+ * `problem`.
+ *
+ * backed-collections.ts calls `note` for changed documents, then `check` in the background, and `compareWithSaved` when
+ * it loads a document.
+ *
  * Invariant: while the place of a document is in doubt, loading neither deletes the document nor replaces it with an
  * older version.
  * Cost: usually one read for each other place; up to SAMPLES for each `check` while a wrong place receives documents.
@@ -33,6 +40,7 @@ export function versionOf({ headers, bytes }: StoredObject): Omit<SavedOrigin, '
 
 export class StorePlaces {
   readonly #bucket: string;
+  /** This node's access to the backing store. Its `place` is this node's own place. */
   readonly #backed: BackedBucket;
   readonly #records: Records;
   /**
@@ -55,6 +63,7 @@ export class StorePlaces {
 
   /** Describes a document that seems to be in another store, if there is one. */
   get problem(): string | undefined {
+    // A fenced node is stopping or was evicted.
     if (this.#records.isFenced) return undefined;
     for (const [place, key] of this.#missing) if (this.#placeInDoubt(key) === place) return this.#describe(key);
     return undefined;
@@ -70,16 +79,16 @@ export class StorePlaces {
 
   /** Looks for the samples in the store. Never rejects: after a failure of the store, the next call continues. */
   check(): Promise<void> {
-    this.#checking ??= this.#readPlaces().finally(() => (this.#checking = undefined));
+    this.#checking ??= this.#checkAllPlaces().finally(() => (this.#checking = undefined));
     return this.#checking;
   }
 
-  async #readPlaces(): Promise<void> {
+  async #checkAllPlaces(): Promise<void> {
     // An object that cannot be read must not keep other places in doubt.
-    for (const keys of this.#samples.values()) await this.#readSamples(keys).catch(() => undefined);
+    for (const keys of this.#samples.values()) await this.#checkSamples(keys).catch(() => undefined);
   }
 
-  async #readSamples(keys: Set<string>): Promise<void> {
+  async #checkSamples(keys: Set<string>): Promise<void> {
     // Iterate over a copy, so that new samples do not prolong the check.
     const samples = [...keys];
     for (const key of samples) {
@@ -117,6 +126,7 @@ export class StorePlaces {
     return new MerganserError('BACKING_STORE_FAILED', this.#describe(key));
   }
 
+  /** The place and the version in the document's saved record; empty if there is no record. */
   #originOf(key: string): SavedOrigin {
     return this.#records.saved(this.#bucket, key).get() ?? {};
   }

@@ -7,6 +7,13 @@
  * other nodes, or with writes that bypass the queue. A key that changes during its write goes to the end of the queue.
  * A failed write is retried with exponential backoff.
  *
+ * Each unwritten key has an entry in `#entries`, and is in one of three states:
+ *
+ *   state       kept in      next
+ *   due         `#due`       in flight, once fewer than MAX_RUNNING writes are running
+ *   in flight   `#attempt`   after a success: removed, or due if the key has changed again. After a failure: paused
+ *   paused      `#retries`   due, when its timer fires, or through `uploadAndWait` or `hasten`
+ *
  * Example: `a` is written, replaced and deleted while the store cannot be reached. When the store is back, the queue
  * deletes `a` there, and sends none of the versions.
  */
@@ -25,13 +32,13 @@ const START_DELAY_MS = 10;
 /** The pause before a retry doubles with each failure, from FIRST_PAUSE_MS up to MAX_PAUSE_MS. */
 const FIRST_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
-/** The shortest time between two reports, because all keys fail while the store is down. */
+/** The shortest time between two failure reports. Without this limit, an outage would cause a report for every key. */
 const REPORT_MS = 1_000;
 
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
   since: number;
-  /** A lower bound for the `#round` in which the oldest unwritten change was added. */
+  /** For `track`: all changes of the key that were added before this `#round` are written. */
   round: number;
   /** The number of consecutive failed attempts. */
   failures: number;
@@ -40,7 +47,7 @@ interface Entry {
   /** Set if the key has changed again since the last attempt began: the time of the first such change. */
   changedAt: number | undefined;
   /** The callers of `uploadAndWait`, oldest first. */
-  readonly waiting: ((error: MerganserError | undefined) => void)[];
+  readonly waiters: ((error: MerganserError | undefined) => void)[];
 }
 
 /** The view of a queue for status reports. */
@@ -87,6 +94,7 @@ export class UploadQueue {
   ) {
     this.#write = write;
     this.#report = report;
+    // All writes in flight share this signal, so turn off the warning of Node.js about many listeners (0: no limit).
     setMaxListeners(0, this.#stopped.signal);
   }
 
@@ -112,9 +120,9 @@ export class UploadQueue {
    * @param since the time of the change, in milliseconds since 1970
    */
   add(key: string, since: number): void {
-    const known = this.#entries.get(key);
-    if (known !== undefined) {
-      known.changedAt ??= since;
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) {
+      entry.changedAt ??= since;
       return;
     }
     if (this.#stopped.signal.aborted) return;
@@ -124,13 +132,15 @@ export class UploadQueue {
       failures: 0,
       isReported: false,
       changedAt: undefined,
-      waiting: [],
+      waiters: [],
     });
     this.#due.add(key);
     this.#startTimer ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
 
-  /** Returns a function that tells whether the changes that wait now are written. Later ones do not count. */
+  /**
+   * Returns a function that tells whether all changes queued before this call are written. It ignores later changes.
+   */
   track(): () => boolean {
     const tracked = this.#round++;
     return () => {
@@ -156,7 +166,7 @@ export class UploadQueue {
     if (this.#stopped.signal.aborted) throw stopping();
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
-    const attempt = new Promise<MerganserError | undefined>((resolve) => entry.waiting.push(resolve));
+    const attempt = new Promise<MerganserError | undefined>((resolve) => entry.waiters.push(resolve));
     this.#retryNow(key);
     this.#startDueWrites();
     const error = await attempt;
@@ -183,6 +193,7 @@ export class UploadQueue {
     for (const timer of this.#retries.values()) clearTimeout(timer);
   }
 
+  /** Starts writes of due keys, up to MAX_RUNNING. Each write calls this method again when it ends. */
   #startDueWrites(): void {
     clearTimeout(this.#startTimer);
     this.#startTimer = undefined;
@@ -201,9 +212,10 @@ export class UploadQueue {
     }
   }
 
+  /** Writes a key once, moves it to its next state, and passes the outcome to its waiters. */
   async #attempt(key: string, entry: Entry): Promise<void> {
     const { signal } = this.#stopped;
-    const waitingAtStart = entry.waiting.length;
+    const waitersAtStart = entry.waiters.length;
     const roundAtStart = this.#round;
     entry.changedAt = undefined;
     try {
@@ -211,24 +223,24 @@ export class UploadQueue {
       await this.#write(key, signal);
       // All changes from before this attempt are written now.
       entry.round = roundAtStart;
-      this.#noteSuccess(key, entry, waitingAtStart);
+      this.#noteSuccess(key, entry, waitersAtStart);
     } catch (error) {
       const failure = toBackingError(error);
       if (!signal.aborted) {
         this.#retryLater(key, entry);
         this.#noteFailure(key, entry, failure);
       }
-      for (const resolve of entry.waiting.splice(0)) resolve(failure);
+      for (const resolve of entry.waiters.splice(0)) resolve(failure);
     }
   }
 
   /** Removes a key that was written, or queues it again if it has changed during the write. */
-  #noteSuccess(key: string, entry: Entry, waitingAtStart: number): void {
-    const { changedAt, waiting } = entry;
+  #noteSuccess(key: string, entry: Entry, waitersAtStart: number): void {
+    const { changedAt, waiters } = entry;
     this.#problems.delete(key);
     // If the key has changed, callers that arrived during the write may need the new version, so they keep waiting.
-    const satisfiedCount = changedAt === undefined ? waiting.length : waitingAtStart;
-    for (const resolve of waiting.splice(0, satisfiedCount)) resolve(undefined);
+    const satisfiedCount = changedAt === undefined ? waiters.length : waitersAtStart;
+    for (const resolve of waiters.splice(0, satisfiedCount)) resolve(undefined);
     if (changedAt === undefined) return void this.#entries.delete(key);
     entry.since = changedAt;
     entry.failures = 0;

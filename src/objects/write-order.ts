@@ -1,6 +1,7 @@
 /**
- * Keeps an old change from replacing a later one in a backing store ("the store"). The nodes cannot ensure that among
- * themselves, because a node that is cut off still reaches the store, and does not know that its change is outdated.
+ * Keeps an old change from replacing a later one in a backing store ("the store"): the external object storage, such as
+ * S3, to which the nodes upload queued changes in the background. The nodes cannot ensure the order among themselves,
+ * because a partitioned node still reaches the store, and does not know that its change is outdated.
  *
  * Each change has a hybrid timestamp (base/hlc.ts), which the store keeps in the metadata of the object. Before a node
  * writes or deletes an object, it reads that timestamp. If it is later than that of the change, the change is
@@ -13,9 +14,9 @@
  *
  *   an object without a timestamp    comes from another program, and counts as older than every change
  *   an object that cannot be read    counts as one without a timestamp, and is replaced without a condition
- *   a timestamp in the future        may come from a wrong clock, see `#isLater`
- *   a deleted object                 leaves no timestamp in the store, see tombstones.ts
- *   a store without conditions       can lose a write made between the read and the request, see `#replace`
+ *   a timestamp in the future        is ignored if it turns out to come from a wrong clock (`#isLater`)
+ *   a deleted object                 leaves no timestamp, so a stale upload can resurrect it (`deleteUpTo`)
+ *   a store without conditions       can lose a write made between the read and the request (`#compareAndSwap`)
  *
  * Cost: one more request (HEAD) for each change.
  */
@@ -29,11 +30,12 @@ const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
 const DIRECT_SUFFIX = '-direct';
 /** How often a request is sent with a condition, before the attempt fails or the condition is left out. */
 const CONDITIONAL_ATTEMPTS = 3;
-/** How long a refused condition is left out, and how long the same warning is not repeated. */
-const PAUSE_MS = 600_000;
+/** How long a fault of the store is remembered (`#faultsUntil`). */
+const FAULT_MS = 600_000;
+const UNCONDITIONAL: Condition = {};
 
 type Stored = Pick<BackedInfo, 'etag' | 'headers'>;
-/** Returned by `#describe` for an object that exists but cannot be read. Compared by identity. */
+/** Returned by `#readMetadata` for an object that exists but cannot be read. Compared by identity. */
 const UNREADABLE: Stored = { etag: '', headers: {} };
 
 export interface WriteOrderOptions {
@@ -42,7 +44,7 @@ export interface WriteOrderOptions {
   readonly now: () => number;
   /** Waits until this node has the changes of all members. Returns false if a member is down or does not answer. */
   readonly caughtUp: () => Promise<boolean>;
-  /** Reports why a request is sent without a condition. Called at most once per PAUSE_MS for each cause. */
+  /** Reports why a request is sent without a condition. Called at most once per FAULT_MS for each cause. */
   readonly warn: (key: string, cause: string) => void;
 }
 
@@ -57,11 +59,13 @@ interface Replacement<T> {
 export class WriteOrder {
   readonly #options: WriteOrderOptions;
   /**
-   * By name: when each pause ends, in the time of `performance.now()`. A pause such as `delete ifMatch` suspends a kind
-   * of condition that the store has refused although it held. The pause `unreadable` only suppresses repeated warnings
-   * about unreadable objects.
+   * The recent faults of the store: name → the time (`performance.now()`) until which the fault is remembered. Until
+   * then, the fault causes no further warning. The names:
+   *
+   *   `delete ifMatch` etc.   the store has refused this kind of condition although it held. Requests omit it
+   *   `unreadable`            the metadata of an object could not be read
    */
-  readonly #pauses = new Map<string, number>();
+  readonly #faultsUntil = new Map<string, number>();
 
   constructor(options: WriteOrderOptions) {
     this.#options = options;
@@ -76,16 +80,16 @@ export class WriteOrder {
     signal: AbortSignal,
   ): Promise<string | undefined> {
     const options = { headers: withTimestamp(headers, timestamp), signal };
-    return this.#replace(key, signal, {
+    return this.#compareAndSwap(key, signal, {
       kind: 'write',
       isWanted: async (stored) => !(await this.#isLater(stored, timestamp)),
       send: (condition) => this.#options.backing.write(key, parts, { ...options, ...condition }),
     });
   }
 
-  /** Whether the store has the very write with this ETag and timestamp. */
+  /** Whether the store has exactly the write with this ETag and timestamp. */
   async has(key: string, etag: string, timestamp: number, signal: AbortSignal): Promise<boolean> {
-    const stored = await this.#describe(key, signal);
+    const stored = await this.#readMetadata(key, signal);
     return stored?.etag === etag && timestampIn(stored.headers) === timestamp;
   }
 
@@ -104,9 +108,11 @@ export class WriteOrder {
   }
 
   /**
-   * Deletes an object if a node has uploaded it with this timestamp or an earlier one. Never deletes a direct write. No
-   * node replays a direct write, so it cannot be a stale upload. Its timestamp can still be the earlier one, if it
-   * began before the deletion and succeeded after it.
+   * Deletes an object again if a stale upload has resurrected it, that is, if its timestamp is at most `timestamp`.
+   * tombstones.ts calls this with the timestamp of the deleted write, once all members know of the deletion.
+   *
+   * A direct write is never deleted: no node replays it, so it cannot be a stale upload. Its timestamp alone would be
+   * misleading, because a direct write can begin before the deletion and succeed after it.
    */
   deleteUpTo(key: string, timestamp: number, signal: AbortSignal): Promise<void> {
     return this.#deleteIf(key, signal, ({ headers }) => {
@@ -121,7 +127,7 @@ export class WriteOrder {
     isWanted: (stored: Stored) => boolean | Promise<boolean>,
   ): Promise<void> {
     try {
-      await this.#replace(key, signal, {
+      await this.#compareAndSwap(key, signal, {
         kind: 'delete',
         isWanted: (stored) => stored !== undefined && isWanted(stored),
         send: ({ ifMatch }) => this.#options.backing.delete(key, signal, ifMatch?.[0]),
@@ -145,9 +151,9 @@ export class WriteOrder {
     const storedTimestamp = stored && timestampIn(stored.headers);
     if (storedTimestamp === undefined || storedTimestamp <= timestamp) return false;
     if (storedTimestamp <= now()) return true;
-    const hasAllRecords = await caughtUp();
+    const hasAllChanges = await caughtUp();
     if (storedTimestamp <= now()) return true;
-    if (hasAllRecords) return false;
+    if (hasAllChanges) return false;
     throw toBackingError(new Error('its object has a timestamp in the future, and a member does not answer'));
   }
 
@@ -156,59 +162,59 @@ export class WriteOrder {
    * same. Begins again if the store refuses the condition. Returns undefined if the request is not wanted.
    *
    * Some stores refuse conditions that hold. So after several refusals during which the object has not changed, the
-   * request is sent without a condition. The fault may be transient, so the condition is tried again after PAUSE_MS.
+   * request is sent without a condition. The fault may be transient, so the condition is tried again after FAULT_MS.
    */
-  async #replace<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
+  async #compareAndSwap<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
     const versionsSeen = new Set<string>();
     for (let refusals = 0; ; refusals++) {
-      const stored = await this.#describe(key, signal);
+      const stored = await this.#readMetadata(key, signal);
       if (!(await request.isWanted(stored))) return undefined;
       signal.throwIfAborted();
-      if (stored === UNREADABLE) return request.send({});
+      if (stored === UNREADABLE) return request.send(UNCONDITIONAL);
       versionsSeen.add(`${stored?.etag} ${stored?.headers[TIMESTAMP_HEADER]}`);
       const condition = stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
       const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
       const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
       // If the object has changed between the attempts, the refusals were justified, so the condition must stay.
       if (isLastAttempt && versionsSeen.size > 1) throw toBackingError(new Error(`others keep changing ${key}`));
-      if (isLastAttempt || this.#isPaused(conditionName)) {
-        const result = await request.send({});
+      if (isLastAttempt || this.#hasRecentFault(conditionName)) {
+        const result = await request.send(UNCONDITIONAL);
         if (isLastAttempt)
-          this.#pause(conditionName, key, `the store refuses a condition that holds (${conditionName})`);
+          this.#reportFault(conditionName, key, `the store refuses a condition that holds (${conditionName})`);
         return result;
       }
       try {
         return await request.send(condition);
       } catch (error) {
-        if (!mayConcernCondition(error)) throw error;
+        if (!mayBeRefusedCondition(error)) throw error;
       }
     }
   }
 
-  async #describe(key: string, signal: AbortSignal): Promise<Stored | undefined> {
+  async #readMetadata(key: string, signal: AbortSignal): Promise<Stored | undefined> {
     try {
       return await this.#options.backing.info(key, signal);
     } catch (error) {
       if (!(error instanceof UnreadableObjectError)) throw error;
-      this.#pause('unreadable', key, error.message);
+      this.#reportFault('unreadable', key, error.message);
       return UNREADABLE;
     }
   }
 
-  #isPaused(name: string): boolean {
-    return performance.now() < (this.#pauses.get(name) ?? 0);
+  #hasRecentFault(name: string): boolean {
+    return performance.now() < (this.#faultsUntil.get(name) ?? 0);
   }
 
-  /** Begins a pause with a warning, unless that pause has begun already. */
-  #pause(name: string, key: string, cause: string): void {
-    if (this.#isPaused(name)) return;
-    this.#pauses.set(name, performance.now() + PAUSE_MS);
+  /** Warns of a fault and remembers it for FAULT_MS. Does nothing if the fault is still remembered. */
+  #reportFault(name: string, key: string, cause: string): void {
+    if (this.#hasRecentFault(name)) return;
+    this.#faultsUntil.set(name, performance.now() + FAULT_MS);
     this.#options.warn(key, cause);
   }
 }
 
 /** Whether an error can mean that a condition does not hold, or that the store does not support it. */
-function mayConcernCondition(error: unknown): boolean {
+function mayBeRefusedCondition(error: unknown): boolean {
   return error instanceof MerganserError && (error.code === 'VERSION_CHANGED' || error.code === 'BAD_ARGUMENT');
 }
 

@@ -1,10 +1,10 @@
 /**
  * The interface of backing stores: places outside the cluster, such as S3, that have all objects of a bucket. The
- * cluster writes there, and reads objects there that no node has. testing/contracts/backing.ts checks an
+ * cluster uploads its writes to the store, and reads from it on a cache miss. testing/contracts/backing.ts checks an
  * implementation, and kit.ts has the functions that most implementations need.
  *
- * Every method can throw an error of the network or the store, which the caller reports and, for writes, tries again.
- * Messages contain no credentials.
+ * Every method can throw an error of the network or the store. The cluster reports the error, and retries failed
+ * writes. Error messages must not contain credentials.
  */
 import type { Condition, ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 
@@ -32,6 +32,7 @@ export interface BackedPart {
   read(this: void): AsyncIterable<Uint8Array>;
 }
 
+/** The options of a write. `Condition` adds preconditions on the current ETag: `ifMatch` and `ifNoneMatch`. */
 export interface BackedWrite extends Condition {
   readonly headers: StoredHeaders;
   readonly signal: AbortSignal;
@@ -41,8 +42,8 @@ export interface BackingStore {
   /** Throws BAD_KEY for a key that the store never accepts, so that the cluster does not acknowledge such a write. */
   checkKey?(key: string): void;
   /**
-   * Whether the store might refuse this object permanently. If so, the cluster writes it to the store before it answers
-   * the client, so that the client receives the error.
+   * Whether the store might refuse this object permanently. Uploads usually run in the background. If this returns
+   * true, the cluster uploads the object before it answers the client, so that the client receives the error.
    */
   mayRefuse?(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean;
   /**
@@ -60,7 +61,7 @@ export interface BackingStore {
    * @param number the part number, counted from 1
    */
   partSize?(key: string, etag: string, number: number, signal: AbortSignal): Promise<number | undefined>;
-  /** Replaces an object as a whole. Returns its ETag. Errors: VERSION_CHANGED. */
+  /** Replaces an object as a whole. Returns its new ETag. Errors: VERSION_CHANGED if a precondition fails. */
   write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string>;
   /**
    * Does nothing if the object does not exist. Errors: VERSION_CHANGED if it has another ETag than `etag`. A store that

@@ -4,6 +4,9 @@
  *
  *     the bytes of the object | its description as JSON | the length of the description (four bytes, little-endian)
  *
+ * The *description* is the object's metadata (`BackedInfo`): key, size, ETag and headers. A write fills and syncs a
+ * temporary file, and then moves it into place, so readers never see half an object.
+ *
  * Within one process, conditional writes are atomic. Between processes, only the condition "if the object does not
  * exist" is atomic, and only if the file system has hard links.
  *
@@ -37,7 +40,7 @@ const NAMES_AT_ONCE = 1000;
 export class FolderBacking implements BackingStore {
   readonly #folder: string;
   /** Serialises the writes and deletions of each file. Keys are passed in lower case, so that twins share a lock. */
-  readonly #changes = new InOrder();
+  readonly #fileLocks = new InOrder();
   #place: string | undefined;
 
   constructor(folder: string) {
@@ -66,12 +69,12 @@ export class FolderBacking implements BackingStore {
   }
 
   async info(key: string): Promise<BackedInfo | undefined> {
-    const info = await this.#infoAt(key);
+    const info = await this.#infoOfKeyOrTwin(key);
     return isTwin(info, key) ? undefined : info;
   }
 
   /** Reads the description from the file of a key. The description may belong to a twin of the key. */
-  async #infoAt(key: string): Promise<BackedInfo | undefined> {
+  async #infoOfKeyOrTwin(key: string): Promise<BackedInfo | undefined> {
     const file = await open(this.#pathOf(key), 'r').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'EACCES') throw new UnreadableObjectError(error.message);
       return ignoreMissing(error);
@@ -82,12 +85,13 @@ export class FolderBacking implements BackingStore {
       return undefined;
     }
     try {
-      return await infoIn(file);
+      return await readDescription(file);
     } finally {
       await file.close();
     }
   }
 
+  /** Reads an object from the offset `start`. Errors: VERSION_CHANGED if `etag` is given and does not match. */
   async read(key: string, start: number, etag: string | undefined): Promise<BackedContent | undefined> {
     const info = await this.info(key);
     if (info === undefined) return undefined;
@@ -100,13 +104,14 @@ export class FolderBacking implements BackingStore {
     if (start >= size) return;
     const file = await open(this.#pathOf(key), 'r');
     try {
-      checkCondition(key, await infoIn(file), { ifMatch: [etag] });
+      checkCondition(key, await readDescription(file), { ifMatch: [etag] });
       yield* file.createReadStream({ start, end: size - 1, autoClose: false });
     } finally {
       await file.close();
     }
   }
 
+  /** Stores the concatenated `parts` as one object, and returns its ETag. Errors: VERSION_CHANGED, BAD_KEY. */
   async write(
     key: string,
     parts: readonly BackedPart[],
@@ -114,6 +119,7 @@ export class FolderBacking implements BackingStore {
   ): Promise<string> {
     const path = this.#pathOf(key);
     await this.findFolder();
+    // Only a long key has subfolders (see NAME_CHARACTERS).
     if (dirname(path) !== this.#folder) await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
     const unfinished = join(this.#folder, UNFINISHED + randomUUID());
     const file = await open(unfinished, 'wx', PRIVATE_FILE);
@@ -130,7 +136,7 @@ export class FolderBacking implements BackingStore {
       length.writeUInt32LE(description.length);
       await file.writeFile(Buffer.concat([description, length]));
       await file.datasync();
-      await this.#changes.run(key.toLowerCase(), () => this.#publish(key, unfinished, condition, signal));
+      await this.#fileLocks.run(key.toLowerCase(), () => this.#publish(key, unfinished, condition, signal));
       await this.#syncFoldersOf(path);
       return info.etag;
     } finally {
@@ -151,9 +157,8 @@ export class FolderBacking implements BackingStore {
         // The object exists, or the file system has no hard links. Fall back on checking the condition and renaming.
       }
     }
-    // Without a condition, the write also replaces a file that cannot be read.
     const hasCondition = (condition.ifMatch ?? condition.ifNoneMatch) !== undefined;
-    const present = await this.#infoAt(key).catch(hasCondition ? undefined : ignoreUnreadable);
+    const present = await this.#infoBeforeChange(key, hasCondition);
     if (isTwin(present, key))
       throw new MerganserError(
         'BAD_KEY',
@@ -164,11 +169,21 @@ export class FolderBacking implements BackingStore {
     await rename(file, path);
   }
 
+  /**
+   * Reads the description of a file that is about to be replaced or deleted. For an unconditional change, an unreadable
+   * file counts as missing. A conditional change fails instead, because its condition cannot be checked.
+   */
+  #infoBeforeChange(key: string, hasCondition: boolean): Promise<BackedInfo | undefined> {
+    const info = this.#infoOfKeyOrTwin(key);
+    return hasCondition ? info : info.catch(ignoreUnreadable);
+  }
+
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const path = this.#pathOf(key);
-    await this.#changes.run(key.toLowerCase(), async () => {
+    await this.#fileLocks.run(key.toLowerCase(), async () => {
       await this.findFolder();
-      const present = await this.#infoAt(key).catch(etag === undefined ? ignoreUnreadable : undefined);
+      const hasCondition = etag !== undefined;
+      const present = await this.#infoBeforeChange(key, hasCondition);
       if (isTwin(present, key)) return;
       if (present !== undefined && etag !== undefined) checkCondition(key, present, { ifMatch: [etag] });
       signal.throwIfAborted();
@@ -186,12 +201,14 @@ export class FolderBacking implements BackingStore {
 
   async list(options: ListOptions): Promise<ObjectPage> {
     await this.findFolder();
+    // `listKeys` selects one page of the keys, and calls back for their descriptions. Undefined omits a key.
     return listKeys(this.#keysIn(this.#folder), options, async (key) => {
       // `key` is derived from the path. If the file system ignores case, the folders of a long key may have been
       // created by another key with a different case. So list the true key from the description, unless it lacks the
       // prefix.
-      const info = await this.#infoAt(key);
-      return isTwin(info, key) && info?.key.startsWith(options.prefix) === false ? undefined : info;
+      const info = await this.#infoOfKeyOrTwin(key);
+      const isOutsidePrefix = isTwin(info, key) && info?.key.startsWith(options.prefix) === false;
+      return isOutsidePrefix ? undefined : info;
     });
   }
 
@@ -228,7 +245,7 @@ function ignoreUnreadable(error: unknown): undefined {
 }
 
 /** Reads the description at the end of a file. Throws `UnreadableObjectError` if the file is damaged. */
-async function infoIn(file: FileHandle): Promise<BackedInfo> {
+async function readDescription(file: FileHandle): Promise<BackedInfo> {
   const { size } = await file.stat();
   const length = (await readAt(file, size - LENGTH_BYTES, LENGTH_BYTES)).readUInt32LE();
   const descriptionStart = size - LENGTH_BYTES - length;

@@ -1,4 +1,7 @@
-/** Functions for backing stores that have no checksums or listings of their own. The package exports them. */
+/**
+ * Helpers for implementing a *backing store*, the external storage behind a bucket, on a system that has no checksums
+ * or S3-style listings of its own. The package exports them.
+ */
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { etagOfParts } from '../etag.js';
@@ -38,6 +41,7 @@ export async function listKeys(
   infoOf: (key: string) => Promise<ObjectInfo | undefined>,
 ): Promise<ObjectPage> {
   const sorted = await keysOfPage(keys, options);
+  // `listNames` pulls sorted keys through the callback, and folds them into common prefixes at the delimiter, as in S3.
   const { names, hasMore } = await listNames(options, (after, limit) => {
     const follows = sorted.filter((key) => after === '' || compareUtf8(key, after) > 0);
     return Promise.resolve(follows.slice(0, limit));
@@ -70,6 +74,7 @@ async function keysOfPage(
   let cutoff: string | undefined;
   const turn = new Turn();
   for await (const key of keys) {
+    // Yield to the event loop every few milliseconds.
     if (turn.isOver) await turn.next();
     if (!key.startsWith(prefix) || compareUtf8(key, after) <= 0) continue;
     const name = listedName(key, prefix, delimiter);

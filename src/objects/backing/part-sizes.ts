@@ -1,7 +1,7 @@
 /**
- * Requests from a backing store the sizes of the parts in which an object was uploaded. Verifying a composite checksum
- * (the checksum of the parts' checksums) requires the part boundaries. Parts can differ in size, so each size must be
- * requested.
+ * Reads the size of an object, or of the parts of its multipart upload, from a backing store (external storage such as
+ * S3). Verifying a composite checksum, which is the checksum of the parts' checksums, requires the part boundaries.
+ * Parts can differ in size, so each size must be requested.
  *
  * Cost: one request for each part.
  */
@@ -10,7 +10,10 @@ import { onAbort } from '../../base/abort.js';
 import type { BackingStore } from './backing-store.js';
 
 const REQUESTS_AT_ONCE = 16;
-/** The timeout for all requests of one call together. A client's read waits for them, even if its bytes are cached. */
+/**
+ * The timeout for all requests of one call together. It bounds the delay of a client's read, which waits for the sizes
+ * even if the object is cached.
+ */
 const TIMEOUT_MS = 5_000;
 
 /**
@@ -54,6 +57,7 @@ export async function readSize(
 /** Runs `send` with a signal that aborts with `signal`, or after TIMEOUT_MS. Finally aborts any leftover requests. */
 async function withTimeout<T>(signal: AbortSignal, send: (requestSignal: AbortSignal) => Promise<T>): Promise<T> {
   const requests = new AbortController();
+  // All parallel requests listen to this signal. 0 turns off the Node.js warning about too many listeners.
   setMaxListeners(0, requests.signal);
   const removeAbortListener = onAbort(signal, () => requests.abort());
   const timer = setTimeout(() => requests.abort(), TIMEOUT_MS);

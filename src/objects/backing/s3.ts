@@ -1,7 +1,9 @@
 /**
- * Keeps the objects of a bucket in S3, or in a server with the same interface. An HTTP status alone proves nothing,
- * because a proxy can answer in place of the server. So each answer must also have the headers or elements that S3
- * sends with it.
+ * A backing store (the durable storage behind a bucket of the cluster) in Amazon S3 or an S3-compatible server. It
+ * translates each method of `BackingStore` into requests of the AWS SDK, and works around the quirks of these servers.
+ *
+ * An HTTP status alone proves nothing, because a proxy can answer in place of the server. So each answer must also have
+ * the headers or XML elements that S3 sends with it. In error messages, "it" is the server.
  */
 import {
   AbortMultipartUploadCommand,
@@ -19,7 +21,7 @@ import {
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
-import { Agent as EncryptingAgent } from 'node:https';
+import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { ALGORITHMS } from '../checksums.js';
@@ -46,7 +48,7 @@ export interface S3Options {
 }
 
 /** Maps stored headers to the parameters with which the SDK sets them. */
-const PARAMETERS = {
+const PARAMETER_BY_HEADER = {
   'cache-control': 'CacheControl',
   'content-disposition': 'ContentDisposition',
   'content-encoding': 'ContentEncoding',
@@ -59,7 +61,7 @@ const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore
 const METADATA_PREFIX = 'x-amz-meta-';
 /** Sorts after all other characters, so `a/` followed by it sorts after the keys in `a/`. */
 const LAST_CHARACTER = '\u{10ffff}';
-/** Longer bodies are not collected in memory. */
+/** An uploaded body up to this length is buffered in memory. A longer one is streamed. */
 const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
 const NOT_ASCII = /[^\t -~]/g;
@@ -79,7 +81,7 @@ const MAX_HEADER_BYTES = 2048;
 /** The limit of S3 for a part. */
 const MAX_PART_BYTES = 5 * 2 ** 30;
 /** Maps the names of permanent S3 errors, which no retry can fix, to the error codes of Merganser. */
-const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
+const PERMANENT_ERRORS: Readonly<Partial<Record<string, ErrorCode>>> = {
   EntityTooLarge: 'MESSAGE_TOO_LARGE',
   EntityTooSmall: 'BAD_ARGUMENT',
   InvalidObjectName: 'BAD_KEY',
@@ -106,7 +108,7 @@ interface SentBody {
   readonly ContentMD5: string;
 }
 
-/** The fields that a middleware, installed by the constructor of `S3Backing`, adds to each result of the SDK. */
+/** The fields that the middleware of `#exposeHttpExchange` adds to each result of the SDK. */
 interface HttpExchange {
   readonly request: SentRequest;
   /** The raw response headers. */
@@ -116,8 +118,9 @@ interface HttpExchange {
 export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
-  /** A faster path for reads, which bypasses the SDK. */
+  /** A faster path for reads: plain HTTP requests, modelled on the last successful read through the SDK. */
   readonly #directReads: DirectReads;
+  /** Whether a custom endpoint is configured, so that the server may not be Amazon S3. */
   readonly #hasEndpoint: boolean;
 
   constructor({ bucket, endpoint, region, credentials, silenceMs = SILENCE_MS }: S3Options) {
@@ -128,7 +131,7 @@ export class S3Backing implements BackingStore {
     // Use agents without a connection limit. With the SDK's limit of 50, fifty slow readers would block all requests.
     const connections = {
       httpAgent: new Agent({ keepAlive: true }),
-      httpsAgent: new EncryptingAgent({ keepAlive: true }),
+      httpsAgent: new HttpsAgent({ keepAlive: true }),
       socketTimeout: silenceMs,
     };
     this.#client = new S3Client({
@@ -145,6 +148,13 @@ export class S3Backing implements BackingStore {
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
     });
+    this.#exposeHttpExchange();
+    this.#avoidHashingInSdk();
+    this.#directReads = new DirectReads(this.#client, connections);
+  }
+
+  /** Installs a middleware that runs around each signed request, and adds an `HttpExchange` to its result. */
+  #exposeHttpExchange(): void {
     this.#client.middlewareStack.add(
       (next) => async (args) => {
         // Forbid compression. The header is added after signing, because proxies change it.
@@ -156,6 +166,10 @@ export class S3Backing implements BackingStore {
       },
       { step: 'deserialize', priority: 'high' },
     );
+  }
+
+  /** Installs a middleware that runs before signing, and sets headers that save the SDK from hashing bodies. */
+  #avoidHashingInSdk(): void {
     this.#client.middlewareStack.add(
       (next, { commandName }) =>
         (args) => {
@@ -169,7 +183,6 @@ export class S3Backing implements BackingStore {
         },
       { step: 'build' },
     );
-    this.#directReads = new DirectReads(this.#client, connections);
   }
 
   /** Errors: BAD_KEY for a path that names the bucket itself, or that some servers would resolve to another object. */
@@ -182,7 +195,10 @@ export class S3Backing implements BackingStore {
       throw new MerganserError('BAD_KEY', 'a backing store with an endpoint accepts no key that begins with a slash');
   }
 
-  /** Whether some server is known to refuse such an object. Others accept it, so `checkKey` must not refuse it. */
+  /**
+   * Whether some servers are known to refuse this object, though others accept it. If so, the cluster writes the object
+   * to S3 before it answers the client, so that the client receives the error.
+   */
   mayRefuse(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean {
     let headerBytes = 0;
     for (const [name, value] of Object.entries(headers)) {
@@ -204,11 +220,12 @@ export class S3Backing implements BackingStore {
     return { Bucket: this.#bucket, Key: key };
   }
 
+  /** The metadata of an object; undefined if the object does not exist. */
   async info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined> {
     const request = new HeadObjectCommand(this.#target(key));
     try {
       const answer = await this.#client.send(request, { abortSignal: signal });
-      return infoOf(key, (answer as unknown as HttpExchange).headers, 0);
+      return infoOf(key, (answer as unknown as HttpExchange).headers, /* start */ 0);
     } catch (error) {
       const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
       // Trust a 404 only if it has a request id, which shows that it comes from S3 and not from a proxy.
@@ -216,13 +233,17 @@ export class S3Backing implements BackingStore {
       if (statusCode !== 404 && statusCode !== 403 && statusCode !== 400) throw error;
     }
     // The answer to HEAD has no body with an error name. So send a GET to learn the cause, and discard its bytes.
-    const content = await this.read(key, 0, undefined, signal).catch((error: Error) => {
+    const content = await this.read(key, /* start */ 0, /* etag */ undefined, signal).catch((error: Error) => {
       throw UNREADABLE.has(error.name) ? new UnreadableObjectError(error.message) : error;
     });
     (content?.body as IncomingMessage | undefined)?.destroy();
     return content?.info;
   }
 
+  /**
+   * Streams an object from the offset `start`; undefined if the object does not exist. Errors: VERSION_CHANGED if
+   * `etag` is given and does not match.
+   */
   async read(
     key: string,
     start: number,
@@ -234,6 +255,7 @@ export class S3Backing implements BackingStore {
       ...(start > 0 && { range: `bytes=${start}-` }),
       ...(etag !== undefined && { 'if-match': `"${etag}"` }),
     };
+    // A direct read returns undefined if it is not possible yet or has failed. The SDK is the fallback.
     const answer =
       (await this.#directReads.read(key, conditions, signal)) ?? (await this.#readWithSdk(target, conditions, signal));
     if (answer === 'missing') return undefined;
@@ -256,10 +278,12 @@ export class S3Backing implements BackingStore {
     const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
     const answer = await ignoringErrors(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
     if (answer === undefined) return 'missing';
+    // Enable direct reads, which copy the host, path and region from this successful request.
     this.#directReads.noteRead(target.Key, (answer as unknown as HttpExchange).request);
     return answer.Body as IncomingMessage;
   }
 
+  /** The size of one part of a multipart object; undefined if the server does not report it. */
   async partSize(key: string, etag: string, PartNumber: number, signal: AbortSignal): Promise<number | undefined> {
     const request = new HeadObjectCommand({ ...this.#target(key), PartNumber });
     try {
@@ -276,13 +300,15 @@ export class S3Backing implements BackingStore {
     }
   }
 
+  /** Creates or replaces an object, and returns its ETag. Errors: VERSION_CHANGED if a condition in `write` fails. */
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
     const target = this.#target(key);
     const [first] = parts;
     const isWhole = parts.length === 1 && first !== undefined;
     const send = (): Promise<string> =>
       isWhole ? this.#writeWhole(target, first, write) : this.#writeInParts(target, parts, write);
-    if ((write.ifMatch ?? write.ifNoneMatch) === undefined) return withKnownErrors(send);
+    const isConditional = (write.ifMatch ?? write.ifNoneMatch) !== undefined;
+    if (!isConditional) return withKnownErrors(send);
     // If the object does not exist, S3 refuses a condition with NoSuchKey.
     const etag = await ignoringErrors(['NoSuchKey'], send);
     if (etag === undefined) throw versionChanged();
@@ -292,7 +318,7 @@ export class S3Backing implements BackingStore {
   /** Writes an object with a single request. Returns its ETag. */
   async #writeWhole(target: Target, part: BackedPart, write: BackedWrite): Promise<string> {
     const parameters = { ...target, ...conditionOf(write), ...parametersOf(write.headers) };
-    return etagOf(await this.#send(part, write.signal, (body) => new PutObjectCommand({ ...parameters, ...body })));
+    return etagOf(await this.#sendBody(part, write.signal, (body) => new PutObjectCommand({ ...parameters, ...body })));
   }
 
   /** Writes an object as a multipart upload. Returns its ETag. */
@@ -307,7 +333,7 @@ export class S3Backing implements BackingStore {
         const PartNumber = i + 1;
         const requestWith = (body: SentBody): UploadPartCommand =>
           new UploadPartCommand({ ...upload, PartNumber, ...body });
-        const { ETag } = await this.#send(part, signal, requestWith);
+        const { ETag } = await this.#sendBody(part, signal, requestWith);
         Parts.push({ ETag, PartNumber });
       }
       const parameters = { ...upload, ...conditionOf(write), MultipartUpload: { Parts } };
@@ -324,8 +350,11 @@ export class S3Backing implements BackingStore {
     }
   }
 
-  /** Sends bytes with a request. Errors: those of the SDK, and of reading the bytes. */
-  async #send(
+  /**
+   * Uploads the bytes of a part. Throws the errors of the SDK, and the errors of reading the part.
+   * @param requestWith builds the SDK command around the body
+   */
+  async #sendBody(
     { size, md5, read }: BackedPart,
     signal: AbortSignal,
     requestWith: (body: SentBody) => PutObjectCommand | UploadPartCommand,
@@ -356,12 +385,15 @@ export class S3Backing implements BackingStore {
     }
   }
 
+  /** Deletes an object if it exists. Errors: VERSION_CHANGED if `etag` is given and does not match. */
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const request = new DeleteObjectCommand({ ...this.#target(key), IfMatch: etag && quoted([etag]) });
     // Both errors mean that there is nothing to delete: BAD_KEY for a key that the server refuses, and NoSuchKey for
     // the conditional deletion of a missing object.
-    const { $metadata } =
-      (await ignoringErrors(['BAD_KEY', 'NoSuchKey'], () => this.#client.send(request, { abortSignal: signal }))) ?? {};
+    const answer = await ignoringErrors(['BAD_KEY', 'NoSuchKey'], () =>
+      this.#client.send(request, { abortSignal: signal }),
+    );
+    const $metadata = answer?.$metadata;
     if ($metadata === undefined) return;
     // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3, so check that the
     // object is really gone.
@@ -392,6 +424,7 @@ export class S3Backing implements BackingStore {
       headers: {},
     }));
     const prefixes = (answer.CommonPrefixes ?? []).map(({ Prefix = '' }) => decoded(Prefix));
+    // The next page begins after the last key or the last common prefix, whichever sorts later.
     const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareUtf8).at(-1);
     return { objects, prefixes, ...(answer.IsTruncated === true && last !== undefined && { next: last }) };
   }
@@ -433,7 +466,8 @@ function infoOf(key: string, answer: IncomingHttpHeaders, start: number): Backed
     throw new Error(`a proxy has compressed ${key}; turn its compression off`);
   const headers: Record<string, string> = {};
   for (const name of Object.keys(answer))
-    if (Object.hasOwn(PARAMETERS, name) || name.startsWith(METADATA_PREFIX)) headers[name] = String(answer[name]);
+    if (Object.hasOwn(PARAMETER_BY_HEADER, name) || name.startsWith(METADATA_PREFIX))
+      headers[name] = String(answer[name]);
   const etag = etagOf({ ETag: answer.etag });
   const size = start + Number(length);
   return {
@@ -446,14 +480,17 @@ function infoOf(key: string, answer: IncomingHttpHeaders, start: number): Backed
   };
 }
 
-/** The checksum of an object that is cheapest to verify. */
+/**
+ * Chooses the checksum with which the cluster verifies an object, from the headers of an answer. In order of
+ * preference: an ETag that is a plain MD5, an `x-amz-checksum-*` header, a multipart ETag. Empty if none is usable.
+ */
 function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): Pick<BackedInfo, 'md5' | 'checksum'> {
   // The ETag has nothing to do with MD5 if S3 encrypts the object with a key of the user, and in S3 Express.
-  const isOpaque =
+  const isEtagOpaque =
     String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
     answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined ||
     answer['x-amz-storage-class'] === 'EXPRESS_ONEZONE';
-  if (MD5.test(etag) && !isOpaque) return { md5: etag };
+  if (MD5.test(etag) && !isEtagOpaque) return { md5: etag };
   // Ignore the checksum headers of a range response, because they may cover only one part.
   if (start > 0) return {};
   for (const algorithm of Object.keys(ALGORITHMS) as NamedChecksum['algorithm'][]) {
@@ -467,7 +504,8 @@ function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): P
   // As a last resort, use a multipart ETag as a composite MD5, but only from Amazon, or MinIO without encryption. Other
   // servers compute this ETag differently, so correct objects would count as damaged.
   const isPlainMinio = answer['server'] === 'MinIO' && answer['x-amz-server-side-encryption'] === undefined;
-  if (md5 === undefined || isOpaque || !(answer['server'] === 'AmazonS3' || isPlainMinio)) return {};
+  const hasStandardEtags = answer['server'] === 'AmazonS3' || isPlainMinio;
+  if (md5 === undefined || isEtagOpaque || !hasStandardEtags) return {};
   return { checksum: { algorithm: 'md5', value: `${Buffer.from(md5, 'hex').toString('base64')}-${count}` } };
 }
 
@@ -486,7 +524,8 @@ function parametersOf(headers: StoredHeaders): object {
     if (name.startsWith(METADATA_PREFIX)) metadata[name.slice(METADATA_PREFIX.length)] = encodedWord(value);
     // An invalid date stands for the past (RFC 9111, section 5.3).
     else if (name === 'expires') parameters['Expires'] = new Date(parseHttpDate(value) || 0);
-    else if (name in PARAMETERS) parameters[PARAMETERS[name as keyof typeof PARAMETERS]] = percentEncoded(value);
+    else if (name in PARAMETER_BY_HEADER)
+      parameters[PARAMETER_BY_HEADER[name as keyof typeof PARAMETER_BY_HEADER]] = percentEncoded(value);
   }
   return { ...parameters, Metadata: metadata };
 }
@@ -558,7 +597,7 @@ function decodeKey(text: string): string {
   return decodeURIComponent(text.replaceAll('+', ' '));
 }
 
-/** Runs a request. Turns the refusal of a condition into VERSION_CHANGED, and converts REFUSALS. Other errors pass. */
+/** Runs a request. Converts a failed condition to VERSION_CHANGED, and PERMANENT_ERRORS to their codes. */
 async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -567,7 +606,8 @@ async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
     // 412: the condition does not hold. 409: another conditional write was faster.
     if (status === 412 || status === 409) throw versionChanged();
     const { name, message } = error as Error;
-    const code = (status === 400 || status === 501) && Object.hasOwn(REFUSALS, name) ? REFUSALS[name] : undefined;
+    const code =
+      (status === 400 || status === 501) && Object.hasOwn(PERMANENT_ERRORS, name) ? PERMANENT_ERRORS[name] : undefined;
     throw code === undefined ? error : new MerganserError(code, `the backing store refuses the object: ${message}`);
   }
 }
@@ -576,7 +616,7 @@ function versionChanged(): MerganserError {
   return new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
 }
 
-/** Like `withKnownErrors`, but returns undefined for the errors that have these names in the SDK, or these codes. */
+/** Like `withKnownErrors`, but returns undefined for the `expected` errors: SDK error names or Merganser codes. */
 async function ignoringErrors<T>(expected: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await withKnownErrors(work);

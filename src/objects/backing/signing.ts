@@ -39,6 +39,7 @@ export function sign(secretKey: string, request: CanonicalRequest): string {
     names.join(';'),
     bodyHash,
   ];
+  // Node.js represents each byte of a header as one character. Latin-1 restores these bytes; UTF-8 would change them.
   const requestHash = hash('sha256', Buffer.from(lines.join('\n'), 'latin1'));
   return createHmac('sha256', signingKey(secretKey, scope))
     .update([ALGORITHM, time, scope, requestHash].join('\n'))

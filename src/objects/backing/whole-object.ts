@@ -1,4 +1,4 @@
-/** Reads a small object of a backing store into memory, and verifies it. */
+/** Reads a small object from a backing store (such as S3 or a folder) into memory, and verifies it. */
 import { onAbort } from '../../base/abort.js';
 import { MerganserError } from '../../base/error.js';
 import { expectChecksum } from '../expected-checksum.js';
@@ -6,6 +6,9 @@ import type { StoredHeaders } from '../object-store.js';
 import type { BackingStore } from './backing-store.js';
 import { toBackingError } from './failure.js';
 import { readPartSizes, readSize } from './part-sizes.js';
+
+const FROM_START = 0;
+const ANY_ETAG = undefined;
 
 export interface StoredObject {
   readonly bytes: Buffer;
@@ -19,10 +22,11 @@ export async function readWhole(
   maxBytes: number,
   signal: AbortSignal,
 ): Promise<StoredObject | undefined> {
+  // A controller of its own lets this function also cancel the download after an error, such as VALUE_TOO_LARGE.
   const request = new AbortController();
   const removeAbortListener = onAbort(signal, () => request.abort());
   try {
-    const content = await backing.read(key, 0, undefined, request.signal);
+    const content = await backing.read(key, FROM_START, ANY_ETAG, request.signal);
     if (content === undefined) return undefined;
     const { size, etag, headers } = content.info;
     if (size > maxBytes)
@@ -36,8 +40,9 @@ export async function readWhole(
       chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
-    // The callbacks are used only for the checksum of a multipart upload. If there is no usable checksum, `expected` or
-    // the result of `matches` is undefined, and only the length is checked.
+    // Verify the checksum that the store has reported. The checksum of a multipart upload depends on the sizes of its
+    // parts, which the callbacks fetch. Without a usable checksum, `expected` or the result of `matches` is undefined,
+    // and only the length is checked.
     const expected = await expectChecksum(
       content.info,
       (first, count) => readPartSizes(backing, key, etag, first, count, signal),

@@ -8,6 +8,11 @@
  * An operator can delete or move the folder while the node runs, so an entry in `#slices` does not prove that a file
  * exists. The files can also return, as when a volume is mounted again, and may be the only copies.
  *
+ *   state of a slice   counted in         its file
+ *   being written      `#writingBytes`    has the suffix UNFINISHED until it is complete
+ *   stored             `#slices`          existed at the last check
+ *   missing            `#missing`         was gone at the last check. If it returns, the slice is stored again
+ *
  * Cost: three system calls more than a plain file. Depending on the fsync policy, a write also waits for its sync
  * (slice-syncs.ts).
  */
@@ -37,12 +42,13 @@ export class DiskTier {
    * The index of the files, with their order of eviction. Its entries have no content, because the bytes are on disk.
    */
   readonly #slices: SliceTable<undefined>;
-  /** The slices whose files have disappeared, with their sizes. */
+  /** The slices whose files have disappeared. The `content` of an entry is the size of the slice. */
   readonly #missing: SliceTable<number>;
   /** The size of the slices that are being written, which are not in the table yet. */
   #writingBytes = 0;
   /** Serialises the writes, deletions and checks of each slice. */
-  readonly #changes = new InOrder();
+  readonly #sliceQueues = new InOrder();
+  /** Tracks the files that still need an fsync. */
   readonly #syncs: SliceSyncs;
 
   private constructor(folder: string, limitBytes: number, maxCached: number, syncs: SyncOptions) {
@@ -56,7 +62,7 @@ export class DiskTier {
   /**
    * Opens the folder, and indexes the slices that an earlier process has left. All of them start as kept. Errors:
    * DISK_FAILED.
-   * @param maxCached the most evictable slices
+   * @param maxCached the maximum number of evictable slices. A table that has reached it `isCrowded`
    */
   static async open(
     folder: string,
@@ -77,6 +83,7 @@ export class DiskTier {
     const names = await readdir(join(this.#folder, subfolder));
     const turn = new Turn();
     for (const name of names) {
+      // Yield to the event loop regularly.
       if (turn.isOver) await turn.next();
       const path = join(this.#folder, subfolder, name);
       if (name.endsWith(UNFINISHED)) await rm(path);
@@ -112,18 +119,26 @@ export class DiskTier {
     this.#slices.release(name);
   }
 
-  /** Whether this process has ever seen the record (the metadata) of an object refer to the slice. */
+  /**
+   * Whether this process has ever seen the record (the metadata) of an object refer to the slice. For a slice without a
+   * record, this tells garbage collection whether the record was deleted or may still be in flight.
+   */
   hadRecord(name: string): boolean {
     return this.#slices.hadRecord(name);
   }
 
   /** Whether the file of a slice exists. Notes if it has disappeared or returned. Errors: DISK_FAILED. */
   async verify(name: string): Promise<boolean> {
-    return (this.#slices.has(name) || this.#missing.has(name)) && this.#changes.run(name, () => this.#verify(name));
+    const isKnown = this.#slices.has(name) || this.#missing.has(name);
+    if (!isKnown) return false;
+    return this.#sliceQueues.run(name, () => this.#reconcile(name));
   }
 
-  /** Moves a slice between `#slices` and `#missing` to match the disk. Must run within `#changes.run`. */
-  async #verify(name: string): Promise<boolean> {
+  /**
+   * Moves a slice between `#slices` and `#missing` to match the disk, and returns whether it is stored. Must run within
+   * `#sliceQueues.run`.
+   */
+  async #reconcile(name: string): Promise<boolean> {
     const path = this.#pathOf(name);
     const file = await onDisk('read', path, () => stat(path).catch(ignoreMissing));
     if (file === undefined) {
@@ -173,6 +188,7 @@ export class DiskTier {
   async read(name: string): Promise<Buffer | undefined> {
     if (this.#missing.has(name)) await this.verify(name);
     if (!this.#slices.has(name)) return undefined;
+    // Count the read for the order of eviction.
     this.#slices.use(name);
     const path = this.#pathOf(name);
     const sealed = await onDisk('read', path, () => readFile(path).catch(ignoreMissing));
@@ -180,6 +196,7 @@ export class DiskTier {
       await this.verify(name);
       return undefined;
     }
+    // Verify and strip the checksum.
     const bytes = unseal(name, sealed);
     if (bytes === undefined) await this.delete(name);
     return bytes;
@@ -188,13 +205,14 @@ export class DiskTier {
   /**
    * Stores a slice, and evicts others if room is short. Returns false if the disk has no room for a 'cached' slice.
    * Errors: DISK_FAILED.
+   * @param retention 'cached': evictable. 'kept': synced as the fsync policy says. 'durable': kept, and synced now
    */
   async write(name: string, bytes: Uint8Array, retention: Retention): Promise<boolean> {
     // Validate the name, because it becomes a path, and a restored backup can contain arbitrary names.
     if (!isSliceName(name)) throw new MerganserError('DISK_FAILED', 'the name of a slice is malformed');
     const isKept = retention !== 'cached';
-    return this.#changes.run(name, async () => {
-      if (this.#slices.has(name)) await this.#verify(name);
+    return this.#sliceQueues.run(name, async () => {
+      if (this.#slices.has(name)) await this.#reconcile(name);
       // The bytes of a slice never change, so an existing file is not written again.
       const isNew = !this.#slices.has(name);
       if (isNew) {
@@ -205,7 +223,7 @@ export class DiskTier {
       this.#missing.delete(name);
       if (!isKept) return true;
       this.#syncs.add(this.#pathOf(name));
-      await (retention === 'durable' ? this.#sync(name) : this.syncIfDue(name));
+      await (retention === 'durable' ? this.#syncNow(name) : this.syncIfDue(name));
       return true;
     });
   }
@@ -214,7 +232,8 @@ export class DiskTier {
   async #writeNew(name: string, bytes: Uint8Array, isKept: boolean): Promise<boolean> {
     this.#writingBytes += bytes.length;
     try {
-      if (!(await this.#makeRoom())) {
+      const hasRoom = await this.#makeRoom();
+      if (!hasRoom) {
         if (!isKept) return false;
         const limit = Math.round(this.limitBytes / 1e6);
         const message = `the objects of this node take all ${limit} MB that they may use on disk`;
@@ -250,7 +269,7 @@ export class DiskTier {
     if (this.#syncs.isDue(path)) await onDisk('write', path, () => this.#syncs.queueSync(path));
   }
 
-  #sync(name: string): Promise<void> {
+  #syncNow(name: string): Promise<void> {
     const path = this.#pathOf(name);
     return onDisk('write', path, () => this.#syncs.sync(path));
   }
@@ -262,13 +281,13 @@ export class DiskTier {
 
   /** Errors: DISK_FAILED. */
   async delete(name: string): Promise<void> {
-    if (this.#slices.delete(name) !== undefined) await this.#remove(name);
+    if (this.#slices.delete(name) !== undefined) await this.#deleteFile(name);
   }
 
   /** Deletes the file of a slice that is no longer in the table, unless the slice was written again meanwhile. */
-  #remove(name: string): Promise<void> {
+  #deleteFile(name: string): Promise<void> {
     const path = this.#pathOf(name);
-    return this.#changes.run(name, async () => {
+    return this.#sliceQueues.run(name, async () => {
       if (!this.#slices.has(name)) await onDisk('delete', path, () => rm(path, { force: true }));
     });
   }
@@ -278,7 +297,7 @@ export class DiskTier {
     while (this.bytes + this.#writingBytes > this.limitBytes || this.#slices.isCrowded) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
-      await this.#remove(evicted);
+      await this.#deleteFile(evicted);
     }
     return true;
   }
@@ -295,7 +314,7 @@ export class DiskTier {
     while (this.bytes > maxBytes) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
-      await this.#remove(evicted);
+      await this.#deleteFile(evicted);
     }
     return true;
   }

@@ -6,6 +6,9 @@
  *   1s       a *round* in the background syncs the files, and begins a second after the first of them was written
  *   off      a file is synced only by an explicit call of `sync`
  *
+ * The files lie in subfolders: data folder / folder of all slices / subfolder / file. A new file or folder is durable
+ * only after the folder that lists it has been synced too.
+ *
  * Cost: one sync per file, and one per folder and round.
  */
 import { open } from 'node:fs/promises';
@@ -14,12 +17,12 @@ import { syncFolder } from '../sync-folder.js';
 import { WorkQueue } from '../work-queue.js';
 
 const ROUND_MS = 1000;
-/** With more files waiting, the disk does not keep up, and further writes wait for their own sync. */
+/** Backpressure: if more files than this are waiting, each further write must wait for its own sync. */
 export const MAX_UNSYNCED = 4096;
 /** The concurrency of a round. It leaves two of the four I/O threads of Node.js to the journal and to requests. */
-const SYNCS_AT_ONCE = 2;
+const ROUND_CONCURRENCY = 2;
 /** The limit for a round and `queueSync` together, which leaves one thread. */
-const ALL_SYNCS_AT_ONCE = 3;
+const TOTAL_CONCURRENCY = 3;
 
 export interface SyncOptions {
   readonly fsync: 'always' | '1s' | 'off';
@@ -35,13 +38,14 @@ export class SliceSyncs {
    */
   readonly #unsynced = new Map<string, number>();
   #lastGeneration = 0;
-  readonly #threads = new WorkQueue(ALL_SYNCS_AT_ONCE);
+  readonly #threads = new WorkQueue(TOTAL_CONCURRENCY);
   /** The subfolders for which the parent folders have been synced, so that the subfolder itself is durable. */
   readonly #durableFolders = new Set<string>();
   /** The timer of the next round. It stays set until that round begins, so that only one round is scheduled. */
   #timer: NodeJS.Timeout | undefined;
+  /** The tail of the promise chain that runs the rounds one after the other. */
   #lastRound: Promise<void> = Promise.resolve();
-  #isFailing = false;
+  #hasLastRoundFailed = false;
   #isClosed = false;
 
   constructor(options: SyncOptions) {
@@ -52,7 +56,7 @@ export class SliceSyncs {
   add(path: string): void {
     if (this.#options.fsync === 'off') return;
     this.#unsynced.set(path, ++this.#lastGeneration);
-    this.#schedule();
+    this.#scheduleRound();
   }
 
   /** Call it when a subfolder is created or recreated, so that its parent folders are synced again. */
@@ -60,7 +64,7 @@ export class SliceSyncs {
     this.#durableFolders.delete(folder);
   }
 
-  /** Whether a file must be synced before the node confirms that it keeps it. */
+  /** Whether the caller must sync this file before it confirms the write, instead of leaving it to the next round. */
   isDue(path: string): boolean {
     const isUrgent = this.#options.fsync === 'always' || this.#isClosed || this.#unsynced.size > MAX_UNSYNCED;
     return isUrgent && this.#unsynced.has(path);
@@ -79,7 +83,14 @@ export class SliceSyncs {
    * all I/O threads, which the journal needs too.
    */
   queueSync(path: string): Promise<void> {
-    return this.#threads.run(1, undefined, () => this.sync(path));
+    return this.#withThread(() => this.sync(path));
+  }
+
+  /** Runs `work` as soon as fewer than TOTAL_CONCURRENCY syncs are running. */
+  #withThread(work: () => Promise<void>): Promise<void> {
+    const threadsNeeded = 1;
+    const abortSignal = undefined;
+    return this.#threads.run(threadsNeeded, abortSignal, work);
   }
 
   /** Syncs all files that wait, and begins no further rounds. */
@@ -89,7 +100,7 @@ export class SliceSyncs {
     return this.#queueRound();
   }
 
-  #schedule(): void {
+  #scheduleRound(): void {
     if (!this.#isClosed) this.#timer ??= setTimeout(() => void this.#queueRound(), ROUND_MS).unref();
   }
 
@@ -105,21 +116,22 @@ export class SliceSyncs {
     const errors = new Map<string, unknown>();
     await syncEach(
       files.map(([path]) => path),
-      (path) => this.#threads.run(1, undefined, () => syncFile(path)),
+      (path) => this.#withThread(() => syncFile(path)),
       errors,
     );
     await syncEach(
       [...new Set(files.map(([path]) => dirname(path)))],
-      (folder) => this.#threads.run(1, undefined, () => this.#syncFolders(folder)),
+      (folder) => this.#withThread(() => this.#syncFolders(folder)),
       errors,
     );
     for (const [path, generation] of files)
       if (!errors.has(path) && !errors.has(dirname(path))) this.#markSynced(path, generation);
-    if (errors.size > 0 && !this.#isFailing) this.#options.onFailure?.(errors.values().next().value);
-    this.#isFailing = errors.size > 0;
-    if (this.#isFailing) this.#schedule();
+    if (errors.size > 0 && !this.#hasLastRoundFailed) this.#options.onFailure?.(errors.values().next().value);
+    this.#hasLastRoundFailed = errors.size > 0;
+    if (this.#hasLastRoundFailed) this.#scheduleRound();
   }
 
+  /** Removes a file from `#unsynced`, unless `add` was called again since the sync of `generation` began. */
   #markSynced(path: string, generation: number | undefined): void {
     if (this.#unsynced.get(path) === generation) this.#unsynced.delete(path);
   }
@@ -134,7 +146,7 @@ export class SliceSyncs {
 }
 
 /**
- * Syncs the paths with SYNCS_AT_ONCE workers, which share one iterator. Ignores paths that were deleted meanwhile.
+ * Syncs the paths with ROUND_CONCURRENCY workers, which share one iterator. Ignores paths that were deleted meanwhile.
  * @param errors receives all other errors, by path
  */
 async function syncEach(
@@ -149,7 +161,7 @@ async function syncEach(
         if (error.code !== 'ENOENT') errors.set(path, error);
       });
   };
-  await Promise.all(Array.from({ length: SYNCS_AT_ONCE }, syncRest));
+  await Promise.all(Array.from({ length: ROUND_CONCURRENCY }, syncRest));
 }
 
 async function syncFile(path: string): Promise<void> {

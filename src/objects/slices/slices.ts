@@ -1,7 +1,13 @@
 /**
  * The slices (pieces of objects, of up to 4 MB) that this node has, in two tiers: memory, and the disk if the node has
- * a data folder. Kept slices, which must not be evicted, stay on the disk, and memory then only caches the slices that
- * clients read most. Without a disk, kept slices stay in memory.
+ * a data folder. The *retention* of a slice decides how it is stored:
+ *
+ *   cached    may be evicted, and is not stored at all if there is no room
+ *   kept      must not be evicted until `release`
+ *   durable   kept, and also synced to the disk, if there is one
+ *
+ * With a disk, kept slices stay there, and memory only caches the slices that clients read most. Without a disk, kept
+ * slices stay in memory. So `#disk ?? #memory` is the tier that is responsible for keeping slices.
  *
  * Invariant: a slice that is returned has the bytes that were written under its name.
  */
@@ -11,7 +17,8 @@ import type { Retention } from './slice.js';
 import { SliceTable } from './slice-table.js';
 
 /**
- * The most disk reads in flight. Each allocates a slice, which counts for a request's memory budget only afterwards.
+ * The most disk reads in flight. The memory budget of a request counts a slice only once it has been read, so the
+ * buffers of running reads need this separate limit.
  */
 const MAX_DISK_READS = 8;
 /** The most files that `verify` looks for at a time. More would delay the journal, which shares the I/O threads. */
@@ -36,7 +43,7 @@ export class Slices {
    * Limits the concurrency of disk reads: they are assigned round-robin to MAX_DISK_READS promise chains. Each element
    * is the tail of one chain.
    */
-  readonly #queues: Promise<unknown>[] = Array.from({ length: MAX_DISK_READS }, () => Promise.resolve());
+  readonly #readChains: Promise<unknown>[] = Array.from({ length: MAX_DISK_READS }, () => Promise.resolve());
 
   constructor({ disk, memoryBytes, maxCached }: SlicesOptions) {
     this.#memory = new SliceTable(maxCached);
@@ -71,7 +78,7 @@ export class Slices {
     return this.#memory.has(name) || this.#disk?.has(name) === true;
   }
 
-  /** The bytes of a slice, if it is in memory. */
+  /** The bytes of a slice, if it is in memory. Counts as a use of the slice, which delays its eviction. */
   inMemory(name: string): Buffer | undefined {
     return this.#memory.use(name);
   }
@@ -94,10 +101,10 @@ export class Slices {
   }
 
   async #readDisk(disk: DiskTier, name: string): Promise<Buffer | undefined> {
-    const previousRead = this.#queues.shift() as Promise<unknown>;
+    const previousRead = this.#readChains.shift() as Promise<unknown>;
     const read = previousRead.then(() => disk.read(name));
-    // The queue must neither retain the bytes nor pass an error on to the next read.
-    this.#queues.push(read.then(ignore, ignore));
+    // The chain must neither retain the bytes nor pass an error on to the next read.
+    this.#readChains.push(read.then(ignore, ignore));
     const bytes = await read;
     // Cache the bytes, unless the slice was deleted during the read.
     if (bytes !== undefined && disk.has(name)) this.#putInMemory(name, bytes, 'cached');
@@ -118,9 +125,7 @@ export class Slices {
     throw new MerganserError('OUT_OF_MEMORY', `${cause}: delete some, or start the node with --data`);
   }
 
-  /**
-   * Protects a slice from eviction, because the record of an object refers to it. Returns false if the node lacks it.
-   */
+  /** Protects a slice from eviction, because an object refers to it. Returns false if this node lacks the slice. */
   keep(name: string): boolean {
     return (this.#disk ?? this.#memory).keep(name);
   }
@@ -153,7 +158,10 @@ export class Slices {
     (this.#disk ?? this.#memory).release(name);
   }
 
-  /** Whether a record has ever referred to a slice, as far as this process knows. */
+  /**
+   * Whether this process has ever seen the record (the replicated metadata) of an object refer to the slice. For a
+   * slice without a record, this tells whether the record was deleted, or may still be in flight.
+   */
   hadRecord(name: string): boolean {
     return (this.#disk ?? this.#memory).hadRecord(name);
   }
@@ -175,8 +183,11 @@ export class Slices {
 
   /** Adds a slice to memory, and evicts others if room is short. Returns false if there is no room even then. */
   #putInMemory(name: string, bytes: Buffer, retention: Retention): boolean {
-    while (this.#memory.bytes + bytes.length > this.#memoryBytes || this.#memory.isCrowded)
-      if (this.#memory.evict() === undefined) return false;
+    // `isCrowded`: the number of evictable slices has reached `maxCached`.
+    while (this.#memory.bytes + bytes.length > this.#memoryBytes || this.#memory.isCrowded) {
+      const evicted = this.#memory.evict();
+      if (evicted === undefined) return false;
+    }
     this.#memory.add(name, { content: bytes, bytes: bytes.length, isKept: retention !== 'cached' });
     return true;
   }
