@@ -21,13 +21,14 @@ export function auditCommand({ client, server }: Context, { name, command }: Nam
   // The audit log contains addresses without a port.
   const from = client.connection.address.replace(/:\d+$/, '');
   const requester = { by: client.permissions.owner, from };
+  // Other errors, such as Redis error replies, have no Merganser code and are logged as BAD_ARGUMENT.
   const code = error instanceof MerganserError ? error.code : 'BAD_ARGUMENT';
   // The subcommand `config|set` is logged as CONFIG SET.
   const action = name.replace('|', ' ').toUpperCase();
   logAction(server.gateway.log, action, requester, error === undefined ? undefined : code);
 }
 
-/** Executes the steps of a command, and logs the command when they end or fail. */
+/** Wraps a command that runs as a generator (`steps`), and logs the command once it has finished or failed. */
 export function* auditSteps(context: Context, named: NamedCommand, steps: Steps<void>): Steps<void> {
   try {
     yield* steps;

@@ -5,13 +5,19 @@
  * Subscribers at this node receive a message at once. Those at other nodes receive it through the outbox of this node
  * (message-outbox.ts) and the inbox of theirs (message-inbox.ts).
  *
- * Comparing the name of a channel with many patterns takes long, and so does sending a message to many subscribers. So
- * other clients are served in between. Meanwhile, keyspace notifications wait in a queue, because their senders cannot
- * wait.
+ * Local delivery has two stages: `#matchingPatterns` finds the patterns that match the channel, and the *fan-out*
+ * writes a copy of the message to each subscriber. Messages have three sources:
  *
- * Invariant: a message is sent to all its subscribers before the next one is sent to any, so the subscribers of a node
- * see one order. The next message does not wait for that: it sends the remaining copies itself, without a pause. So no
- * publisher can starve another one, and no queue can grow.
+ *   PUBLISH or SPUBLISH       `publish` runs both stages, and passes the message to the outbox between them
+ *   another node              the inbox calls `#matchAndFanOut`
+ *   a keyspace notification   `notify` queues it, because the write that caused it cannot wait.
+ *                             `#drainNotifications` then calls `#matchAndFanOut`
+ *
+ * Both stages can take long. So they are generators (`Steps`), and other clients may be served at each `yield`.
+ *
+ * Invariant: all subscribers of a node see the messages in the same order, because fan-outs never overlap. Example: the
+ * fan-out of message A has paused halfway when B is published. The publisher of B does not wait, but sends the
+ * remaining copies of A without a pause, and then begins with B. So no publisher starves, and no backlog builds up.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
@@ -31,12 +37,12 @@ import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { type Text, storedValueOf } from './strings.js';
 
-/** The largest message. All nodes keep the log in memory. */
+/** Messages are limited, because the outbox is a replicated log that all nodes keep in memory. */
 const MAX_MESSAGE_BYTES = 1 << 16;
 /** The time slice for deliveries grows with the backlog, up to a limit, so that delivery keeps up with busy writers. */
 const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
-/** One step sends a message to `ITEMS_PER_STEP` subscribers, or to fewer if the copies reach this length together. */
+/** A fan-out yields after `ITEMS_PER_STEP` copies of its message, or after this many bytes if that comes first. */
 const BYTES_PER_STEP = 256 << 10;
 
 /** The first item of the message that a subscriber receives. */
@@ -50,10 +56,14 @@ export class Channels {
   readonly outbox: MessageOutbox;
   readonly #inbox: MessageInbox;
   readonly #store: Engine;
+  /** Runs callbacks in later turns of the event loop, fairly with the work of busy clients. */
   readonly #turns: TurnQueue;
-  /** Removes the subscribers that have left. */
+  /** Removes the subscriptions that `remove` has ended from `#subscribers`, in the background. */
   readonly #cleanups: CleanupQueue;
-  /** Kind → name → its subscribers. */
+  /**
+   * Kind (SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE) → channel or pattern → its subscribers. It can still list ended
+   * subscriptions that await `#cleanups`, so `client.subscriptions` is authoritative.
+   */
   readonly #subscribers: Readonly<Record<SubscriptionKind, Map<string, Set<Client>>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -66,10 +76,10 @@ export class Channels {
   #queuedBytes = 0;
   /** Beyond this backlog, new notifications are dropped, so that slow pattern matching cannot fill the memory. */
   readonly #maxQueuedBytes: number;
-  /** The running `#deliverQueue`; undefined once all notifications are delivered. */
-  #queueDelivery: Steps<void> | undefined;
-  /** A `#send` that has paused before its message has reached all subscribers. There is at most one. */
-  #unfinishedSend: Steps<void> | undefined;
+  /** The running `#drainNotifications`; undefined once all notifications are delivered. */
+  #notificationDrain: Steps<void> | undefined;
+  /** A `#fanOut` that has paused before its message has reached all subscribers. There is at most one. */
+  #unfinishedFanOut: Steps<void> | undefined;
   /**
    * The time that `#enqueue` has spent on deliveries; a microtask resets it. One command can cause a thousand
    * notifications, and all of them must share one time slice.
@@ -83,7 +93,7 @@ export class Channels {
     this.#maxQueuedBytes = maxQueuedBytes;
     const logs = new MessageLogs(store, timers);
     this.outbox = new MessageOutbox(logs);
-    this.#inbox = new MessageInbox(logs, turns, (message) => this.#deliver(message));
+    this.#inbox = new MessageInbox(logs, turns, (message) => this.#matchAndFanOut(message));
   }
 
   /** Returns the subscribers of each channel or pattern. First completes the removal of those that have left. */
@@ -93,14 +103,14 @@ export class Channels {
   }
 
   /**
-   * Adds a subscription. The first one at this node opens the inbox, which writes to the store. If the store refuses
-   * that write, its error is thrown and nothing has changed.
+   * Adds a subscription. The first subscription at this node opens the inbox, which announces the node to the other
+   * nodes by a write to the store. If the store refuses that write, its error is thrown and nothing has changed.
    */
   subscribe(client: Client, kind: SubscriptionKind, name: string): void {
     if (client.subscriptions[kind].has(name)) return;
     const bytes = bytesOfSubscription(kind, name);
-    // Free as much memory of ended subscriptions as the new one takes. This must precede `open`, because removing the
-    // last ended subscription closes the inbox.
+    // Clean up as many bytes of ended subscriptions as the new one takes, so that they cannot pile up. This must
+    // precede `open`, because removing the last ended subscription closes the inbox.
     this.#cleanups.free(bytes);
     this.#inbox.open();
     client.subscriptionBytes += bytes;
@@ -114,11 +124,11 @@ export class Channels {
   unsubscribe(client: Client, kind: SubscriptionKind, name: string): void {
     if (!client.subscriptions[kind].delete(name)) return;
     client.subscriptionBytes -= bytesOfSubscription(kind, name);
-    this.#leave(client, kind, name);
+    this.#removeSubscriber(client, kind, name);
   }
 
   /** Removes a client from `#subscribers`. Closes the inbox if the node has no subscriptions left. */
-  #leave(client: Client, kind: SubscriptionKind, name: string): void {
+  #removeSubscriber(client: Client, kind: SubscriptionKind, name: string): void {
     const names = this.#subscribers[kind];
     const subscribers = names.get(name);
     subscribers?.delete(client);
@@ -136,15 +146,15 @@ export class Channels {
     for (const kind of ['channel', 'pattern', 'shard'] as const) {
       const ended = [...client.subscriptions[kind]];
       client.subscriptions[kind].clear();
-      this.#cleanups.add(this.#leaveAll(client, kind, ended));
+      this.#cleanups.add(this.#cleanUpEnded(client, kind, ended));
     }
   }
 
-  /** Calls `#leave` for one ended subscription at a time, and yields the freed bytes. */
-  *#leaveAll(client: Client, kind: SubscriptionKind, ended: string[]): Cleanup {
+  /** Calls `#removeSubscriber` for one ended subscription at a time, and yields the freed bytes. */
+  *#cleanUpEnded(client: Client, kind: SubscriptionKind, ended: string[]): Cleanup {
     for (let name = ended.pop(); name !== undefined; name = ended.pop()) {
       // After RESET or AUTH, the client may have subscribed again.
-      if (!client.subscriptions[kind].has(name)) this.#leave(client, kind, name);
+      if (!client.subscriptions[kind].has(name)) this.#removeSubscriber(client, kind, name);
       yield bytesOfSubscription(kind, name);
     }
   }
@@ -158,18 +168,19 @@ export class Channels {
       throw new RedisError(`ERR the name of a channel can have at most ${MAX_KEY_BYTES} characters`);
     const content = storedValueOf(message);
     // Deliver the queued notifications first, because the message must not overtake those of earlier commands.
-    while (this.#queueDelivery?.next().done === false) yield;
-    const patterns = yield* this.#patternsOf(kind, channel);
-    // Do not pause between the next two lines. The publisher could disconnect, so that only other nodes get the
-    // message. Or a response from another node could reach the local subscribers before the message itself.
+    while (this.#notificationDrain?.next().done === false) yield;
+    const patterns = yield* this.#matchingPatterns(kind, channel);
+    // Do not yield between the next two lines. If the publisher disconnected during that pause, only other nodes would
+    // get the message. Also, a response from another node could reach local subscribers before the message itself.
     this.outbox.send([kind, channel, content]);
-    return yield* this.#sendInOrder([kind, channel, content], patterns);
+    return yield* this.#fanOutInOrder([kind, channel, content], patterns);
   }
 
   /** Sends a keyspace notification. It reports a write that is complete, so it neither fails nor waits. */
   notify(channel: string, content: Uint8Array, reach: 'all nodes' | 'this node'): void {
     const message: Message = ['channel', channel, storedValueOf(content)];
     try {
+      // Use the higher memory limit of replicated writes, so that a nearly full node still sends the notification.
       if (reach === 'all nodes') this.#store.withReplicationMemoryLimit(() => this.outbox.send(message));
     } catch (error) {
       // The store refuses writes, so only the subscribers at this node receive the message.
@@ -179,31 +190,32 @@ export class Channels {
   }
 
   /** Sends a message to the subscribers at this node only. Returns their number. */
-  *#deliver(message: Message): Steps<number> {
+  *#matchAndFanOut(message: Message): Steps<number> {
     const [kind, channel] = message;
-    return yield* this.#sendInOrder(message, yield* this.#patternsOf(kind, channel));
+    return yield* this.#fanOutInOrder(message, yield* this.#matchingPatterns(kind, channel));
   }
 
   /**
    * Sends a message to the subscribers at this node, and returns their number. To keep the order, first completes the
    * previous message without a pause.
    */
-  *#sendInOrder(message: Message, patterns: readonly string[]): Steps<number> {
-    if (this.#unfinishedSend !== undefined) finish(this.#unfinishedSend);
+  *#fanOutInOrder(message: Message, patterns: readonly string[]): Steps<number> {
+    if (this.#unfinishedFanOut !== undefined) finish(this.#unfinishedFanOut);
     let count = 0;
-    const sending = this.#send(message, patterns, () => count++);
-    if (sending.next().done === true) return count;
-    this.#unfinishedSend = sending;
+    const sending = this.#fanOut(message, patterns, () => count++);
+    const firstStep = sending.next();
+    if (firstStep.done === true) return count;
+    this.#unfinishedFanOut = sending;
     // Both a background task and the loop below advance `sending`. The task ensures that the remaining subscribers get
     // the message even if its publisher leaves, or does not read its replies.
-    this.#turns.add(() => this.#continueDelivery(sending));
+    this.#turns.add(() => this.#runInTimeSlices(sending));
     do yield;
     while (sending.next().done !== true);
     return count;
   }
 
   /** Sends a message to the subscribers of its channel and of these patterns. */
-  *#send([kind, channel, content]: Message, patterns: readonly string[], onSent: () => void): Steps<void> {
+  *#fanOut([kind, channel, content]: Message, patterns: readonly string[], onSent: () => void): Steps<void> {
     const perStep = Math.min(ITEMS_PER_STEP, BYTES_PER_STEP / (channel.length + content.length));
     let sentInStep = 0;
     for (const [i, name] of [channel, ...patterns].entries()) {
@@ -214,18 +226,18 @@ export class Channels {
           sentInStep = 0;
           yield;
         }
-        // The subscription may have ended during a pause, for example with the client's credentials.
+        // The subscription may have ended during a pause, for example because the client lost its credentials.
         if (!client.subscriptions[subscriptionKind].has(name)) continue;
         client.connection.push((reply) => writeMessage(reply, subscriptionKind, name, channel, content));
         sentInStep++;
         onSent();
       }
     }
-    this.#unfinishedSend = undefined;
+    this.#unfinishedFanOut = undefined;
   }
 
   /** The patterns that match the name of a channel. None match a shard channel. */
-  *#patternsOf(kind: Message[0], channel: string): Steps<string[]> {
+  *#matchingPatterns(kind: Message[0], channel: string): Steps<string[]> {
     const found: string[] = [];
     if (kind !== 'channel') return found;
     for (const [pattern, glob] of this.#patterns) {
@@ -241,36 +253,42 @@ export class Channels {
     if (this.#queuedBytes > this.#maxQueuedBytes) return;
     this.#notifications.push(message);
     this.#queuedBytes += bytesOfMessage(message);
-    if (this.#queueDelivery !== undefined) return;
-    this.#queueDelivery = this.#deliverQueue();
+    if (this.#notificationDrain !== undefined) return;
+    this.#notificationDrain = this.#drainNotifications();
     if (this.#spentMs === 0) queueMicrotask(() => (this.#spentMs = 0));
     const began = performance.now();
-    this.#continueDelivery(this.#queueDelivery, TURN_MS - this.#spentMs);
+    this.#runInTimeSlices(this.#notificationDrain, TURN_MS - this.#spentMs);
     this.#spentMs += performance.now() - began;
   }
 
-  *#deliverQueue(): Steps<void> {
+  *#drainNotifications(): Steps<void> {
     while (this.#notifications.length > 0)
       for (const message of this.#notifications.splice(0)) {
         this.#queuedBytes -= bytesOfMessage(message);
-        yield* this.#deliver(message);
+        yield* this.#matchAndFanOut(message);
       }
-    this.#queueDelivery = undefined;
+    this.#notificationDrain = undefined;
   }
 
-  /** Delivers messages for a few milliseconds, and continues after all clients were served. */
-  #continueDelivery(delivery: Steps<void>, ms = TURN_MS + this.#extraMs): void {
+  /** Advances `delivery` for `ms` milliseconds. If it is unfinished, schedules another time slice for a later turn. */
+  #runInTimeSlices(delivery: Steps<void>, ms = TURN_MS + this.#extraMs): void {
     const end = performance.now() + ms;
     while (delivery.next().done !== true)
-      if (performance.now() >= end) return this.#turns.add(() => this.#continueDelivery(delivery));
+      if (performance.now() >= end) return this.#turns.add(() => this.#runInTimeSlices(delivery));
   }
 
+  /**
+   * The extension of the time slice. The backlog is estimated in units of MESSAGE_BYTES, a message's fixed overhead.
+   */
   get #extraMs(): number {
     return Math.min(MAX_EXTRA_MS, (this.#queuedBytes / MESSAGE_BYTES) * EXTRA_MS_PER_MESSAGE);
   }
 }
 
-/** @param subscription the channel or pattern to which the client has subscribed */
+/**
+ * Encodes a message as a RESP push: its type, the pattern (only for a pattern subscription), channel and content.
+ * @param subscription the channel or pattern to which the client has subscribed
+ */
 function writeMessage(
   reply: ReplyWriter,
   kind: SubscriptionKind,
@@ -278,7 +296,8 @@ function writeMessage(
   channel: string,
   content: Text,
 ): void {
-  reply.push(kind === 'pattern' ? 4 : 3);
+  const itemCount = kind === 'pattern' ? 4 : 3;
+  reply.push(itemCount);
   reply.bulk(MESSAGE_TYPES[kind]);
   reply.bulk(bytesOfName(subscription));
   if (kind === 'pattern') reply.bulk(bytesOfName(channel));

@@ -1,4 +1,7 @@
-/** The state of one Redis client that commands read and change. connection.ts has its socket. */
+/**
+ * The state of one Redis client: its settings, credentials, subscriptions, open transaction and memory use. The fields
+ * are public, because the commands read and set them directly. connection.ts owns the socket.
+ */
 import { markOf } from '../../base/databases.js';
 import type { KeyWatch } from '../../store/key-watches.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
@@ -51,7 +54,7 @@ export interface ClientConnection {
    * blocked.
    */
   interrupt(error?: string): boolean;
-  /** Reads and answers requests from within the script of another client, if that is possible (busy-replies.ts). */
+  /** Called while the script of another client runs too long. Answers this client's requests, mostly with BUSY. */
   answerWhileBusy(): void;
   /** Closes the connection after the replies so far. */
   end(): void;
@@ -118,7 +121,10 @@ export class Client {
    * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).
    */
   unbudgetedBytes = 0;
-  /** Whether the present command of a transaction has failed for lack of memory, or of room in its reply. */
+  /**
+   * Whether the present command of a transaction has failed for lack of memory, or of room in its reply. EXEC resets
+   * the flag for each command. If it is set afterwards, EXEC protects the command's keys from the remaining commands.
+   */
   hasLackedRoom = false;
   /** Whether the node has closed the connection to free its memory. */
   isOverBudget = false;
@@ -126,13 +132,19 @@ export class Client {
   hasQueueFailed = false;
   /** The keys of WATCH. */
   readonly watched: Map<string, KeyWatch> = new Map();
-  /** Whether the client has published a message into a full outbox. Its next request waits until there is room. */
+  /**
+   * Backpressure for PUBLISH: set if the *outbox*, the node's queue of messages for subscribers at other nodes, is
+   * full. The client's next request then waits until there is room.
+   */
   hasFilledOutbox = false;
   /**
    * Set when the current command releases locked keys for which other clients have waited (held-keys.ts). The
    * connection then lets those clients go first, and clears the flag.
    */
   hasWokenWaiters = false;
+  /**
+   * The client's XREAD position in each stream, so that it also receives entries that arrive late from other regions.
+   */
   readonly streamReaders: StreamReaders = new StreamReaders();
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';
@@ -176,8 +188,8 @@ export class Client {
       throw new RedisError('ERR the transaction is too large; divide its commands among several');
     this.queuedBytes = bytes;
     const copy = request.copy();
-    // Node.js cuts small buffers out of larger pools, and one queued buffer keeps its whole pool alive. So only the
-    // requests in the same pool as the first request stay there, which is the usual case. Others get their own memory.
+    // Node.js cuts small buffers out of larger pools, and one queued buffer keeps its whole pool alive. To pin at most
+    // one pool, copy a request into its own memory unless it shares the pool of the first request, as it usually does.
     const first = this.queue?.[0] ?? copy;
     if (copy.bytes.buffer !== first.bytes.buffer) copy.bytes = unpooled(copy.bytes);
     this.queue?.push(copy);

@@ -1,4 +1,11 @@
-/** The keys that a request may change, with the names of their events in keyspace notifications (key-events.ts). */
+/**
+ * Predicts the keyspace notifications of a Redis command: the keys that it may change, and the event names for each
+ * key. key-events.ts sends them. Example: `SET a 1 EX 60` gives the events `set` and `expire` for the key `a`.
+ *
+ * Arguments are addressed by position, and the command's name is at 0. `request.word` returns an argument in lower
+ * case, or '' if it is missing. `request.key` returns it with the prefix of the client's database, and `request.name`
+ * without that prefix.
+ */
 import { DATABASES, markOf } from '../../base/databases.js';
 import type { Engine } from '../../store/engine.js';
 import { UNITS } from './expiry-options.js';
@@ -56,8 +63,10 @@ const POPS = /^(?:b[lr]pop|bzpopm(?:in|ax)|b?[lz]mpop)$/;
 const POP_AT: Readonly<Record<string, string>> = { left: 'lpop', right: 'rpop', min: 'zpopmin', max: 'zpopmax' };
 
 /**
- * Must be called before the command. Returns its events by key, in the order in which they are sent.
- * @param command name in lower case
+ * Returns the events of a command by key, in the order in which they are sent. Must be called before the command runs,
+ * because the event of a pop depends on which keys exist.
+ * @param command name in lower case; with a subcommand, like `xgroup|create`
+ * @param keyPositions the positions of the arguments that are keys
  */
 export function eventsOf(
   store: Engine,
@@ -73,7 +82,7 @@ export function eventsOf(
     // LMPOP and its variants name the end after their keys. The others drop their B: BLPOP has the event `lpop`.
     const event = command.endsWith('mpop') ? (POP_AT[end] ?? NO_EVENT) : command.slice(1);
     events = key === undefined ? [] : [[key, event]];
-  } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventOf(command, i)]);
+  } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventFromTables(command, i)]);
   const byKey = new Map<string, string[]>();
   for (const [key, event] of events) {
     const known = byKey.get(key) ?? [];
@@ -84,42 +93,46 @@ export function eventsOf(
 
 /** The events of a command whose arguments select them; undefined for other commands. */
 function eventsByArguments(command: string, request: Request): readonly KeyEvent[] | undefined {
-  const ofKey = (...events: string[]): KeyEvent[] => events.map((event) => [request.key(1), event]);
-  const moved = (from: string, to: string): KeyEvent[] => [
+  const onFirstKey = (...events: string[]): KeyEvent[] => events.map((event) => [request.key(1), event]);
+  const listMoveEvents = (from: string, to: string): KeyEvent[] => [
     [request.key(2), to === 'left' ? 'lpush' : 'rpush'],
-    ...ofKey(from === 'left' ? 'lpop' : 'rpop'),
+    ...onFirstKey(from === 'left' ? 'lpop' : 'rpop'),
   ];
   switch (command) {
     case 'set':
       // An expiry option such as EX follows the value, possibly after NX or XX, and GET.
-      return [3, 4, 5].some((i) => UNITS.has(request.word(i))) ? ofKey('set', 'expire') : ofKey('set');
+      return [3, 4, 5].some((i) => UNITS.has(request.word(i))) ? onFirstKey('set', 'expire') : onFirstKey('set');
     case 'setex':
     case 'psetex':
-      return ofKey('set', 'expire');
+      return onFirstKey('set', 'expire');
     case 'getex':
-      return ofKey(request.word(2) === 'persist' ? 'persist' : 'expire');
+      return onFirstKey(request.word(2) === 'persist' ? 'persist' : 'expire');
     case 'zadd': {
       // The options end at the first score.
       let i = 2;
       while (['nx', 'xx', 'gt', 'lt', 'ch'].includes(request.word(i))) i++;
-      return ofKey(request.word(i) === 'incr' ? 'zincr' : 'zadd');
+      return onFirstKey(request.word(i) === 'incr' ? 'zincr' : 'zadd');
     }
     case 'lmove':
     case 'blmove':
-      return moved(request.word(3), request.word(4));
+      // LMOVE source destination LEFT|RIGHT LEFT|RIGHT
+      return listMoveEvents(request.word(3), request.word(4));
     case 'rpoplpush':
     case 'brpoplpush':
-      return moved('right', 'left');
+      return listMoveEvents('right', 'left');
     case 'move': {
+      // MOVE key database. `markOf` returns the key prefix of the target database.
       const database = Number(request.text(2));
       const exists = Number.isInteger(database) && database >= 0 && database < DATABASES;
-      return exists ? [...ofKey('move_from'), [markOf(database) + request.name(1), 'move_to']] : [];
+      return exists ? [...onFirstKey('move_from'), [markOf(database) + request.name(1), 'move_to']] : [];
     }
     case 'sort':
-      return storedEvent(request, 2, 'sortstore');
+      // SORT key [options]
+      return storeOptionEvent(request, 2, 'sortstore');
     case 'georadius':
     case 'georadiusbymember':
-      return storedEvent(request, 5, 'georadiusstore');
+      // The options begin at position 5 in GEORADIUSBYMEMBER, and at 6 in GEORADIUS.
+      return storeOptionEvent(request, 5, 'georadiusstore');
     default:
       return undefined;
   }
@@ -127,9 +140,9 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
 
 /**
  * The event for the target key of the option STORE or STOREDIST; none if the request has no such option.
- * @param from the position of the first option
+ * @param from the position at which the search for options begins
  */
-function storedEvent(request: Request, from: number, event: string): readonly KeyEvent[] {
+function storeOptionEvent(request: Request, from: number, event: string): readonly KeyEvent[] {
   let target: string | undefined;
   for (let i = from; i + 1 < request.count; i++) {
     const word = request.word(i);
@@ -141,7 +154,7 @@ function storedEvent(request: Request, from: number, event: string): readonly Ke
 }
 
 /** @param position 0 for the first key of the command, 1 for the second and so on */
-function eventOf(command: string, position: number): string {
+function eventFromTables(command: string, position: number): string {
   if (Object.hasOwn(FOR_ALL_KEYS, command)) return FOR_ALL_KEYS[command] as string;
   if (Object.hasOwn(EVENTS, command)) return EVENTS[command]?.[position] ?? NO_EVENT;
   // The event of XGROUP CREATE is xgroup-create.

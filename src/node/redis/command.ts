@@ -18,10 +18,12 @@
  *
  * Checklist for such a command:
  *
- *   - Check all arguments before the first write. After an exception, execution.ts withdraws the reply that the command
- *     has written since its last pause, but no write. So a reply may precede the write, and should if it can fail.
- *   - If the command creates a key, a large expired one must first be removed in steps. List the command in
- *     expired-keys.ts, or call `store.removeBeforeCreation` (MSETNX) or `strings.replace` (MSET).
+ *   - Check all arguments before the first write, because nothing undoes a write after an exception. The reply is
+ *     undone: execution.ts discards the output since the command's last pause. So if writing the reply can fail, write
+ *     the reply before the data.
+ *   - If the command creates a key, an expired key with that name may still have many elements. Removing them at once
+ *     would block the node. To remove them in steps, list the command in expired-keys.ts, or call
+ *     `store.removeBeforeCreation` (as MSETNX does) or `strings.replace` (as MSET does).
  *   - If the command overwrites a key of any type, as SET does, that key may be large too: write within
  *     `strings.replace`. Call `strings.set` directly only if the key is a string or absent, as in GETSET and SETNX.
  *   - Overwriting another type, or setting an expiry, needs the permission to delete. Either list 'delete' in `effects`
@@ -135,9 +137,9 @@ export interface Command {
    */
   readonly effects?: readonly Effect[];
   /**
-   * Makes the command wait while another client holds (locks) any key, as RENAME does (held-keys.ts). Set it if the
-   * command may write keys that are not listed in `keys`, or if it holds keys itself without `holdsTarget`. It is
-   * implied for a command that changes data and has no `keys`.
+   * A long command such as RENAME *holds* (locks) keys while it pauses (held-keys.ts). This flag makes a command wait
+   * while another client holds any key at all. Set it if the command may write keys that are not listed in `keys`, or
+   * if it holds keys itself without `holdsTarget`. It is implied for a command that changes data and has no `keys`.
    */
   readonly mayWriteAnyKey?: true;
   /**
@@ -146,12 +148,12 @@ export interface Command {
    */
   readonly holdsTarget?: true;
   /**
-   * Whether the command writes, and its reply hands stored data to the client, as those of LPOP and GETDEL do. If it
-   * lacks memory in a transaction, its key must not get an expiry (commands/transactions.ts). A function decides for
-   * each request, if that depends on options.
+   * Set for a write that hands stored data to the client, such as LPOP or GETDEL. Use a function if that depends on the
+   * request's options. If the command runs out of memory in a transaction, a later EXPIRE of its key is refused,
+   * because the expiry would delete data that the client never received (commands/transactions.ts).
    */
   readonly handsOutData?: true | ((request: Request) => boolean);
-  /** Absent if a request must take effect as a whole, or is never long. */
+  /** How to run a very long request as several short ones. Absent if a request must be atomic, or is never long. */
   readonly splitting?: Splitting;
   /** Whether a client can use the command before it has authenticated. */
   readonly allowsAnonymous?: true;
@@ -203,7 +205,10 @@ export interface Blocked {
   readonly wait?: Wait;
   /** In milliseconds; 0: without a limit. */
   readonly timeoutMs: number;
-  /** If the command can be completed now: writes the reply and returns true, or returns steps that write a long one. */
+  /**
+   * Retries the command. Returns false if it must keep waiting. Otherwise writes the reply and returns true, or returns
+   * the steps that write a long reply.
+   */
   attempt(): boolean | Steps<void>;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
@@ -227,5 +232,6 @@ export function withSubcommands(table: () => Commands, mergeNote?: string): Comm
   };
   let all: Commands | undefined;
   const subcommands = (): Commands => (all ??= { help, ...table() });
+  // `run` is a placeholder, because a request executes the `run` of its subcommand.
   return { arity: atLeast(2), subcommands, run: () => undefined, ...(mergeNote !== undefined && { mergeNote }) };
 }

@@ -16,13 +16,15 @@
  * The connection executes no requests (`#mustWait`) while it is
  *
  *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first;
- *             or its command waits for a held key (held-keys.ts) or for room in the outbox (message-outbox.ts)
+ *             or its command waits for a key that another client has locked (*held*), or for room in the *outbox*,
+ *             the queue of published messages for other nodes
  *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
  *   ending    this node is closing the connection
  *
- * `#resume` continues when such a wait is over. Exception: a command on which other clients depend, such as a write
- * that has begun, waits only while the connection is paused.
+ * `#workIfReady` continues when a wait is over. Two kinds of commands wait only while the connection is paused, because
+ * other clients depend on them: a write that has begun, and the command of the *large reader*, the one client at a time
+ * that may hold much memory for a read (large-reads.ts).
  *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
@@ -61,9 +63,9 @@ const LARGE_WAIT_BYTES = 16 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
 /**
- * A write that has begun is completed even if its client has *departed*: has closed the connection (`Server.departed`).
- * The memory budget no longer counts such a write. So until it ends, no other large request may begin: a client with
- * more buffered input than this waits.
+ * A client that disconnects during a write has *departed* (`Server.departed`). Its write is still completed, but the
+ * memory budget no longer counts it. To bound the memory, clients with more buffered input than this wait until that
+ * write ends.
  */
 const MAX_BYTES_BESIDE_DEPARTED = 64 << 10;
 /** How long a client may take to authenticate. Otherwise clients without credentials could occupy all connections. */
@@ -104,6 +106,7 @@ export class RedisConnection implements ClientConnection {
   isEnding = false;
   readonly #host: ConnectionHost;
   readonly #socket: Socket;
+  /** Reads and writes `#socket` without the overhead of Node.js streams. */
   readonly #direct: DirectSocket;
   readonly #output: Output;
   #reader = new RequestReader();
@@ -113,19 +116,19 @@ export class RedisConnection implements ClientConnection {
   /** The remaining steps of a long command that has begun. */
   #steps: Steps<void> | undefined;
   /** Whether the long command in `#steps` changes data. */
-  #isChanging = false;
+  #stepsChangeData = false;
   /** Removes the timer and the watchers of a blocked command; undefined if no command is blocked. */
   #unblock: (() => void) | undefined;
   /** Memory for the keys of the blocked command. */
   #waitBytes = 0;
   /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
   #interrupt: ((error?: string) => void) | undefined;
-  /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseFor`. */
+  /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseForMs`. */
   #isPaused = false;
   /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
   #isPostponed = false;
   /** Backpressure: set when too many replies are unsent, and cleared when the socket has drained. */
-  #isFull = false;
+  #isOutputFull = false;
   /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
   #hasInputEnded = false;
   /** Whether requests are being executed now. */
@@ -137,8 +140,8 @@ export class RedisConnection implements ClientConnection {
   #ownMessageBytes = 0;
   /** Stops watching whether the client's access token is still valid. */
   #unfollowToken: (() => void) | undefined;
-  /** Cancels the timer of `#closeAfter`. */
-  #cancelClosing: (() => void) | undefined;
+  /** Cancels the timer of `#destroyAfter`. */
+  #cancelDestroyTimer: (() => void) | undefined;
 
   constructor(host: ConnectionHost, socket: Socket, id: number) {
     const { server, strings, replies: reply } = host;
@@ -159,19 +162,19 @@ export class RedisConnection implements ClientConnection {
       call: (request) => execute(this.#context, request),
     };
     if (server.gateway.access.isOpen) this.authenticate(NO_TOKEN);
-    else this.#closeAfter(AUTHENTICATION_MS);
+    else this.#destroyAfter(AUTHENTICATION_MS);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, PROBE_AFTER_MS);
     this.#direct = new DirectSocket(socket, (bytes) => this.#receive(bytes));
     socket.on('drain', () => {
-      this.#isFull = false;
-      this.#resume();
+      this.#isOutputFull = false;
+      this.#workIfReady();
     });
     socket.on('end', () => {
       this.#hasInputEnded = true;
       if (this.#isFinished) this.end();
     });
-    socket.on('close', () => server.gateway.internalErrors.run(() => this.#closed()));
+    socket.on('close', () => server.gateway.internalErrors.run(() => this.#cleanUp()));
   }
 
   get isReachable(): boolean {
@@ -183,7 +186,8 @@ export class RedisConnection implements ClientConnection {
    * read. Otherwise a SET that has removed a part of the old value would leave neither value.
    */
   get isWriting(): boolean {
-    return this.client.mustFinishCommand || this.#isChanging;
+    // EXEC and SWAPDB set `mustFinishCommand`.
+    return this.client.mustFinishCommand || this.#stepsChangeData;
   }
 
   get state(): ConnectionState {
@@ -211,10 +215,12 @@ export class RedisConnection implements ClientConnection {
     return this.#host.server.largeReader === this.client;
   }
 
+  /** Gives the client the permissions of a token. If the token is refused, throws and sets `#delayMs`. */
   authenticate(token: string): void {
     const { access } = this.#host.server.gateway;
     try {
       const identity = access.identify(token);
+      // A client that logs in again with the same credentials keeps its subscriptions and shares.
       if (identity.credential === this.client.credential) this.#unfollowToken?.();
       else this.#dropCredentials();
       this.client.permissions = identity.permissions;
@@ -225,6 +231,7 @@ export class RedisConnection implements ClientConnection {
         // A running transaction outlives its connection. Remove the permissions, so that its remaining commands fail.
         this.client.permissions = NO_PERMISSIONS;
         this.fail(error);
+        // Count the socket as unauthenticated again, so that it can be evicted if the client keeps it open.
         noteCredentialsEnd(this.#socket);
       });
     } catch (error) {
@@ -240,7 +247,7 @@ export class RedisConnection implements ClientConnection {
     this.#dropCredentials();
     if (this.#host.server.gateway.access.isOpen) return this.authenticate(NO_TOKEN);
     this.client.isAuthenticated = false;
-    this.#closeAfter(AUTHENTICATION_MS);
+    this.#destroyAfter(AUTHENTICATION_MS);
   }
 
   /**
@@ -261,11 +268,13 @@ export class RedisConnection implements ClientConnection {
 
   #markAuthenticated(): void {
     this.client.isAuthenticated = true;
+    // Unauthenticated sockets can be evicted to make room for new connections. Exempt this socket.
     noteCredentials(this.#socket);
-    this.#cancelClosing?.();
-    this.#cancelClosing = undefined;
+    this.#cancelDestroyTimer?.();
+    this.#cancelDestroyTimer = undefined;
   }
 
+  /** Sends a message that answers no request, such as a published message. It arrives between two replies. */
   push(write: (reply: ReplyWriter) => void): void {
     if (!this.isReachable) return;
     const { messages } = this.#host;
@@ -290,6 +299,10 @@ export class RedisConnection implements ClientConnection {
     this.#output.sendSoon(Buffer.concat(this.#ownMessages.splice(0)));
   }
 
+  /**
+   * Called while another client's script has blocked the event loop for too long. Reads the socket synchronously, and
+   * answers the requests, mostly with a BUSY error.
+   */
   answerWhileBusy(): void {
     const { isAuthenticated, replyMode } = this.client;
     const isIdle = !this.#isWorking && !this.#mustWait && this.#steps === undefined && !this.#isPostponed;
@@ -312,12 +325,14 @@ export class RedisConnection implements ClientConnection {
     if (isMalformed) this.end();
   }
 
+  /** For CLIENT UNBLOCK: ends a blocked command with `error`, or as if it had timed out. False if none is blocked. */
   interrupt(error?: string): boolean {
     const isWaiting = this.#interrupt !== undefined;
     this.#interrupt?.(error);
     return isWaiting;
   }
 
+  /** Closes the connection gracefully, after the replies so far. If `#work` is running, it ends the socket itself. */
   end(): void {
     this.isEnding = true;
     this.#unblock?.();
@@ -337,7 +352,7 @@ export class RedisConnection implements ClientConnection {
 
   /** Like `destroy`, but also gives up a command that is changing data. Used when the node has stopped. */
   abort(): void {
-    this.#isChanging = false;
+    this.#stepsChangeData = false;
     this.destroy();
   }
 
@@ -347,13 +362,13 @@ export class RedisConnection implements ClientConnection {
     this.#socket.end();
     // Keep reading, to notice when the client closes its half. `#receive` drops the bytes.
     this.#socket.resume();
-    this.#closeAfter(ENDING_MS);
+    this.#destroyAfter(ENDING_MS);
   }
 
   /** Destroys the connection after this time, unless such a timer is running already. */
-  #closeAfter(ms: number): void {
+  #destroyAfter(ms: number): void {
     if (this.#socket.destroyed) return;
-    this.#cancelClosing ??= this.#host.server.gateway.access.timers.after(ms, () => this.destroy());
+    this.#cancelDestroyTimer ??= this.#host.server.gateway.access.timers.after(ms, () => this.destroy());
   }
 
   #receive(bytes: Buffer): void {
@@ -375,6 +390,7 @@ export class RedisConnection implements ClientConnection {
     if (!turns.isFull) return this.#work();
     this.#isPaused = true;
     this.#socket.pause();
+    // `addArrived` queues the new request ahead of long work that has paused.
     turns.addArrived(() => this.#unpause());
   }
 
@@ -384,7 +400,7 @@ export class RedisConnection implements ClientConnection {
     // begun, or the one read that may hold much memory, for which other large reads wait (large-reads.ts).
     if (this.isWriting || this.#isLargeReader) return this.#isPaused;
     // Any other command that has begun continues in a full connection too: later reads may queue behind it.
-    const isHeldBack = this.#isFull && this.#steps === undefined;
+    const isHeldBack = this.#isOutputFull && this.#steps === undefined;
     return this.#isPaused || isHeldBack || this.isEnding || this.#unblock !== undefined;
   }
 
@@ -394,17 +410,17 @@ export class RedisConnection implements ClientConnection {
    */
   get #isFinished(): boolean {
     const isBlocked = this.#unblock !== undefined;
-    const mayHaveRequestsLeft = this.#isPaused || this.#isFull;
+    const mayHaveRequestsLeft = this.#isPaused || this.#isOutputFull;
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
 
   #unpause(): void {
     this.#isPaused = false;
-    this.#resume();
+    this.#workIfReady();
   }
 
   /** Executes requests again after one reason to wait has ended, unless another reason remains. */
-  #resume(): void {
+  #workIfReady(): void {
     if (!this.#mustWait) this.#work();
     if (!this.#mustWait || this.#readsWhileBlocked) this.#socket.resume();
   }
@@ -430,7 +446,7 @@ export class RedisConnection implements ClientConnection {
         if (isBatchFull) this.#sendReplies();
         // A pipeline is not atomic, so it can pause after any command that may have taken long.
         const mayBeLong = isBatchFull || !this.#reader.request.wasQuick;
-        if (mayBeLong || this.#turnShare.countQuickOperation()) this.#pauseIfShareUsed();
+        if (mayBeLong || this.#turnShare.countQuickOperation()) this.#pauseIfSliceUsed();
       }
     } catch (error) {
       // Errors of commands have become replies. This is a protocol error or a bug, so the connection ends.
@@ -438,42 +454,44 @@ export class RedisConnection implements ClientConnection {
         error instanceof RedisError ? error.message : textOfError(server.gateway.internalErrors.report(error)),
       );
       this.isEnding = true;
-      this.#isChanging = false;
+      this.#stepsChangeData = false;
     }
     this.#turnShare.endWork();
     this.#isWorking = false;
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
     this.#sendReplies();
-    if (this.#socket.destroyed) this.#closed();
+    if (this.#socket.destroyed) this.#cleanUp();
     else if (this.isEnding) this.#endSocket();
     else if (this.#isFinished) this.end();
   }
 
   /**
-   * Executes the next request, or continues a long command. Returns false if no request is complete, or if it must wait:
-   * for a departed client, a held key or the outbox. Errors: a `RedisError`.
+   * Executes the next request, or continues a long command. Returns false if no request is complete, or if the request
+   * must wait: for a departed client, a held key or the outbox. Errors: a `RedisError`.
    */
   #executeNext(): boolean {
     if (this.#steps !== undefined) {
-      if (this.#pauseForHeldKey()) return false;
+      if (this.#pauseIfKeyHeld()) return false;
       this.#continueSteps(this.#steps);
       return true;
     }
     const { client } = this;
     const { replies, server } = this.#host;
     if (server.departed.size > 0 && this.#reader.usedBytes > MAX_BYTES_BESIDE_DEPARTED) {
-      this.#pause();
+      this.#yieldToOthers();
       return false;
     }
     if (!this.#isPostponed && !this.#reader.next()) {
       // The reader copies a very long request in portions. Let it continue in a later turn.
-      if (this.#reader.isJoining) this.#pause();
+      if (this.#reader.isJoining) this.#yieldToOthers();
       return false;
     }
-    this.#isPostponed = (client.hasFilledOutbox && this.#pauseForOutbox()) || this.#pauseForHeldKey();
+    this.#isPostponed = client.hasFilledOutbox ? this.#pauseIfOutboxFull() : false;
+    if (!this.#isPostponed) this.#isPostponed = this.#pauseIfKeyHeld();
     if (this.#isPostponed) return false;
     const sizeBefore = replies.size;
+    // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
     const modeBefore = client.replyMode;
     if (modeBefore === 'skip') client.replyMode = 'on';
     server.commandCount++;
@@ -484,7 +502,7 @@ export class RedisConnection implements ClientConnection {
     if (rest !== undefined) {
       if (isSteps(rest)) {
         this.#steps = isSilent ? withoutReply(rest, replies) : rest;
-        this.#isChanging = changesData(commandOf(this.#reader.request).command);
+        this.#stepsChangeData = changesData(commandOf(this.#reader.request).command);
         this.#turnShare.beginCommand();
       } else this.#block(rest, isSilent);
     }
@@ -495,9 +513,9 @@ export class RedisConnection implements ClientConnection {
   }
 
   /** Pauses a publisher while too many messages await delivery at other nodes. Returns whether it has paused. */
-  #pauseForOutbox(): boolean {
+  #pauseIfOutboxFull(): boolean {
     this.client.hasFilledOutbox = this.#host.server.channels.outbox.isFull();
-    if (this.client.hasFilledOutbox) this.#pauseFor(FULL_OUTBOX_MS);
+    if (this.client.hasFilledOutbox) this.#pauseForMs(FULL_OUTBOX_MS);
     return this.client.hasFilledOutbox;
   }
 
@@ -505,7 +523,7 @@ export class RedisConnection implements ClientConnection {
    * Pauses if the current request may write a key that another client has locked (a *hold*, as during RENAME). The
    * connection continues when the hold ends. Returns whether it has paused.
    */
-  #pauseForHeldKey(): boolean {
+  #pauseIfKeyHeld(): boolean {
     if (!mustWaitForHold(this.#context, this.#reader.request)) return false;
     this.#isPaused = true;
     this.#socket.pause();
@@ -535,18 +553,18 @@ export class RedisConnection implements ClientConnection {
     for (;;) {
       const { done, value } = steps.next();
       if (done === true) break;
-      if (value === LATER) this.#pause();
-      else this.#pauseIfShareUsed();
+      if (value === LATER) this.#yieldToOthers();
+      else this.#pauseIfSliceUsed();
       if (!this.#isPaused) continue;
       if (this.client.commandBytes > 0) this.#host.noteGrowth();
       return;
     }
     this.#steps = undefined;
-    this.#isChanging = false;
+    this.#stepsChangeData = false;
     this.#turnShare.endCommand();
     // If other clients have waited for keys that this command held, let them go first. Otherwise this client's next
     // command could hold the keys again, and starve them.
-    if (this.client.hasWokenWaiters) this.#pause();
+    if (this.client.hasWokenWaiters) this.#yieldToOthers();
     this.client.hasWokenWaiters = false;
     this.#sendOwnMessages();
     this.#serveWaiting();
@@ -585,13 +603,13 @@ export class RedisConnection implements ClientConnection {
     const tryReplyAndResume = (giveUp?: () => void): void => {
       if (!tryReply(giveUp)) return;
       this.#serveWaiting();
-      this.#resume();
+      this.#workIfReady();
     };
     const { timeoutMs, replyTimeout } = command;
     // 1. A change of one of its keys. This comes first, because it can throw.
     const stopWaiting = server.waiting.add(command.wait, () => {
       // Other clients are being served now, so this client's next requests follow in a later turn.
-      if (tryReply()) turns.add(() => this.#resume());
+      if (tryReply()) turns.add(() => this.#workIfReady());
     });
     // 2. The timeout.
     const cancelTimer =
@@ -616,12 +634,12 @@ export class RedisConnection implements ClientConnection {
     if (this.#waitBytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
   }
 
-  #pauseIfShareUsed(): void {
-    if (this.#turnShare.renewIfUsedUp()) this.#pause();
+  #pauseIfSliceUsed(): void {
+    if (this.#turnShare.renewIfUsedUp()) this.#yieldToOthers();
   }
 
   /** Pauses this connection until all other clients have been served. */
-  #pause(): void {
+  #yieldToOthers(): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
     this.#socket.pause();
@@ -629,7 +647,7 @@ export class RedisConnection implements ClientConnection {
   }
 
   /** Pauses this connection for a fixed time. Calls `onEnd` just before the connection continues. */
-  #pauseFor(ms: number, onEnd?: () => void): void {
+  #pauseForMs(ms: number, onEnd?: () => void): void {
     this.#isPaused = true;
     this.#socket.pause();
     this.#host.server.gateway.access.timers.after(ms, () => {
@@ -641,7 +659,7 @@ export class RedisConnection implements ClientConnection {
   /** Holds back the replies after wrong credentials, to slow down the guessing of tokens. */
   #delayReplies(): void {
     const held = Buffer.from(this.#host.replies.take());
-    this.#pauseFor(this.#delayMs, () => this.#output.send(held));
+    this.#pauseForMs(this.#delayMs, () => this.#output.send(held));
     this.#delayMs = 0;
   }
 
@@ -652,8 +670,12 @@ export class RedisConnection implements ClientConnection {
   #sendReplies(): void {
     const { replies, server } = this.#host;
     const { size } = replies;
-    if (size === 0) this.#output.flush();
-    else if (this.#output.send(replies.take())) replies.reuse(size);
+    if (size === 0) {
+      this.#output.flush();
+      return;
+    }
+    const isSent = this.#output.send(replies.take());
+    if (isSent) replies.reuse(size);
     else if (size >= LONG_ANSWER_BYTES) server.connectionMemory.readPace.noteUnsentIn(this.#socket);
   }
 
@@ -662,9 +684,11 @@ export class RedisConnection implements ClientConnection {
    * be reused, because they were sent or dropped.
    */
   #write(bytes: Buffer): boolean {
-    if (bytes.length === 0 || !this.isReachable || this.#direct.write(bytes)) return true;
-    if (!this.#isFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {
-      this.#isFull = true;
+    if (bytes.length === 0 || !this.isReachable) return true;
+    const isSent = this.#direct.write(bytes);
+    if (isSent) return true;
+    if (!this.#isOutputFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {
+      this.#isOutputFull = true;
       this.#socket.pause();
     }
     return false;
@@ -674,15 +698,15 @@ export class RedisConnection implements ClientConnection {
    * Frees everything that belongs to the connection. A command that must complete runs first; `#work` then calls this
    * again.
    */
-  #closed(): void {
+  #cleanUp(): void {
     this.isEnding = true;
     const { departed } = this.#host.server;
     if (this.isWriting) {
       departed.add(this.client);
-      return this.#pause();
+      return this.#yieldToOthers();
     }
     departed.delete(this.client);
-    this.#cancelClosing?.();
+    this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
     this.#unblock?.();
     this.#host.server.channels.remove(this.client);

@@ -4,6 +4,13 @@
  *
  * Other Redis clients wait with their writes until the copy is complete (held-keys.ts). SDK clients and other regions
  * cannot wait. A move passes their later writes on to the copy, or leaves them under the old name (store/moved-key.ts).
+ *
+ * Large keys take long, so the functions are generators (`Steps`). Each `yield` is a *pause*, in which other clients
+ * are served. A copy has three stages:
+ *
+ *   `snapshotOf`       extracts the key from a snapshot into a *private replica*, which later writes do not affect
+ *   `exportSnapshot`   reads the private replica as plain data, the *content*
+ *   `writeContent`     imports the content under the new name
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -35,26 +42,28 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
   const { store, strings, server, client } = context;
   const views: SnapshotView[] = [];
   /**
-   * Copies the source; returns undefined if the target must not be replaced. The result has the version vectors from
-   * before and after the copy, by which the deletion recognises writes that the copy lacks.
+   * Copies the source; returns undefined if the target exists and must not be replaced. The result has two version
+   * vectors, which the deletion needs: a write to the source beyond `copied` is missing from the copy, and a write to
+   * the target beyond `written` came after the copy.
    */
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
     const snapshot = yield* snapshotOf(context, from, views);
-    const content = yield* listInSteps(readCopy(store, snapshot, from));
+    const content = yield* listInSteps(exportSnapshot(store, snapshot, from));
     if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
     return { from, to, snapshot, copied, written: store.replica.vv.clone() };
   }
   function* copyAndDelete(): Steps<boolean> {
     let move = yield* copy(replaces);
     if (move === undefined) return false;
-    // If the source is a single value, such as a counter, and has changed since the snapshot, copy it again without a
-    // pause. Overwriting the target is safe: there was no pause since the first copy, so no other client has written
-    // it.
+    // If the source is a single value, such as a counter, and has changed since the snapshot, copy it again. `finish`
+    // runs this copy without a pause, so it cannot wait for an import of the source. Overwriting the target is safe,
+    // because no other client has run since the first copy wrote it.
     const replacesCopy = true;
     const isBeingImported = store.replica.keysInImport.has(from);
     if (!isBeingImported && store.mustBeCopiedAgain(move)) move = finish(copy(replacesCopy));
+    // This deletes a key of any type. Given `move`, it preserves the writes that the copy lacks.
     yield* strings.deleteInSteps(from, move);
     return true;
   }
@@ -91,6 +100,7 @@ export function* sourceOf(context: Context, key: string): Steps<readonly PlainKe
   return yield* contentOf(context, key);
 }
 
+/** Completes a half-done deletion of the key, and polls until no import is writing the key. */
 function* waitUntilWhole(store: Engine, key: string): Steps<void> {
   for (;;) {
     yield* store.completeDeletions([key]);
@@ -107,15 +117,15 @@ function* waitUntilWhole(store: Engine, key: string): Steps<void> {
 export function contentOf(context: Context, key: string): Steps<readonly PlainKey[]> {
   const views: SnapshotView[] = [];
   function* list(): Steps<readonly PlainKey[]> {
-    return yield* listInSteps(readCopy(context.store, yield* snapshotOf(context, key, views), key));
+    return yield* listInSteps(exportSnapshot(context.store, yield* snapshotOf(context, key, views), key));
   }
   return closeAfter(list(), views);
 }
 
 /**
- * Takes a snapshot, and copies the key from it into a private replica. Errors: as `contentOf`.
- * @param views receives the view of the snapshot, which the caller must close. While the view is open, the private
- *   replica does not count as data of the node
+ * Takes a snapshot, extracts the key into a private replica, and returns the access to that replica. Errors: as
+ * `contentOf`.
+ * @param views receives the snapshot's view. The caller must close the view, which releases the private replica
  */
 function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Steps<Access> {
   const { store } = context;
@@ -127,17 +137,18 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
   const view = store.snapshotView();
   views.push(view);
   if (isPinned) view.pin();
-  let copy: Access | undefined;
-  function* fill(): Steps<void> {
-    copy = yield* view.copyOnlyKey(key);
+  let snapshot: Access | undefined;
+  // This wrapper captures the generator's result, which the `for` loop below would discard.
+  function* extractKey(): Steps<void> {
+    snapshot = yield* view.copyOnlyKey(key);
   }
-  for (const step of fill()) {
-    // The size of a pinned copy is unknown. Treat any copy that takes several steps as large, and check the free
-    // memory.
+  for (const step of extractKey()) {
+    // The node cannot close a pinned snapshot, so check the free memory here. The size of the key is unknown. Passing
+    // infinity treats every key that takes several steps as large.
     if (isPinned) checkFreeMemory(context, Number.POSITIVE_INFINITY);
     yield step;
   }
-  return copy as Access;
+  return snapshot as Access;
 }
 
 /** Runs the steps, and then closes the views that they have added. */
@@ -150,20 +161,21 @@ function* closeAfter<T>(steps: Steps<T>, views: readonly SnapshotView[]): Steps<
 }
 
 /**
- * Reads a key from `copy`, the snapshot's private replica. Adds the memory of the listed elements to `listedBytes` of
- * the store, so that large-reads.ts counts it for the command.
+ * Reads a key from the private replica as plain data. Each replica counts the memory of the elements read from it in
+ * `listedBytes`. That count is moved to the real store, because the command's memory limit (large-reads.ts) only looks
+ * there.
  */
-function* readCopy(store: Engine, copy: Access, key: string): Batches<PlainKey> {
-  for (const step of readPlainKey(copy, key)) {
-    store.replica.listedBytes += copy.replica.listedBytes;
-    copy.replica.listedBytes = 0;
+function* exportSnapshot(store: Engine, snapshot: Access, key: string): Batches<PlainKey> {
+  for (const step of readPlainKey(snapshot, key)) {
+    store.replica.listedBytes += snapshot.replica.listedBytes;
+    snapshot.replica.listedBytes = 0;
     yield step;
   }
 }
 
 /**
  * Writes this content to a key. Returns false if the key exists and must not be replaced; then nothing has changed. No
- * pause follows the write of a single value.
+ * pause follows the write of a single value, which `moveKey` relies on.
  * @param replaces whether the content replaces an existing key. A caller that has found the key free must pass false,
  *   because another client can create the key during a pause
  */
@@ -180,7 +192,8 @@ export function* writeContent(
     for (const part of content) yield* keyImport.add({ ...part, key });
     keyImport.finish();
     isUnfinished = false;
-    return keyImport.summary.existing === 0;
+    const wasSkipped = keyImport.summary.existing !== 0;
+    return !wasSkipped;
   } catch (error) {
     yield* keyImport.abandon();
     isUnfinished = false;

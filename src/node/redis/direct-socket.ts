@@ -35,7 +35,7 @@ export class DirectSocket {
     this.#descriptor = handleOf(socket)?.fd ?? -1;
     socket.on('data', (bytes: Buffer) => {
       // Switch to direct reads only when the stream is empty. Otherwise later bytes would overtake those in it.
-      if (socket.readableLength === 0) readDirectly(socket, receive);
+      if (socket.readableLength === 0) switchToDirectReads(socket, receive);
       receive(bytes);
     });
   }
@@ -53,7 +53,10 @@ export class DirectSocket {
     }
   }
 
-  /** Sends bytes over a socket that is writable. Returns whether they have left, so that their memory can be reused. */
+  /**
+   * Sends bytes over a writable socket. Returns true if the operating system has taken them all, so that the caller may
+   * reuse the buffer. Returns false if the stream may still refer to the buffer.
+   */
   write(bytes: Buffer): boolean {
     // A direct write must not overtake bytes that still wait in the stream.
     const canWriteDirectly = this.#descriptor >= 0 && this.#socket.writableLength === 0;
@@ -74,8 +77,12 @@ function handleOf(socket: Socket): Handle | undefined {
   return (socket as { readonly _handle?: Handle | null })._handle ?? undefined;
 }
 
-/** Does what the constructor of a socket does for the option "onread". The event `data` then no longer occurs. */
-function readDirectly(socket: Socket, receive: (bytes: Buffer) => void): void {
+/**
+ * Turns the option "onread" on for an existing socket, by setting the two private symbol fields that its constructor
+ * would set. Node.js then reads into the shared buffer and calls `receive`, instead of emitting `data`. Does nothing if
+ * these internals are missing.
+ */
+function switchToDirectReads(socket: Socket, receive: (bytes: Buffer) => void): void {
   const handle = handleOf(socket);
   if (handle?.useUserBuffer === undefined) return;
   const fields = Object.getOwnPropertySymbols(socket);

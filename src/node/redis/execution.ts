@@ -2,6 +2,16 @@
  * Executes a request: finds its command, checks the number of arguments and the permissions of the client, and runs it.
  * Also notifies the observers of commands: monitors, the audit log, the slow log, blocked clients and subscribers of
  * keyspace notifications. Every error becomes a reply.
+ *
+ * `execute` has three outcomes:
+ *
+ *   undefined   the reply is complete, as for GET
+ *   `Steps`     long work, as a generator. The connection runs it, and serves other clients at each `yield`
+ *   `Blocked`   the command waits, as BLPOP does on an empty list. It is retried with `attempt`
+ *
+ * Commands append their replies to `context.reply`, a buffer that all clients share. A command can fail after it has
+ * written half a reply. So the functions here note `replyStart`, and truncate the buffer there before they write an
+ * error.
  */
 import { isSteps, type Steps } from '../../base/steps.js';
 import { LONG_ANSWER_BYTES } from '../memory/read-pace.js';
@@ -22,17 +32,18 @@ const MAX_QUOTED_CHARACTERS = 128;
 /** The error for an unknown command quotes at most this many arguments. */
 const MAX_QUOTED_ARGUMENTS = 20;
 
-/** What remains of a request after `execute`: steps that end with the reply, a wait for other clients, or nothing. */
+/** The unfinished work of a request: one of the three outcomes in the header. */
 type Remainder = Steps<void> | Blocked | undefined;
 
 /**
- * Executes a request, or queues it if the client has sent MULTI. Returns undefined if the reply is complete.
+ * Executes a request. Between MULTI and EXEC, `client.queue` exists, and the request is queued there instead.
  * @param isResumed whether this is the second call for the request, after its expired key was removed in steps
  */
 export function execute(context: Context, request: Request, isResumed = false): Remainder {
   const { client, reply } = context;
-  const before = reply.size;
+  const replyStart = reply.size;
   let named: NamedCommand | undefined;
+  // The database that the client has chosen with SELECT is a prefix of its keys in the store.
   request.keyPrefix = client.keyPrefix;
   request.wasQuick = false;
   try {
@@ -41,6 +52,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     client.lastCommand = named.name;
     const { command } = named;
     if (!isResumed) showMonitors(context, command, request);
+    // Try the command's fast path, which returns false if it cannot handle this request.
     if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {
       request.wasQuick = true;
       return undefined;
@@ -55,6 +67,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     if (splitting !== undefined) {
       // `executeInParts` checks the permissions, part by part.
       const parts = executeInParts(context, command, splitting, request);
+      // If the replies of the parts are joined into one list, that list can grow large, so limit its memory.
       const steps = splitting.combine === 'list' ? withLimitedMemory(context, parts) : parts;
       return replyInSteps(context, steps, observeChanges(context, named, request));
     }
@@ -67,7 +80,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     }
     return runObserved(context, named, request);
   } catch (error) {
-    reply.truncate(before);
+    reply.truncate(replyStart);
     if (named !== undefined) auditCommand(context, named, error);
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
     if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.markTransactionFailed();
@@ -81,24 +94,25 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   const { command } = named;
   const noteChanges = observeChanges(context, named, request);
   const noteDuration = isUntimed(context, command) ? undefined : startTiming(context, named, request);
-  const rest = runWithinMemory(context, named, request);
-  if (rest === undefined) {
+  const remainder = runWithinMemory(context, named, request);
+  if (remainder === undefined) {
     auditCommand(context, named);
     noteChanges?.();
     noteDuration?.();
     return undefined;
   }
-  if (isSteps(rest)) {
+  if (isSteps(remainder)) {
     // Steps can take long, so they are timed for every command.
     const noteEnd = noteDuration ?? startTiming(context, named, request);
-    const steps = command.isAdministrative === true ? auditSteps(context, named, rest) : rest;
+    const steps = command.isAdministrative === true ? auditSteps(context, named, remainder) : remainder;
     return replyInSteps(context, steps, () => {
       noteChanges?.();
       noteEnd();
     });
   }
-  // A blocking command such as BLPOP: attempt it once, and block the client only if that fails.
-  const waiting = withObservedChanges(rest, context, named, request.copy());
+  // A blocking command such as BLPOP: attempt it once, and block the client only if that fails. Copy the request,
+  // because the connection reuses the object.
+  const waiting = withObservedChanges(remainder, context, named, request.copy());
   const outcome = attempt(context, waiting);
   if (outcome === false) return waiting;
   return outcome === true ? undefined : outcome;
@@ -110,16 +124,20 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
  */
 function runWithinMemory(context: Context, { name, command }: NamedCommand, request: Request): Remainder {
   const { reply, server } = context;
-  const before = reply.size;
-  const rest = runAsOneWrite(context, name, command, request);
-  if (rest !== undefined && isSteps(rest)) {
-    if (mayBePaced(context, command)) return runPaced(context, command, request, rest);
-    return command.keys === undefined ? rest : withLimitedMemory(context, rest);
+  const replyStart = reply.size;
+  // This calls `command.run`. For a write of several items, it checks the memory once, so the write cannot fail
+  // halfway.
+  const remainder = runAsOneWrite(context, name, command, request);
+  if (remainder !== undefined && isSteps(remainder)) {
+    // Only plain reads outside transactions and scripts may be paced, because pacing aborts and retries the command.
+    if (mayBePaced(context, command)) return runPaced(context, command, request, remainder);
+    return command.keys === undefined ? remainder : withLimitedMemory(context, remainder);
   }
-  const isLong = reply.size - before >= LONG_ANSWER_BYTES;
-  if (!isLong || server.connectionMemory.readPace.hasRoom || !mayBePaced(context, command)) return rest ?? undefined;
+  const isLong = reply.size - replyStart >= LONG_ANSWER_BYTES;
+  const mustRetry = isLong && !server.connectionMemory.readPace.hasRoom && mayBePaced(context, command);
+  if (!mustRetry) return remainder ?? undefined;
   // The read has completed, but there is no room for its long reply. Discard the reply, and retry later.
-  reply.truncate(before);
+  reply.truncate(replyStart);
   return runPaced(context, command, request);
 }
 
@@ -127,16 +145,17 @@ function runWithinMemory(context: Context, { name, command }: NamedCommand, requ
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
   yield* removal;
   const isResumed = true;
-  const rest = execute(context, request, isResumed);
-  // Steps cannot block the connection, so a command that would block times out at once. This concerns bounded counters,
-  // where a command can wait for rights from other nodes.
-  if (isSteps(rest)) yield* rest;
-  else rest?.replyTimeout();
+  const remainder = execute(context, request, isResumed);
+  // A generator cannot hand a `Blocked` to the connection, so a command that would block times out at once. An example
+  // is a change of a bounded counter that would have to wait for quota ("rights") from other nodes.
+  if (isSteps(remainder)) yield* remainder;
+  else remainder?.replyTimeout();
 }
 
 /**
- * Shows a request to the clients that have sent MONITOR. Administrative commands are secret, and so are those that can
- * contain credentials. The commands of a transaction are shown when EXEC runs them.
+ * Shows a request to the clients that have sent MONITOR. Omits administrative commands. Also omits the commands that
+ * are allowed before authentication, such as AUTH, because they can contain credentials. The commands of a transaction
+ * are shown when EXEC runs them.
  */
 function showMonitors({ server, client }: Context, command: Command, request: Request): void {
   const isSecret = command.isAdministrative === true || command.allowsAnonymous === true;
@@ -188,7 +207,10 @@ function withObservedChanges(blocked: Blocked, context: Context, named: NamedCom
   };
 }
 
-/** Whether a command is not timed, because it takes less than a millisecond unless it returns steps. */
+/**
+ * Whether the slow log can skip a command. A command with one key and a fixed arity takes less than a millisecond,
+ * unless it returns steps. It is timed only if the threshold of the slow log is very low (`timesSmallWrites`).
+ */
 function isUntimed({ server }: Context, command: Command): boolean {
   const hasFixedArity = command.arity > 0;
   return hasFixedArity && hasOneKey(command) && !server.gateway.slowLog.timesSmallWrites;
@@ -198,8 +220,9 @@ function isUntimed({ server }: Context, command: Command): boolean {
 function startTiming({ client, server }: Context, { name, command }: NamedCommand, request: Request): () => void {
   const { slowLog } = server.gateway;
   const began = performance.now();
-  const first = command.keys?.first ?? 0;
-  const key = first > 0 && first < request.count ? request.key(first) : '';
+  const keyPosition = command.keys?.first ?? 0;
+  const hasKey = keyPosition > 0 && keyPosition < request.count;
+  const key = hasKey ? request.key(keyPosition) : '';
   return () => {
     const entry = { type: 'redis', method: name, key, from: client.connection.address };
     slowLog.noteCommand(entry, performance.now() - began);
@@ -207,11 +230,12 @@ function startTiming({ client, server }: Context, { name, command }: NamedComman
 }
 
 /**
- * Tries to complete a command that waits for other clients. Returns whether it has replied, possibly with an error, or
- * the steps that write a long reply.
+ * Tries to complete a blocked command. Returns false if it must keep waiting, and true if it has replied, possibly with
+ * an error. If it has succeeded with a long reply, returns the steps that write the reply.
  */
 export function attempt(context: Context, command: Blocked): boolean | Steps<void> {
-  const before = context.reply.size;
+  const replyStart = context.reply.size;
+  // `store.dot` is the number of this node's last write.
   const dotBefore = context.store.dot;
   try {
     const outcome = command.attempt();
@@ -220,7 +244,7 @@ export function attempt(context: Context, command: Blocked): boolean | Steps<voi
     const hasWritten = context.store.dot !== dotBefore;
     return replyInSteps(context, hasWritten ? outcome : withLimitedMemory(context, outcome));
   } catch (error) {
-    context.reply.truncate(before);
+    context.reply.truncate(replyStart);
     replyError(context, error);
     return true;
   }
@@ -232,21 +256,22 @@ export function attempt(context: Context, command: Blocked): boolean | Steps<voi
  */
 function* replyInSteps(context: Context, steps: Steps<void>, onSuccess?: () => void): Steps<void> {
   const { reply } = context;
-  let before = reply.size;
+  let replyStart = reply.size;
   try {
     for (const step of steps) {
       yield step;
-      // Other clients have used the shared writer during the pause.
-      before = reply.size;
+      // Take the position again, because other clients have used the reply buffer during the pause.
+      replyStart = reply.size;
     }
     onSuccess?.();
   } catch (error) {
-    reply.truncate(before);
+    reply.truncate(replyStart);
     replyError(context, error);
   }
 }
 
 function replyError({ client, reply, server }: Context, error: unknown): void {
+  // EXEC reads this flag. If a command has lacked memory, EXEC protects its keys from the rest of the transaction.
   if (isLackOfRoom(error)) client.hasLackedRoom = true;
   if (error instanceof RedisError) reply.error(error.message);
   else reply.error(textOfError(server.gateway.internalErrors.report(error)));
@@ -284,7 +309,8 @@ function checkArity({ name, command }: NamedCommand, count: number): void {
 function checkClientState({ client, server }: Context, { name, command }: NamedCommand): void {
   if (command.allowsAnonymous !== true) {
     if (!client.isAuthenticated) throw new RedisError('NOAUTH Authentication required.');
-    // A transaction that has begun is completed before the node stops.
+    // `refusal` is set while the node serves no clients, for example while it stops. The commands of a running EXEC
+    // (`mustFinishCommand`) are exempt, so that the transaction does not stay half done.
     if (server.refusal !== undefined && command.isAlwaysServed !== true && !client.mustFinishCommand)
       throw server.refusal;
   }

@@ -1,7 +1,9 @@
 /**
- * Decides which commands wait for the removal of a large expired key. A command that creates the key anew would remove
- * all old elements in one step, so execution.ts removes them in steps before it. Any other command must leave them,
- * because another region may have extended the key (store/expiry/expiry-cleanup.ts).
+ * Decides which commands wait for the removal of a large expired key.
+ *
+ * An expired key is at first only hidden, because an extension of its expiry may still arrive from another region. Its
+ * elements are removed early only if a command recreates the key. The write itself would remove them all at once and
+ * block the node, so execution.ts first runs the steps from `expiredKeyRemoval`.
  *
  * Example: the hash `cart` has expired. `HSET cart a 1` waits for its removal. `HDEL cart a` and `EXPIRE cart 60`
  * reply 0, and change nothing.
@@ -17,7 +19,7 @@ import { checkPermissions } from './request-keys.js';
 
 /** How a command creates a key that does not exist. */
 interface Creation {
-  /** The position of the key. */
+  /** The position of the key among the arguments; the command name is at 0. */
   readonly at: number;
   /** Whether this request would create the key. Absent if the command always does. */
   readonly applies?: (request: Request, context: Context) => boolean;
@@ -38,6 +40,7 @@ const ALWAYS_CREATE = [
 ].flatMap((names) => names.split(' '));
 
 const ADDS_MEMBER: Creation = { at: 1, applies: (request) => !hasOption(request, 'xx') };
+/** LMOVE and RPOPLPUSH create their destination only if the source list exists. */
 const MOVES_ELEMENT: Creation = { at: 2, applies: (request, { store }) => store.type(request.key(1)) === 'list' };
 
 /** The commands that can create a key, by name. */
@@ -66,9 +69,11 @@ export function expiredKeyRemoval(
   // Nothing to do if no expired key awaits its removal, or if the request is only being queued after MULTI.
   if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
   const creation = CREATIONS.get(name);
+  // Undefined unless the key is expired and large. Nothing is removed until the caller runs the steps.
   const removal = creation && store.removeBeforeCreation([request.key(creation.at)]);
   if (removal === undefined) return undefined;
   // The removal changes data before execution.ts checks the permissions, so check them here.
   checkPermissions(client.permissions, command, request);
-  return creation?.applies?.(request, context) === false ? undefined : removal;
+  const createsKey = creation?.applies?.(request, context) ?? true;
+  return createsKey ? removal : undefined;
 }

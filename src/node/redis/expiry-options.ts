@@ -45,6 +45,7 @@ export function expiryIn(request: Request, i: number, unit: TimeUnit, store: Eng
   return expiryOf(millisecondsIn(request, i, unit), unit, store);
 }
 
+/** Converts argument `i` to milliseconds. Errors: ERR if it is no integer, or the expiry would overflow 64 bits. */
 function millisecondsIn(request: Request, i: number, unit: TimeUnit): number {
   const time = Number(request.bigint(i, NOT_INTEGER)) * unit.ms;
   const origin = unit.isAbsolute ? 0 : Date.now();
@@ -60,5 +61,6 @@ function invalidTime(request: Request): RedisError {
 
 function expiryOf(time: number, unit: TimeUnit, store: Engine): Expiry {
   if (!unit.isAbsolute) return time <= 0 ? PAST : { ttl: time };
+  // `nowForWrite` is the current Unix time in milliseconds, as the store uses it for new expiries.
   return time <= store.replica.expiryIndex.nowForWrite() ? PAST : { expireAt: time };
 }

@@ -2,8 +2,8 @@
  * Keeps commands, transactions and scripts from losing data while memory is full. A full node refuses writes, but still
  * accepts removals. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
  *
- * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withReplicationMemoryLimit` lets local
- * writes use that headroom, so that work that has begun can complete.
+ * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withReplicationMemoryLimit`
+ * lets local writes use that headroom, so that work that has begun can complete.
  *
  * - A command that adds several items, such as `RPUSH list a b c`, is checked before its first item. If it takes
  *   several steps, it continues in the headroom.
@@ -11,6 +11,12 @@
  * - The commands of a script are not known in advance. Once a script has removed something, it may use the headroom.
  *
  * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
+ * The two limits treat the commands of a transaction differently:
+ *
+ *                                   above `maxmemory`   node is full
+ *   reads and REMOVALS              allowed             allowed
+ *   METADATA_WRITES, like EXPIRE    allowed             refused
+ *   other writes (`addsData`)       refused             refused
  */
 import { MerganserError } from '../../base/error.js';
 import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
@@ -40,7 +46,8 @@ const METADATA_WRITES: ReadonlySet<string> = new Set(
 
 /**
  * Calls `Command.run`. If the command adds items, memory is checked once for all of them, so that the command does not
- * fail halfway. One check is enough, because long requests are split instead (long-requests.ts).
+ * fail halfway. One check is enough, because a very long request does not get here whole: long-requests.ts splits it
+ * into short ones.
  */
 export function runAsOneWrite(
   context: Context,
@@ -50,11 +57,13 @@ export function runAsOneWrite(
 ): ReturnType<Command['run']> {
   if (!addsItems(name, command)) return command.run(context, request);
   const rest = context.store.withCheckedMemory(() => command.run(context, request));
+  // A command that is not finished returns a generator with its remaining steps.
   return rest !== undefined && isSteps(rest) ? completeWrites(context.store, rest) : rest;
 }
 
 /** Whether a command writes a list of items, as RPUSH, SADD and HSET do. */
 export function addsItems(name: string, command: Command): boolean {
+  // Only commands that take a list of items have `splitting`, the rule for dividing a long request.
   return command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
 }
 
@@ -97,15 +106,20 @@ export function restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Ste
  */
 export function checkMemoryFor(context: Context, queue: readonly Request[]): void {
   const runsScript = (request: Request): boolean => ['eval', 'evalsha', 'fcall'].includes(request.word(0));
-  const anyRequest = (test: typeof writes): boolean =>
+  const anyRequest = (test: typeof writesBeyondRemovals): boolean =>
     queue.some((request) => test(context, request) || runsScript(request));
-  const refusal = isAboveMaxMemory(context) && anyRequest(addsData) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
-  if (refusal !== undefined && (refusal === ABOVE_MAX_MEMORY || anyRequest(writes)))
-    throw new RedisError(`EXECABORT Transaction discarded because of: ${refusal}`);
+  if (isAboveMaxMemory(context) && anyRequest(addsData)) throw execAbort(ABOVE_MAX_MEMORY);
+  const refusal = refusalIfFull(context.store);
+  if (refusal !== undefined && anyRequest(writesBeyondRemovals)) throw execAbort(refusal);
+}
+
+function execAbort(refusal: string): RedisError {
+  return new RedisError(`EXECABORT Transaction discarded because of: ${refusal}`);
 }
 
 /**
- * Errors: OOM above `maxmemory`, unless that would interrupt a transaction, or a script that has written.
+ * Throws OOM if the store is above `maxmemory`. Exempt are a running transaction and a script that has already written,
+ * because both would be left half done, and a script with the flag `allow-oom`.
  * @param request if given, it is refused only if it adds data
  */
 export function checkMaxMemory(context: Context, request?: Request): void {
@@ -120,7 +134,7 @@ function isAboveMaxMemory({ store, server: { settings } }: Context): boolean {
 }
 
 /** The error reply with which the store refuses writes for lack of memory, if it does. */
-function refusalOf(store: Engine): string | undefined {
+function refusalIfFull(store: Engine): string | undefined {
   try {
     store.checkMemory();
     return undefined;
@@ -131,10 +145,12 @@ function refusalOf(store: Engine): string | undefined {
 }
 
 /** Whether a request may write anything except removals. */
-function writes({ commands }: Context, request: Request): boolean {
+function writesBeyondRemovals({ commands }: Context, request: Request): boolean {
   const name = request.word(0);
   const command = commands.get(name);
-  const { effects = [] } = command?.subcommands?.()[request.word(1)] ?? command ?? {};
+  // A subcommand, such as XGROUP CREATE, has its own effects. An unknown command has none.
+  const subcommand = command?.subcommands?.()[request.word(1)];
+  const { effects = [] } = subcommand ?? command ?? {};
   return effects.includes('write') && !REMOVALS.has(name);
 }
 
@@ -143,7 +159,7 @@ function addsData(context: Context, request: Request): boolean {
   const name = request.word(0);
   if (name === 'function') return ['load', 'restore'].includes(request.word(1));
   const fullName = name === 'xgroup' ? `${name}|${request.word(1)}` : name;
-  return writes(context, request) && !METADATA_WRITES.has(fullName);
+  return writesBeyondRemovals(context, request) && !METADATA_WRITES.has(fullName);
 }
 
 /** Runs the commands of one script. After the first removal, all further commands may use the headroom. */
@@ -158,8 +174,9 @@ export class ScriptWrites {
   /** @param name of the command that `execute` runs, in lower case */
   run(name: string, execute: () => void): void {
     if (this.#hasRemoved) return this.#store.withReplicationMemoryLimit(execute);
-    const lastWrite = this.#store.dot;
+    const dotBefore = this.#store.dot;
     execute();
-    this.#hasRemoved = this.#store.dot !== lastWrite && REMOVALS.has(name);
+    // `dot` advances only if the command has changed data, so DEL of an absent key does not count.
+    this.#hasRemoved = this.#store.dot !== dotBefore && REMOVALS.has(name);
   }
 }

@@ -2,8 +2,12 @@
  * Encodes positions on earth as scores of a sorted set, as Redis does: 26 bits for the longitude and 26 for the
  * latitude, interleaved, so that near positions have similar scores. A score is exact to 0.6 m at the equator.
  *
- * Example: the first bit says whether the position is in the eastern half of the world, the second whether it is in the
- * northern half, the third whether it is in the eastern half of that quarter, and so on.
+ * The map is a grid of 2^26 by 2^26 *intervals*: `x` numbers them from west to east, and `y` from south to north. The
+ * first bit of a score thus selects the eastern or western half of the world, the second bit the northern or southern
+ * half, and each further pair of bits a quarter of the area selected so far.
+ *
+ * The scores that share their leading pairs of bits form a *square* of the grid, and are consecutive. A search around a
+ * position therefore reads only a few ranges of the sorted set (`scoresAround`).
  *
  * Source: the geohash of Niemeyer; distances by the haversine formula.
  */
@@ -60,26 +64,27 @@ function intervalOf(n: number, [from, to]: Range): number {
 }
 
 /**
- * Ranges of scores, in ascending order and both ends included, that cover a box around a position, or the circle in that
- * box. Each range is a *square* of the map: all scores that begin with the same pairs of bits.
+ * Returns the ranges of scores to search for a box around a position, or for the circle in that box: one range per
+ * square, ascending, with both ends included. The squares extend beyond the box, so the caller must filter the results.
  * @param width in metres, like `height`
  */
 export function scoresAround({ longitude, latitude }: Position, width: number, height: number): Range[] {
   // First compute how many degrees the box extends from its centre.
   const northSouth = degrees(height / 2 / EARTH_RADIUS_M);
-  const [south, north] = [Math.max(LATITUDES[0], latitude - northSouth), Math.min(LATITUDES[1], latitude + northSouth)];
-  // For east and west, invert the haversine formula at the edge nearest to a pole, where the box spans the most
-  // degrees.
-  const sine = Math.sin(Math.min(width / 4 / EARTH_RADIUS_M, Math.PI / 2)) / Math.cos(radians(Math.max(-south, north)));
+  const south = Math.max(LATITUDES[0], latitude - northSouth);
+  const north = Math.min(LATITUDES[1], latitude + northSouth);
+  // The box spans the most degrees of longitude at its edge nearest to a pole. For two points on one latitude, the
+  // haversine formula gives sin(eastWest / 2) = sin(distance / 2 / radius) / cos(latitude). The distance is width / 2.
+  const polewardLatitude = Math.max(-south, north);
+  const sine = Math.sin(Math.min(width / 4 / EARTH_RADIUS_M, Math.PI / 2)) / Math.cos(radians(polewardLatitude));
   const eastWest = degrees(2 * Math.asin(Math.min(sine, 1)));
   // Convert the degrees to intervals of the grid. One more interval at each side allows for rounding.
   const x = intervalOf(longitude, LONGITUDES);
   const halfWidth = Math.ceil((eastWest / 360) * 2 ** BITS) + 1;
-  const [bottom, top] = [
-    Math.max(0, intervalOf(south, LATITUDES) - 1),
-    Math.min(2 ** BITS - 1, intervalOf(north, LATITUDES) + 1),
-  ];
-  // Choose the smallest squares of which `MAX_SQUARES` span the box. Their side is a power of two.
+  const bottom = Math.max(0, intervalOf(south, LATITUDES) - 1);
+  const top = Math.min(2 ** BITS - 1, intervalOf(north, LATITUDES) + 1);
+  // Double the side of the squares until MAX_SQUARES of them span the box. One square is spare, because the box need
+  // not begin at the edge of a square.
   let side = 1;
   while (Math.max(2 * halfWidth, top - bottom) > (MAX_SQUARES - 1) * side) side *= 2;
   // Collect the lowest score of each square. `& -side` rounds down to a multiple of `side`, and the mask on `left`
@@ -93,6 +98,7 @@ export function scoresAround({ longitude, latitude }: Position, width: number, h
 /** The centre of all positions with this score. */
 export function positionOf(score: number): Position {
   let [x, y, rest] = [0, 0, score];
+  // Undo `interleave`: take the pairs of bits off the score, the lowest pair first.
   for (let bit = 0; bit < BITS; bit++) {
     const next = Math.floor(rest / 4);
     const pair = rest - next * 4;
@@ -111,7 +117,7 @@ function centre(interval: number, [from, to]: Range): number {
   return (lowerEdge + upperEdge) / 2;
 }
 
-/** The distance in metres. */
+/** The great-circle distance in metres, by the haversine formula. */
 export function distance(a: Position, b: Position): number {
   const [fromLatitude, toLatitude] = [radians(a.latitude), radians(b.latitude)];
   const u = Math.sin((toLatitude - fromLatitude) / 2);

@@ -26,12 +26,16 @@ export class Glob {
   constructor(pattern: string) {
     if (pattern.length > MAX_KEY_BYTES)
       throw new RedisError(`ERR a pattern can have at most ${MAX_KEY_BYTES} characters`);
-    this.#parts = partsOf(Array.from(pattern));
+    this.#parts = parsePattern(Array.from(pattern));
     const firstWildcard = this.#parts.findIndex((part) => typeof part !== 'string' || !part.startsWith(LITERAL));
     const literals = firstWildcard < 0 ? this.#parts : this.#parts.slice(0, firstWildcard);
     this.prefix = (literals as string[]).map((part) => part.slice(LITERAL.length)).join('');
   }
 
+  /**
+   * Matches from left to right, and backtracks only to the last `*`. Example: for `*ab` and the text "aab", the `*`
+   * first covers nothing, and `ab` fails against "aa". The `*` then covers "a", and the rest matches.
+   */
   matches(text: string): boolean {
     const parts = this.#parts;
     if (parts.length === 1 && parts[0] === ANY_TEXT) return true;
@@ -44,17 +48,20 @@ export class Glob {
     while (textAt < characters.length) {
       const part = parts[partAt];
       if (part === ANY_TEXT) {
-        starAt = partAt++;
+        starAt = partAt;
+        partAt++;
         starEnd = textAt;
       } else if (part !== undefined && matchesPart(part, characters[textAt] as string)) {
         textAt++;
         partAt++;
       } else if (starAt >= 0) {
         // A mismatch: the last `*` covers one more character, and the comparison starts again after it.
-        textAt = ++starEnd;
+        starEnd++;
+        textAt = starEnd;
         partAt = starAt + 1;
       } else return false;
     }
+    // The text is used up, so only stars may remain in the pattern.
     return parts.slice(partAt).every((part) => part === ANY_TEXT);
   }
 }
@@ -64,12 +71,12 @@ function matchesPart(part: Part, character: string): boolean {
   return part.ranges.some(([from, to]) => from <= character && character <= to) !== part.isNegated;
 }
 
-function partsOf(pattern: readonly string[]): Part[] {
+function parsePattern(pattern: readonly string[]): Part[] {
   const parts: Part[] = [];
   for (let i = 0; i < pattern.length; i++) {
     const character = pattern[i] as string;
     if (character === '[') {
-      const { part, end } = setAt(pattern, i + 1);
+      const { part, end } = parseCharacterSet(pattern, i + 1);
       parts.push(part);
       i = end;
     } else if (character === ANY_TEXT || character === ANY_CHARACTER) {
@@ -84,8 +91,8 @@ function partsOf(pattern: readonly string[]): Part[] {
   return parts;
 }
 
-/** Reads the characters between brackets, from `start` on. `end` is the position of the closing one. */
-function setAt(pattern: readonly string[], start: number): { readonly part: Part; readonly end: number } {
+/** Parses a set such as `[^a-c]`. `start` is the position after the `[`, and `end` is the position of the `]`. */
+function parseCharacterSet(pattern: readonly string[], start: number): { readonly part: Part; readonly end: number } {
   const isNegated = pattern[start] === '^';
   const ranges: [string, string][] = [];
   let i = isNegated ? start + 1 : start;

@@ -9,7 +9,8 @@
  *
  * Invariants:
  * - At most one client holds keys. A command that takes a hold first waits for any other hold, even on unrelated keys.
- *   Its table entry ensures this with `mayWriteAnyKey` or `holdsTarget`, or by having no `keys`, like SWAPDB.
+ *   `hold` itself does not wait: the command's entry in the command table must request that wait. The entry sets the
+ *   flag `mayWriteAnyKey` or `holdsTarget`, or it declares writes without listing `keys`, as for SWAPDB.
  * - The holder never waits for one of its waiters, so there is no deadlock.
  */
 import { assert } from '../../base/assert.js';
@@ -40,6 +41,8 @@ export class HeldKeys {
       return yield* steps;
     } finally {
       this.current = undefined;
+      // The flag pauses the holder after this command. Otherwise its next command could take a new hold at once, and
+      // starve the waiters.
       client.hasWokenWaiters ||= this.waiters.size > 0;
       for (const wake of this.waiters.values()) wake();
       this.waiters.clear();

@@ -1,4 +1,9 @@
-/** The text of INFO: sections of lines with a name and a value, which clients and exporters read. */
+/**
+ * The text of INFO: sections of lines with a name and a value, which clients and exporters read.
+ *
+ * A node presents itself as a standalone Redis master. Fields for features of Redis that it lacks, such as RDB files,
+ * have fixed values.
+ */
 import type { Server } from './server.js';
 
 type Section = Readonly<Record<string, string | number>>;
@@ -19,6 +24,7 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     connected_clients: clients.size,
     blocked_clients: waiting.count,
     total_blocking_keys: waiting.keyCount,
+    // The keys that would unblock a client by being deleted.
     total_blocking_keys_on_nokey: waiting.neededKeyCount,
   }),
   Memory: ({ gateway, scripts, settings }) => ({
@@ -29,6 +35,7 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     maxmemory_policy: 'noeviction',
   }),
   Persistence: ({ refusal }) => ({
+    // `refusal` is set while the node serves no clients, for any reason.
     loading: refusal === undefined ? 0 : 1,
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,

@@ -3,10 +3,12 @@
  * setting `notify-keyspace-events` applies to all nodes. Each of its letters enables a channel (K, E) or a *class* of
  * events. Example: with `Kl`, the command `LPUSH jobs x` publishes `lpush` on the channel `__keyspace@0__:jobs`.
  *
- * A command of a Redis client in any region notifies the subscribers in all regions. Each node hides an expired key by
- * itself, and then notifies only its own subscribers. Writes of SDK clients and over HTTP cause no notifications.
+ * A command of a Redis client in any region notifies the subscribers in all regions. Expiry is different: every node
+ * detects it independently, and so notifies only its own subscribers. Writes of SDK clients and over HTTP cause no
+ * notifications.
  *
- * command-events.ts names the events of each command.
+ * Commands do not emit events themselves. Instead, `observe` looks up the events that a command is expected to cause
+ * (`eventsOf`), and sends them afterwards if the command has written anything.
  *
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
@@ -27,7 +29,7 @@ const VALID_SETTING = /^[KEg$lshzxetdmnA]*$/;
 const LETTER_ORDER = 'Ag$lshzxetdKEmn';
 /** The classes for which `A` stands. */
 const ALL_CLASSES = 'g$lshzxetd';
-/** The letters for the two channels: one per key, with the event as the message, and one per event, with the key. */
+/** K publishes the event's name on a channel per key. E publishes the key on a channel per event. */
 const [KEYSPACE, KEYEVENT] = ['K', 'E'];
 /** The classes of events that occur for keys of any type. */
 const [GENERIC, EXPIRED, NEW] = ['g', 'x', 'n'];
@@ -64,8 +66,8 @@ export class KeyEvents {
     this.#store = store;
     this.#channels = channels;
     this.#letters = this.setting;
-    store.watchReserved('register', SETTING, () => this.#apply());
-    this.#apply();
+    store.watchReserved('register', SETTING, () => this.#applySetting());
+    this.#applySetting();
   }
 
   get setting(): string {
@@ -82,13 +84,13 @@ export class KeyEvents {
       .filter((letter) => classes.includes(letter) && !implied.includes(letter))
       .join('');
     if (normalized !== this.setting) this.#store.reservedRegister<string>(SETTING).set(normalized);
-    this.#apply();
+    this.#applySetting();
   }
 
   /** Puts the stored setting into effect. Called at the start, and whenever any node changes the setting. */
-  #apply(): void {
+  #applySetting(): void {
     this.#letters = this.setting.replace('A', ALL_CLASSES);
-    this.#store.replica.expiryIndex.onExpired = this.#has(EXPIRED) ? (key) => this.#noteExpired(key) : undefined;
+    this.#store.replica.expiryIndex.onExpired = this.#hasLetter(EXPIRED) ? (key) => this.#queueExpired(key) : undefined;
   }
 
   /** Whether the setting has any letters. If not, commands need not call `observe`. */
@@ -96,13 +98,14 @@ export class KeyEvents {
     return this.#letters !== '';
   }
 
-  #has(letter: string): boolean {
+  #hasLetter(letter: string): boolean {
     return this.#letters.includes(letter);
   }
 
   /**
    * Must be called before a command that can write. Returns a function to call after it, which sends the events.
    * @param command name in lower case
+   * @param keyPositions the indexes of the keys among the arguments of `request`
    */
   observe(command: string, request: Request, keyPositions: readonly number[]): () => void {
     const store = this.#store;
@@ -121,7 +124,7 @@ export class KeyEvents {
       for (const { key, events, typeBefore, consumersBefore } of expected)
         // A command such as XREADGROUP has its event only if it has created a consumer.
         if (consumersBefore === undefined || this.#countConsumers(key) > consumersBefore)
-          this.#noteWrite(events, key, typeBefore);
+          this.#sendWriteEvents(events, key, typeBefore);
     };
   }
 
@@ -130,23 +133,25 @@ export class KeyEvents {
     return this.#store.type(key) === 'stream' ? this.#store.stream(key).countConsumers() : 0;
   }
 
-  /** Sends the events of a command for one key, preceded by `new` or followed by `del` if the key came or went. */
-  #noteWrite(events: readonly string[], key: string, typeBefore: string | undefined): void {
+  /** Sends a command's events for one key. Sends `new` first if it created the key, and `del` last if it removed it. */
+  #sendWriteEvents(events: readonly string[], key: string, typeBefore: string | undefined): void {
     const type = this.#store.type(key);
     const existed = typeBefore !== undefined;
     const exists = type !== undefined;
     if (!existed && !exists) return;
     if (!existed) this.#send(NEW, 'new', key);
     for (const event of events) {
-      // An expiry in the past, or an empty result of a command such as SINTERSTORE, has only the event `del`.
+      // Skip `del`, which is sent last. Also skip an event that `del` replaces: an expiry time in the past, or an empty
+      // result of a command such as SINTERSTORE, only deletes the key.
       const isOnlyDeleted = event === DEL || (!exists && /^expire$|^set$|store$/.test(event));
       if (!isOnlyDeleted) this.#send(classOf(event, type ?? typeBefore), event, key);
     }
+    // The source key of RENAME or MOVE gets `rename_from` or `move_from` instead of `del`.
     const wasMovedAway = events.some((event) => event.endsWith('_from'));
     if (!exists && !wasMovedAway) this.#send(GENERIC, DEL, key);
   }
 
-  #noteExpired(key: string): void {
+  #queueExpired(key: string): void {
     this.#expired.push(key);
     // The store is in the middle of an operation, so the messages follow later. One microtask sends all of them.
     if (this.#expired.length === 1)
@@ -158,12 +163,13 @@ export class KeyEvents {
   }
 
   #send(eventClass: string, event: string, key: string, reach: 'all nodes' | 'this node' = 'all nodes'): void {
-    if (!this.#has(eventClass)) return;
+    if (!this.#hasLetter(eventClass)) return;
+    // A stored key can have a prefix (mark) with its Redis database. `bytesOfName` and `withoutMark` both strip it.
     const database = databaseOf(key);
     const name = bytesOf(bytesOfName(key));
     const send = (channel: string, message: Buffer): void => this.#channels.notify(channel, message, reach);
-    if (this.#has(KEYSPACE)) send(`__keyspace@${database}__:${withoutMark(key)}`, Buffer.from(event));
-    if (this.#has(KEYEVENT)) send(`__keyevent@${database}__:${event}`, name);
+    if (this.#hasLetter(KEYSPACE)) send(`__keyspace@${database}__:${withoutMark(key)}`, Buffer.from(event));
+    if (this.#hasLetter(KEYEVENT)) send(`__keyevent@${database}__:${event}`, name);
   }
 }
 

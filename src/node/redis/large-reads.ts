@@ -14,7 +14,9 @@
  * The other 19 stop after a small part, and wait for the lock.
  *
  * The commands without the lock count towards the *connection budget*, the memory that all connections may use
- * together. The node closes connections when that budget is exceeded (memory/connection-memory.ts).
+ * together. The node closes connections when that budget is exceeded (memory/connection-memory.ts). So the
+ * estimate has two parts: `client.commandBytes` counts towards the budget, and `client.unbudgetedBytes` does not. The
+ * second part is for commands that must not be disconnected halfway (`countMemory`).
  */
 import { MerganserError } from '../../base/error.js';
 import { type Batches, finish, LATER, type Steps } from '../../base/steps.js';
@@ -135,7 +137,7 @@ export function isRefusalHarmless({ client, server }: Context): boolean {
   return !client.ignoresFreeMemory && !client.isInWritingTransaction && !server.scripts.hasWritten;
 }
 
-/** Runs steps with `checkFreeMemory` disabled, for work that must complete, such as the exchange of two keys in SWAPDB. */
+/** Runs steps with `checkFreeMemory` disabled, for work that must complete, such as swapping two keys in SWAPDB. */
 export function* withoutRefusal<T>({ client }: Context, steps: Steps<T>): Steps<T> {
   const before = client.ignoresFreeMemory;
   client.ignoresFreeMemory = true;
@@ -199,6 +201,7 @@ export function countMemory(context: Context, bytes: number): void {
   // connection, and the client would lose the replies of its transaction.
   if (isRefusalHarmless(context)) client.commandBytes += bytes;
   else client.unbudgetedBytes += bytes;
+  // Check whenever the total crosses a multiple of CHECK_INTERVAL_BYTES.
   const isCheckDue = (heldBefore % CHECK_INTERVAL_BYTES) + bytes >= CHECK_INTERVAL_BYTES;
   if (isCheckDue) checkFreeMemory(context, heldBefore + bytes);
 }

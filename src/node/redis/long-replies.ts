@@ -1,7 +1,11 @@
 /**
- * Writes replies with very many items in parts, so that other clients are served in between. Before each pause, the
- * part so far is cut out of the shared writer. The parts are sent only when the last one is complete, because a message
- * of a subscription could otherwise reach the client in the middle of the reply.
+ * Writes replies with very many items in steps, so that other clients are served in between.
+ *
+ * All Redis connections share one `ReplyWriter`, so an unfinished reply cannot stay in it during a pause. After each
+ * step, the new bytes are cut out of the writer and kept as a *part*. After the last step, all parts are put back and
+ * sent together. If they were sent earlier, a pub/sub message could reach the client in the middle of the reply.
+ *
+ * Example: a list of 1,200 short items is written in parts of 500, 500 and 200 items.
  *
  * Cost: a copy of the reply, unless it is short.
  */
@@ -16,9 +20,9 @@ export const ITEMS_AT_ONCE = 500;
 /** A step also ends after this many bytes, because one item, such as a stream entry, can consist of many texts. */
 export const BYTES_AT_ONCE: number = 64 << 10;
 
-/** An upper bound for the bytes of an item besides its text: its header, and a score. */
+/** An upper bound for the overhead of an item in a reply: its RESP header and, in a sorted set, its score. */
 const ITEM_BYTES = 50;
-/** A pop leaves this much room for the replies that follow it in a transaction. */
+/** Within MULTI, more replies can follow a pop. The pop leaves them this much room: three values of maximum size. */
 const SPARE_BYTES: number = 3 * MAX_VALUE_BYTES;
 
 /** Collects a reply, or a section of one, outside the shared writer, which other clients use during the pauses. */
@@ -38,13 +42,13 @@ export class ReplyParts {
   /**
    * Calls `write`, and moves its output from the writer to the kept parts. Errors: those of `write`, such as ERR if the
    * reply becomes too large.
-   * @param otherBytes the length of other pieces of the same reply
+   * @param otherBytes the length of the sections of the same reply that other `ReplyParts` hold
    */
   add<T>(write: () => T, otherBytes = 0): T {
     const reply = this.#reply;
     const before = reply.size;
     const keptBytes = this.#bytes + otherBytes;
-    // The earlier parts count towards the limit for the size of the reply.
+    // The writer enforces the size limit of a reply, so report the bytes that are kept outside of it.
     reply.keptBytes += keptBytes;
     try {
       const result = write();
@@ -71,9 +75,9 @@ export class ReplyParts {
     }
   }
 
-  /** Appends another piece of the reply. */
-  append(piece: ReplyParts): void {
-    for (const part of piece.#parts) this.keep(part);
+  /** Appends another section of the reply. */
+  append(section: ReplyParts): void {
+    for (const part of section.#parts) this.keep(part);
   }
 
   /** Appends bytes that are already encoded. */
@@ -215,15 +219,15 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   reply.checkRoom(bytes);
   const parts = new ReplyParts(reply);
   let count = 0;
-  for (let from = 0, to = 0; from < items.length; from = to) {
-    const end = Math.min(items.length, from + ITEMS_AT_ONCE);
-    for (let size = 0; to < end && size < BYTES_AT_ONCE; to++) size += sizeOf(items[to] as T);
-    const part = remaining(items.slice(from, to), isThere);
+  for (let from = 0; from < items.length;) {
+    const to = endOfBatch(items, from, sizeOf);
+    const batch = remaining(items.slice(from, to), isThere);
     // The size was checked above. Disable the writer's own check, which assumes three bytes per character and so could
     // still fail.
-    parts.add(() => reply.withoutLimit(() => part.forEach(write)));
-    part.forEach(remove);
-    count += part.length;
+    parts.add(() => reply.withoutLimit(() => batch.forEach(write)));
+    batch.forEach(remove);
+    count += batch.length;
+    from = to;
     yield;
   }
   if (count === 0) return false;
@@ -233,6 +237,14 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   whole.append(parts);
   yield* whole.endInSteps();
   return true;
+}
+
+/** The exclusive end of the batch that begins at `from`. A batch ends at ITEMS_AT_ONCE items or BYTES_AT_ONCE bytes. */
+function endOfBatch<T>(items: readonly T[], from: number, sizeOf: (item: T) => number): number {
+  const limit = Math.min(items.length, from + ITEMS_AT_ONCE);
+  let end = from;
+  for (let bytes = 0; end < limit && bytes < BYTES_AT_ONCE; end++) bytes += sizeOf(items[end] as T);
+  return end;
 }
 
 /**

@@ -3,7 +3,11 @@
  * served in between. Example: SADD with 1,200 elements becomes three SADD with 500, 500 and 200, and the reply is the
  * sum of their replies. Other clients may see the effects of some parts before the others.
  *
- * Requests that cannot be split have limits instead, which this file checks.
+ * The `Splitting` of a command states where its items begin, how many arguments each item has, and how the replies are
+ * combined. Callers test a request with `splittingIfLong`, and then run it with `executeInParts`.
+ *
+ * A request that cannot be split blocks other clients while it runs. The `check…` functions limit the size of such
+ * requests.
  *
  * Cost: as the whole request, and a copy of the replies.
  */
@@ -25,14 +29,16 @@ const BYTES_PER_PART = 4 << 20;
 const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
 /** The most keys of a request that must take effect as a whole. */
 const MAX_ATOMIC_KEYS = 1000;
-/** The most characters of all these keys. Opening a key takes time for each of them. */
+/** The maximum total length of the keys in `checkOpenedKeys`. A lookup takes time in proportion to the key length. */
 const MAX_OPENED_CHARACTERS = 100 * MAX_OPENED_KEYS;
 /** The most arguments of a request that reads all of them in one step. */
 const MAX_ARGUMENTS = 10_000;
 /** The most arguments of any request that cannot be split. Each takes up to a microsecond. */
 const MAX_UNSPLIT_ARGUMENTS = 50_000;
+/** A byte of a name takes at most this many bytes in the store, which happens if names.ts must escape it. */
+const MAX_ESCAPED_BYTES = 4;
 
-/** Combines the replies of the parts, for `count` items. */
+/** The ways to combine the encoded replies of the parts into one reply. `count` is the total number of items. */
 const COMBINATIONS: Readonly<
   Record<Splitting['combine'], (reply: ReplyWriter, parts: Buffer[], count: number) => Steps<void> | void>
 > = {
@@ -76,9 +82,9 @@ export function checkLength({ splitting }: Command, request: Request): void {
  * @param step the distance between two names in the request
  */
 export function checkNames(request: Request, first: number, step = 1): void {
-  // A byte takes at most four bytes in the store (if names.ts escapes it), so short names need no check.
+  // Skip the names that are short enough even if every byte is escaped.
   for (let i = first; i < request.count; i += step)
-    if (request.length(i) > MAX_ELEMENT_BYTES / 4) checkElement(request.name(i));
+    if (request.length(i) > MAX_ELEMENT_BYTES / MAX_ESCAPED_BYTES) checkElement(request.name(i));
 }
 
 /** For commands KEY NAME … that change elements, members or fields, and reply with their number. */
@@ -110,30 +116,39 @@ export function* executeInParts(
     splitting.check?.(context, part, first);
     yield;
   }
-  const steps = executeParts(context, command, splitting, request);
+  const steps = executeAndCombine(context, command, splitting, request);
   const name = request.word(0);
+  // Reads and removals need no memory check.
   if (!addsItems(name, command)) return yield* steps;
-  store.checkMemory();
-  // A HyperLogLog does not keep its elements.
-  const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
-  // Refuse the request if its items would not fit. Skip this check in a transaction or script that may already have
-  // removed data, because the estimate can be far too high.
-  if (isRefusalHarmless(context)) checkFreeMemory(context, bytes, bytes);
+  checkMemoryForItems(context, name, splitting, request);
+  // If memory becomes full midway, `completeWrites` lets the remaining parts use the memory reserve.
   return yield* completeWrites(store, steps);
 }
 
-function* executeParts(context: Context, command: Command, splitting: Splitting, request: Request): Steps<void> {
+/** Errors: OUT_OF_MEMORY if memory is already full, or if the items of the request would probably not fit. */
+function checkMemoryForItems(context: Context, name: string, splitting: Splitting, request: Request): void {
+  context.store.checkMemory();
+  // PFADD needs no memory per item, because a HyperLogLog does not keep its elements.
+  const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
+  // The estimate can be far too high, so do not let it abort a transaction or script that may already have written.
+  if (!isRefusalHarmless(context)) return;
+  // `bytes` is both the size of the command (small commands are exempt) and the memory that it has yet to allocate.
+  checkFreeMemory(context, bytes, bytes);
+}
+
+/** Executes the parts with a pause after each, and writes the combined reply. */
+function* executeAndCombine(context: Context, command: Command, splitting: Splitting, request: Request): Steps<void> {
   const { reply } = context;
   const replies: Buffer[] = [];
   let keptBytes = 0;
   for (const part of partsOf(request, splitting)) {
-    const partReply = yield* executePart(context, command, part, keptBytes);
+    const partReply = yield* captureReplyOf(context, command, part, keptBytes);
     replies.push(partReply);
     keptBytes += partReply.length;
     yield;
   }
-  const rest = COMBINATIONS[splitting.combine](reply, replies, countItems(request, splitting));
-  if (isSteps(rest)) yield* rest;
+  const remainingSteps = COMBINATIONS[splitting.combine](reply, replies, countItems(request, splitting));
+  if (isSteps(remainingSteps)) yield* remainingSteps;
 }
 
 /** The position of the first item, after the options of this request. */
@@ -152,6 +167,7 @@ function* partsOf(request: Request, splitting: Splitting): Generator<Request> {
   const first = firstItemIn(request, splitting);
   const { itemLength = 1 } = splitting;
   for (let from = first, to = first; from < request.count; from = to) {
+    // A part ends after ITEMS_AT_ONCE items or BYTES_PER_PART bytes. `start` is the byte offset of an argument.
     const end = Math.min(from + ITEMS_AT_ONCE * itemLength, request.count);
     while (to < end && request.start(to) - request.start(from) < BYTES_PER_PART) to += itemLength;
     yield request.subrequest(first, from, to);
@@ -159,26 +175,28 @@ function* partsOf(request: Request, splitting: Splitting): Generator<Request> {
 }
 
 /**
- * Executes one part, and returns its reply.
- * @param keptBytes size of the replies to earlier parts, which count towards the limit for a reply
+ * Executes one part. The command writes its reply to the writer that all clients share; this function cuts the reply
+ * out again, and returns it.
+ * @param keptBytes the size of the replies to earlier parts. It is added to `reply.keptBytes` during `command.run`, so
+ *   that the writer's size limit applies to the whole reply
  */
-function* executePart(context: Context, command: Command, part: Request, keptBytes: number): Steps<Buffer> {
+function* captureReplyOf(context: Context, command: Command, part: Request, keptBytes: number): Steps<Buffer> {
   const { reply } = context;
-  let before = reply.size;
-  let rest: ReturnType<Command['run']>;
+  let replyStart = reply.size;
+  let remainingSteps: ReturnType<Command['run']>;
   reply.keptBytes += keptBytes;
   try {
-    rest = command.run(context, part);
+    remainingSteps = command.run(context, part);
   } finally {
     reply.keptBytes -= keptBytes;
   }
-  if (isSteps(rest))
-    for (const step of rest) {
+  if (isSteps(remainingSteps))
+    for (const step of remainingSteps) {
       yield step;
-      // Other clients have used the shared writer during the pause.
-      before = reply.size;
+      // Other clients have used the writer during the pause, so the reply will begin at a different offset.
+      replyStart = reply.size;
     }
-  return reply.cut(before);
+  return reply.cut(replyStart);
 }
 
 /** The number in an integer reply, such as `:12`. */

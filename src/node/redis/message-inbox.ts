@@ -5,6 +5,10 @@
  *
  * The inbox reads further entries only after it has delivered the earlier ones, so it needs no queue. Slow deliveries
  * delay the receipts instead, which makes the publishers wait (message-outbox.ts).
+ *
+ * The list of subscribed nodes and the receipts are *presences*: replicated maps in which `join` sets this node's entry
+ * and `leave` removes it. The inbox joins under `withReplicationMemoryLimit`, which is higher than the limit for the
+ * writes of clients, so that it still works when those are refused.
  */
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
@@ -66,17 +70,20 @@ export class MessageInbox {
     for (const node of logs.publishers()) {
       if (node === store.replica.node) continue;
       const log = logs.logOf(node);
-      // Start at the end of the log.
-      const reader = { node, cursor: finish(log.sinceInSteps(undefined, Infinity)).cursor, unreportedBytes: 0 };
+      // Skip the existing entries: query the whole log, and keep only the cursor after its end.
+      const endCursor = finish(log.sinceInSteps(undefined, Infinity)).cursor;
+      const reader = { node, cursor: endCursor, unreportedBytes: 0 };
       readers.set(node, reader);
       // Acknowledge the skipped entries, so that the publisher does not wait for their delivery.
       this.#sendReceipt(reader, log.lastPosition());
+      // Start a timer that clears the log once it is idle. Readers do this too, because the publisher may have ended.
       logs.clearWhenIdle(node);
     }
     this.#readers = readers;
     this.#mustLeave = false;
   }
 
+  /** Stops receiving. Called when the last subscriber of this node has left. */
   close(): void {
     this.#readers = undefined;
     this.#changed.clear();
@@ -110,13 +117,17 @@ export class MessageInbox {
   /** Reads and delivers new entries, until no changed log is left or the inbox is closed. */
   *#receive(): Steps<void> {
     try {
-      for (let readers = this.#readers; readers !== undefined && this.#changed.size > 0; readers = this.#readers)
-        for (const arrival of yield* this.#readChanged(readers)) {
-          // The last subscriber has left during a pause.
-          if (readers !== this.#readers) break;
+      while (this.#readers !== undefined && this.#changed.size > 0) {
+        const readers: Map<string, Reader> = this.#readers;
+        const arrivals = yield* this.#readChanged(readers);
+        for (const arrival of arrivals) {
+          // If the inbox was closed during a pause, drop the remaining entries, even if it was reopened since.
+          const wasClosed = readers !== this.#readers;
+          if (wasClosed) break;
           yield* this.#deliverArrival(arrival);
           yield;
         }
+      }
     } catch (error) {
       // The store refuses reads, because the node was evicted.
       if (!(error instanceof MerganserError)) throw error;
@@ -148,6 +159,7 @@ export class MessageInbox {
   *#deliverArrival({ reader, position, value }: Arrival): Steps<void> {
     const message: unknown = EncodedValue.is(value) ? value.decode() : value;
     if (isMessage(message)) yield* this.#deliver(message);
+    // Send one receipt per RECEIPT_BYTES. An invalid entry counts only with the fixed overhead of a message.
     reader.unreportedBytes += isMessage(message) ? bytesOfMessage(message) : MESSAGE_BYTES;
     if (reader.unreportedBytes >= RECEIPT_BYTES) this.#sendReceipt(reader, position);
   }

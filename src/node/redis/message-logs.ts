@@ -3,11 +3,13 @@
  *
  *   subscribers   a presence of the nodes that have subscribers
  *   logs          one for each node, with the messages that were published there (message-outbox.ts)
- *   receipts      a presence for each log. With it, each subscribed node reports the position (`ReservedLog`) of the
- *                 last entry that it has delivered (message-inbox.ts)
+ *   receipts      a presence for each log. Each subscribed node reports in it the position of the last entry that it
+ *                 has delivered (message-inbox.ts), so that the publishing node can trim its log
+ *
+ * A *presence* is a set whose members can carry metadata, and disappear when their node ends.
  *
  * Only one node appends to a log, so the messages of a busy node cannot displace those of another. A log is cleared
- * after a minute without a new entry, also by its readers, because its node may have ended.
+ * after a minute without a new entry. The reading nodes clear it too, because the publishing node may have ended.
  */
 import type { Engine } from '../../store/engine.js';
 import type { ReservedLog } from '../../store/handles/log.js';
@@ -26,6 +28,7 @@ export const MESSAGE_BYTES = 200;
 /** A node reports a receipt whenever it has delivered this much of a log. */
 export const RECEIPT_BYTES: number = 256 << 10;
 
+/** The kind is 'channel' for PUBLISH, and 'shard' for SPUBLISH. */
 export type Message = readonly [kind: 'channel' | 'shard', channel: string, content: Text];
 
 export class MessageLogs {
@@ -62,13 +65,13 @@ export class MessageLogs {
     });
   }
 
-  /** Clears the log of a node when no message has followed for a while. */
+  /** Checks the log of a node every IDLE_MS, and clears it once no message was added between two checks. */
   clearWhenIdle(node: string): void {
     if (this.#scheduled.has(node)) return;
     this.#scheduled.add(node);
     let previousAt: number | undefined;
     const check = (): void => {
-      // A node that refuses writes leaves the log to the other nodes.
+      // A fenced (evicted or stopping) node cannot write, so it leaves the clearing to the other nodes.
       const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
       // Compare with the previous check instead of computing the message's age, because either node's clock may be
       // wrong.

@@ -1,15 +1,15 @@
 /**
- * Sends messages to the subscribers at other nodes, by appending them to this node's replicated log (message-logs.ts).
- * The *receivers* are the other nodes that are up and have subscribers. Each acknowledges messages with a *receipt*:
- * the position of the last log entry that it has delivered.
+ * Sends Redis pub/sub messages to the subscribers at other nodes, by appending them to this node's log, a hidden key
+ * that replicates like all data (message-logs.ts). The *receivers* are the other nodes that are up and have
+ * subscribers. Each acknowledges messages with a *receipt*: the position of the last log entry that it has delivered.
  *
  * The log is a sliding window. It is divided into *batches*, and a batch is removed after all receivers have
  * acknowledged it. While more than `WINDOW_BYTES` remain, the outbox `isFull`, and clients that publish wait. Scripts,
  * transactions and keyspace notifications cannot wait, so the log can grow further. If it reaches the size limit of a
  * key, the oldest messages are lost.
  *
- * A receiver that keeps the outbox full for `MAX_STALL_MS` is ignored until it sends a new receipt, or the log is
- * cleared.
+ * A receiver that keeps the outbox full is *stalled*. After `MAX_STALL_MS` it is ignored, until it sends a new receipt
+ * or the log is cleared. Any node may clear the log after a minute without a new message.
  *
  * Cost: an append to a log.
  */
@@ -61,10 +61,10 @@ export class MessageOutbox {
     this.#log = logs.logOf(this.#node);
   }
 
-  /** Whether publishers must wait until other nodes have delivered more. */
+  /** Whether publishers must wait (backpressure). First tries to make room by trimming acknowledged batches. */
   isFull(): boolean {
     if (this.#bytes <= WINDOW_BYTES || this.#logs.store.isFenced) return false;
-    this.#removeDelivered();
+    this.#trim();
     return this.#bytes > WINDOW_BYTES;
   }
 
@@ -82,11 +82,11 @@ export class MessageOutbox {
     }
     this.#logs.clearWhenIdle(this.#node);
     // If this message is the only entry, the log is new or was cleared, possibly by another node.
-    if (log.size() === 1) this.#forgetBatches();
+    if (log.size() === 1) this.#resetAfterClear();
     this.#addToBatch(bytesOfMessage(message));
   }
 
-  /** Counts a message in the open batch, and closes the batch when it reaches `RECEIPT_BYTES`. */
+  /** Counts a message in the open batch. Closes the batch at `RECEIPT_BYTES`, the interval between two receipts. */
   #addToBatch(bytes: number): void {
     const isOpen = this.#batches.at(-1)?.endsAt === Number.POSITIVE_INFINITY;
     if (!isOpen) this.#batches.push({ count: 0, bytes: 0, endsAt: Number.POSITIVE_INFINITY });
@@ -96,17 +96,19 @@ export class MessageOutbox {
     this.#bytes += bytes;
     if (batch.bytes < RECEIPT_BYTES) return;
     batch.endsAt = this.#log.lastPosition();
-    this.#removeDelivered();
+    this.#trim();
   }
 
   /** Trims the acknowledged batches from the log. Above the size limit of a key, trims unacknowledged batches too. */
-  #removeDelivered(): void {
-    if (this.#log.size() === 0) return this.#forgetBatches();
-    const deliveredUpTo = this.#deliveredUpTo();
+  #trim(): void {
+    if (this.#log.size() === 0) return this.#resetAfterClear();
+    const deliveredUpTo = this.#pollReceipts();
     const { maxCellBytes } = this.#logs.store.replica;
     const before = this.#bytes;
     for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > KEPT_BYTES; oldest = this.#batches[0]) {
-      if (oldest.endsAt > deliveredUpTo && this.#bytes <= maxCellBytes) break;
+      const isUnacknowledged = oldest.endsAt > deliveredUpTo;
+      const fitsInKey = this.#bytes <= maxCellBytes;
+      if (isUnacknowledged && fitsInKey) break;
       this.#bytes -= oldest.bytes;
       this.#batches.shift();
     }
@@ -114,7 +116,7 @@ export class MessageOutbox {
   }
 
   /** Must be called after the log was cleared, by any node. */
-  #forgetBatches(): void {
+  #resetAfterClear(): void {
     this.#batches.length = 0;
     this.#stalls.clear();
     this.#staleReceipts.clear();
@@ -122,9 +124,11 @@ export class MessageOutbox {
   }
 
   /**
-   * The lowest receipt of all receivers. Ignores receivers that have stalled for too long; infinite if none is left.
+   * Reads the receipts, and updates `#stalls` and `#staleReceipts`. Returns the position up to which all receivers have
+   * delivered the log. Ignores receivers that have stalled for too long; returns infinity if no receiver is left.
    */
-  #deliveredUpTo(): number {
+  #pollReceipts(): number {
+    // Each entry has the name of a receiver as `member`, and its receipt as `meta`.
     const receipts = this.#logs.receiptsOf(this.#node).members();
     const receivers = this.#receivers();
     for (const node of this.#stalls.keys()) if (!receivers.includes(node)) this.#stalls.delete(node);
@@ -134,13 +138,14 @@ export class MessageOutbox {
       // Positions can begin lower after a clear. A receipt beyond the end of the log is from before that clear.
       if (reported > lastPosition) this.#staleReceipts.set(node, reported);
       const receipt = reported === this.#staleReceipts.get(node) ? 0 : reported;
-      return this.#stalledMs(node, receipt) < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
+      const stalledMs = this.#trackStall(node, receipt);
+      return stalledMs < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
     };
     return Math.min(...receivers.map(positionOf));
   }
 
-  /** Returns how long a receiver has been stalled at this receipt, or 0. Also records the start or end of its stall. */
-  #stalledMs(node: string, receipt: number): number {
+  /** Records the start or end of a receiver's stall. Returns the milliseconds for which it has been stalled, or 0. */
+  #trackStall(node: string, receipt: number): number {
     const stall = this.#stalls.get(node);
     if (stall?.receipt === receipt) return performance.now() - stall.since;
     this.#stalls.delete(node);

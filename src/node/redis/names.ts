@@ -7,11 +7,12 @@
  *
  * These bytes are escaped although they are valid UTF-8:
  *  - a zero byte at the beginning, which marks reserved keys in the store;
- *  - the first byte of `__proto__`;
+ *  - the first byte of `__proto__`, which the store refuses as the name of a field;
  *  - the bytes of the private characters that have a meaning here: the escapes, U+10FF00 for the empty name, and
  *    U+10FF01 to U+10FF0F, the prefixes of databases (base/databases.ts).
  *
- * Other clients can write most of these names without escapes. Redis clients can then list them, but not address them.
+ * SDK and HTTP clients do not escape, so they can create a name that `nameOf` never returns, such as the key
+ * `__proto__`. Redis clients can list such a name, but cannot address it.
  *
  * Cost: names in ASCII are copied; an escaped byte takes four bytes in the store.
  */
@@ -34,6 +35,7 @@ export function nameOf(bytes: Buffer, start: number, end: number): string {
   let allBits = 0;
   for (let i = start; i < end; i++) allBits |= bytes[i] as number;
   const isAscii = allBits < 128;
+  // `decodeShort` is a faster decoder for up to 12 bytes, and returns undefined for more.
   const text = isAscii
     ? (decodeShort(bytes, start, end) ?? bytes.toString('latin1', start, end))
     : validText(bytes.subarray(start, end));
@@ -52,7 +54,10 @@ export function isPlainName(bytes: Uint8Array, start: number, end: number): bool
   return isAscii && !mayBeReserved && start < end;
 }
 
-/** The inverse of `nameOf`; a string stands for its UTF-8. Omits the prefix of a key's database. */
+/**
+ * The inverse of `nameOf`. If it returns a string, the bytes are the UTF-8 of that string. The prefix of a key's
+ * database is removed (`withoutMark`).
+ */
 export function bytesOfName(storedName: string): string | Uint8Array {
   if (!storedName.includes(PRIVATE_SURROGATE)) return storedName;
   const name = withoutMark(storedName);

@@ -1,12 +1,12 @@
 /**
- * Collects the bytes for a client that can wait until the end of the turn, such as the messages of subscriptions, so
- * that they leave in one system call. That call takes longer than a hundred messages take to copy.
+ * Buffers output that is not urgent, such as pub/sub messages, until the end of the event loop turn. Each client then
+ * needs only one system call, which costs more than copying a hundred messages.
  *
  * Example: a pipeline publishes 100 messages to 50 subscribers. The node makes 50 writes for them, not 5,000.
  *
- * Invariants: bytes leave in the order of the calls. A connection collects less than `BATCH_BYTES`, and all together
- * less than `MAX_COLLECTED_BYTES`; further bytes leave at once. So a message to thousands of clients that read it does
- * not exhaust the memory budget.
+ * Invariants: bytes are sent in the order of the calls. A connection buffers less than `BATCH_BYTES`, and all together
+ * less than `MAX_COLLECTED_BYTES`. Further bytes are sent at once, so a message to thousands of subscribers does not
+ * pile up here.
  */
 import { TurnQueue } from '../clients/turn-queue.js';
 
@@ -67,7 +67,8 @@ export class Output {
     const isJoined = bytes.length < BATCH_BYTES;
     if (isJoined) this.#collect(bytes);
     this.flush();
-    return isJoined || this.#write(bytes);
+    // If `bytes` were joined, `flush` has sent a copy, so their memory is free.
+    return isJoined ? true : this.#write(bytes);
   }
 
   /** Sends the collected bytes. */

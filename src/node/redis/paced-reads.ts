@@ -9,28 +9,30 @@ import { changesData, type Command, type Context } from './command.js';
 import { withLimitedMemory } from './large-reads.js';
 import type { Request } from './request.js';
 
-/**
- * Whether the command can be aborted and retried later, which holds for plain reads of keys. XREAD (`streamsFrom`) is
- * excluded because its retry might block. Commands in transactions and scripts are excluded because they cannot wait.
- */
+/** Whether the command can be aborted and retried later. Only commands that read keys and change nothing qualify. */
 export function mayBePaced({ client }: Context, command: Command): boolean {
   const { keys, effects } = command;
-  const isPlainRead = effects !== undefined && !changesData(command) && keys?.streamsFrom === undefined;
-  return isPlainRead && keys !== undefined && !client.mustFinishCommand && !client.isInScript;
+  const onlyReadsKeys = keys !== undefined && effects !== undefined && !changesData(command);
+  // Only XREAD and XREADGROUP have `streamsFrom`. They are excluded, because a retry might block.
+  const mayBlock = keys?.streamsFrom !== undefined;
+  // A command inside EXEC (`mustFinishCommand`) or inside a script cannot wait for a retry.
+  return onlyReadsKeys && !mayBlock && !client.mustFinishCommand && !client.isInScript;
 }
 
 /**
- * Runs a read, and retries it later if there is no room for its reply.
- * @param steps the first attempt, as `command.run` has returned it; undefined if the caller has already discarded it
+ * Runs a read, and retries it later if there is no room for its reply. The caller has already called `command.run`.
+ * @param steps the steps that this call returned. Omitted if the command completed at once, and the caller has
+ * discarded its reply for lack of room
  */
 export function runPaced(context: Context, command: Command, request: Request, steps?: Steps<void>): Steps<void> {
   const { readPace } = context.server.connectionMemory;
-  const retry = (): Attempt<void> => attemptOf(context, execution(context, command, request));
-  return readPace.run(steps && attemptOf(context, steps), retry);
+  const retry = (): Attempt<void> => attemptOf(context, runAgain(context, command, request));
+  const firstAttempt = steps && attemptOf(context, steps);
+  return readPace.run(firstAttempt, retry);
 }
 
 /** Runs the command from its beginning, as steps even if it completes at once. */
-function* execution(context: Context, command: Command, request: Request): Steps<void> {
+function* runAgain(context: Context, command: Command, request: Request): Steps<void> {
   yield* (command.run(context, request) as Steps<void> | undefined) ?? [];
 }
 
@@ -40,13 +42,15 @@ function attemptOf(context: Context, steps: Steps<void>): Attempt<void> {
   /** The bytes of the complete reply, which the last step writes. */
   let replyBytes = 0;
   function* measured(): Steps<void> {
-    let before = reply.size;
+    let sizeBeforeStep = reply.size;
+    // `withLimitedMemory` enforces the memory limits of one command. It also keeps `client.commandBytes` up to date:
+    // the memory of the elements read so far, and of the unfinished reply.
     for (const step of withLimitedMemory(context, steps)) {
       yield step;
-      // Other clients have used the shared writer during the pause.
-      before = reply.size;
+      // All clients share the writer `reply`, so its size may have changed during the pause.
+      sizeBeforeStep = reply.size;
     }
-    replyBytes = reply.size - before;
+    replyBytes = reply.size - sizeBeforeStep;
   }
   return {
     steps: measured(),

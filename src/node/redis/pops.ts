@@ -1,7 +1,16 @@
 /**
- * Builds the commands that lists and sorted sets have in common for popping elements, and the wait of all commands that
- * block on keys. With several keys, a command pops from the first key that has elements. A command whose name begins
- * with B blocks until a key has some.
+ * Builds the pop commands that lists and sorted sets have in common. With several keys, a command pops from the first
+ * key that has elements. A command whose name begins with B blocks until a key has some.
+ *
+ * To block, a command returns a `Blocked` (see `blockOnKeys`). The connection calls its `attempt` at once, and again
+ * whenever one of the keys has changed, until the timeout. `attempt` returns:
+ *
+ *   false   keep waiting
+ *   true    done; the reply is written
+ *   steps   done, once this generator has written the long reply
+ *
+ * In a `Command`, `keys` locates the keys among the arguments (-1 is the last argument), and `effects` are the required
+ * permissions. `handsOutData` marks a write that replies with stored data.
  */
 import { finish, type Steps } from '../../base/steps.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
@@ -58,8 +67,8 @@ export function multiPop<End extends string>({ mergeNote, ends, popMany }: Poppi
     handsOutData: true,
     mergeNote,
     *run(context, request) {
-      const { keys, end, length } = multiPopOptions(request, 1, ends);
-      for (const key of keys) if (yield* popMany(context, key, end, length)) return;
+      const { keys, end, wantedCount } = multiPopOptions(request, /* numKeysAt */ 1, ends);
+      for (const key of keys) if (yield* popMany(context, key, end, wantedCount)) return;
       context.reply.nullArray();
     },
   };
@@ -81,11 +90,11 @@ export function blockingMultiPop<End extends string>({
     mergeNote,
     run(context, request) {
       const timeoutMs = timeoutIn(request, 1);
-      const { keys, end, length } = multiPopOptions(request, 2, ends);
+      const { keys, end, wantedCount } = multiPopOptions(request, /* numKeysAt */ 2, ends);
       return blockOnKeys(context, type, keys, timeoutMs, (candidates) =>
         candidates.some((key) => {
           // Other clients can wait for the same elements, so pop only as many as fit into one step.
-          const count = Math.min(length, ITEMS_AT_ONCE);
+          const count = Math.min(wantedCount, ITEMS_AT_ONCE);
           return finish(popMany(context, key, end, countAtOnce?.(context, key, end, count) ?? count));
         }),
       );
@@ -103,25 +112,25 @@ export function beginPopped(reply: ReplyWriter, key: string, count: number): voi
 /** Reads KEY [COUNT], and returns the count; 1 if absent. Errors: ERR. */
 export function popCount(request: Request): number {
   if (request.count > 3) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
-  const length = request.count === 3 ? request.clamped(2) : 1;
-  if (length < 0) throw new RedisError('ERR value is out of range, must be positive');
-  return length;
+  const wantedCount = request.count === 3 ? request.clamped(2) : 1;
+  if (wantedCount < 0) throw new RedisError('ERR value is out of range, must be positive');
+  return wantedCount;
 }
 
 /** Reads NUMKEYS KEY … END [COUNT n], where END is one of two words. Errors: ERR. */
 function multiPopOptions<End extends string>(
   request: Request,
-  countAt: number,
+  numKeysAt: number,
   ends: readonly End[],
-): { readonly keys: readonly string[]; readonly end: End; readonly length: number } {
-  const afterKeys = endOfCountedKeys(request, countAt);
+): { readonly keys: readonly string[]; readonly end: End; readonly wantedCount: number } {
+  const afterKeys = endOfCountedKeys(request, numKeysAt);
   const end = ends.find((word) => word === request.word(afterKeys));
   const hasCount = request.word(afterKeys + 1) === 'count';
   if (end === undefined || request.count !== afterKeys + (hasCount ? 3 : 1)) throw syntaxError();
   const tooFew = 'ERR count should be greater than 0';
-  const length = hasCount ? request.clamped(afterKeys + 2, tooFew) : 1;
-  if (length < 1) throw new RedisError(tooFew);
-  return { keys: request.keys(countAt + 1, afterKeys), end, length };
+  const wantedCount = hasCount ? request.clamped(afterKeys + 2, tooFew) : 1;
+  if (wantedCount < 1) throw new RedisError(tooFew);
+  return { keys: request.keys(numKeysAt + 1, afterKeys), end, wantedCount };
 }
 
 /**
@@ -135,6 +144,7 @@ export function blockOnKeys(
   timeoutMs: number,
   attempt: (keys: readonly string[]) => boolean | Steps<void>,
 ): Blocked {
+  // Limit the number of keys, because each attempt looks all of them up without a pause.
   checkOpenedKeys(keys);
   let isFirstAttempt = true;
   return {
@@ -161,9 +171,11 @@ export function removingExpiredTarget(
   { store, client, reply }: Context,
   blocked: Blocked,
 ): Blocked | Steps<void> {
+  // Returns undefined unless the source has an element, and the target is expired and large.
   const beginRemoval = (): Steps<void> | undefined =>
     store.type(source) === 'list' ? store.removeBeforeCreation([target]) : undefined;
-  if (client.mustFinishCommand || client.isInScript) return attemptOnce(beginRemoval(), blocked, reply);
+  const cannotBlock = client.mustFinishCommand || client.isInScript;
+  if (cannotBlock) return attemptOnce(beginRemoval(), blocked, reply);
   let removal: Steps<void> | undefined;
   /** Schedules another attempt. Set by `watch`, which the connection calls after the first attempt has failed. */
   let retry: (() => void) | undefined;

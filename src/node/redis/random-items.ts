@@ -28,6 +28,7 @@ export function* randomItems(
   container: ContainerHandle,
   valueOption?: ValueOption,
 ): Steps<void> {
+  // The words of the request are: the command (0), KEY (1), COUNT (2), and the option (3).
   const hasCount = request.count > 2;
   const hasOption = request.count > 3;
   const count = hasCount ? Number(request.bigint(2)) : 1;
@@ -37,14 +38,15 @@ export function* randomItems(
   const names = yield* container.sampleInSteps(Math.abs(count), mayRepeat, Math.random);
   const [first] = names;
   if (!hasCount) return reply.bulk(first === undefined ? undefined : bytesOfName(first));
-  const values = hasOption ? valueOption : undefined;
+  const withValues = hasOption ? valueOption : undefined;
   // With values, RESP 3 has a list of pairs, and RESP 2 a flat list of names and values.
-  const begin = (): void =>
-    reply.array(values !== undefined && reply.respVersion === 2 ? 2 * names.length : names.length);
-  return yield* replyInParts(reply, names, begin, (name) => {
-    if (values !== undefined && reply.respVersion === 3) reply.array(2);
+  const writeHeader = (): void =>
+    reply.array(withValues !== undefined && reply.respVersion === 2 ? 2 * names.length : names.length);
+  // Write the items with pauses, so that a long reply does not block the node.
+  return yield* replyInParts(reply, names, writeHeader, (name) => {
+    if (withValues !== undefined && reply.respVersion === 3) reply.array(2);
     reply.bulk(bytesOfName(name));
-    const value = values?.of(name);
+    const value = withValues?.of(name);
     if (typeof value === 'number') reply.double(value);
     else if (value !== undefined) reply.bulk(value);
   });

@@ -1,4 +1,8 @@
-/** Accepts the connections of Redis clients on all ports of a node, and closes them when the node stops. */
+/**
+ * Accepts the connections of Redis clients on all ports of a node, and closes them when the node stops. Each socket
+ * gets a `RedisConnection`, which parses and executes its commands. This class owns the objects that all connections
+ * share, and registers each connection with the node's memory budget.
+ */
 import type { Socket } from 'node:net';
 import type { Gateway } from '../clients/gateway.js';
 import { inlineMoreCalls } from '../compiler.js';
@@ -14,16 +18,27 @@ import { Strings } from './strings.js';
 const REFUSED_MS = 10_000;
 
 export class RedisClients {
+  /** The node-wide state that commands use: clients, channels, scripts and settings. */
   readonly #server: Server;
+  /** Maps Redis strings to the registers and counters of the store. */
   readonly #strings: Strings;
+  /** Encodes the replies of all connections. */
   readonly #replies = new ReplyWriter();
+  /** Encodes pushed messages, as for PUBLISH. They need their own writer, as `#replies` may hold a partial reply. */
   readonly #messages = new ReplyWriter();
+  /** Batches the pushed messages of each client into one system call per turn of the event loop. */
   readonly #outputs = new Outputs();
   readonly #memory: ConnectionMemory;
   readonly #connections = new Set<RedisConnection>();
 
+  /**
+   * @param gateway the store, the access control and the other services that the clients of this node share
+   * @param memory the budget for the number and the memory of all connections
+   * @param maxMemory the node's memory limit, from which the budgets for scripts and notifications are derived
+   */
   constructor(gateway: Gateway, memory: ConnectionMemory, maxMemory: number) {
     this.#server = new Server(gateway, memory, maxMemory);
+    // Let the writer count its error replies in the server's statistics.
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#strings = new Strings(gateway.store);
     this.#memory = memory;
@@ -36,22 +51,25 @@ export class RedisClients {
     // A lost connection is normal, so it is not reported as an error of the node.
     socket.on('error', () => socket.destroy());
     if (refusal !== undefined) {
+      // The node has too many connections. Send a RESP error, and close.
       socket.end(`-${textOfError(refusal)}\r\n`);
       server.gateway.access.timers.after(REFUSED_MS, () => socket.destroy());
       return;
     }
     // Raise V8's inlining limit for speed. Only the first call has an effect.
     inlineMoreCalls();
-    const host = {
+    const shared = {
       server,
       strings: this.#strings,
       replies: this.#replies,
       messages: this.#messages,
       outputs: this.#outputs,
+      // The connection calls this when its memory grows, so that the budget is checked. `consumer` is defined below.
       noteGrowth: (): void => this.#memory.noteGrowth(consumer),
     };
     server.connectionCount++;
-    const connection = new RedisConnection(host, socket, ++server.lastClientId);
+    server.lastClientId++;
+    const connection = new RedisConnection(shared, socket, server.lastClientId);
     const { client } = connection;
     // Register with the memory budget for connections, which calls `release` if it must free this client's memory.
     const consumer: Consumer = {
@@ -76,6 +94,7 @@ export class RedisClients {
 
   /** Whether a command that changes data has begun and not ended. */
   get isWriting(): boolean {
+    // A `departed` client has disconnected, but its write is still running.
     return this.#server.departed.size > 0 || [...this.#connections].some(({ isWriting }) => isWriting);
   }
 

@@ -5,8 +5,12 @@
  * A client chooses version 2 or 3 of RESP, the protocol of Redis. RESP 2 lacks some types: it has an array of names and
  * values for a map, a text for a floating-point number, and 1 for true. A *bulk* is RESP's string of any bytes.
  *
- * The bytes that `take` returns are not overwritten, because the socket may still have to send them, unless the caller
- * allows it with `reuse`.
+ * The buffer, called the *block*, has three areas. When it is full, the pending bytes move to a new block.
+ *
+ *   [0, #start)      taken: the socket may still be sending them, so they are not overwritten, except after `reuse`
+ *   [#start, #end)   pending: `take` removes them all for sending. `truncate` discards their tail, for example after
+ *                    an error. `cut` removes and returns their tail, for a command that pauses within its reply
+ *   [#end, …)        free
  *
  * Cost: one allocation for many replies; a large value is not copied twice.
  */
@@ -19,7 +23,8 @@ const BLOCK_BYTES = 256 << 10;
 /** `take` replaces a block larger than this. It would otherwise occupy memory until later replies have filled it. */
 const MAX_KEPT_BLOCK_BYTES = 8 << 20;
 /**
- * The limit for one reply, or for all replies of a transaction. A short request can ask for a large value many times.
+ * The limit for one reply, or for all replies of a transaction. Without it, a short request that names a large value
+ * many times could exhaust the memory.
  */
 const MAX_REPLY_BYTES = 64 << 20;
 /** Room for a line with a number: an integer, or the header of a string or array. */
@@ -57,7 +62,7 @@ export class ReplyWriter {
   take(): Buffer {
     const replies = this.#block.subarray(this.#start, this.#end);
     this.#start = this.#end;
-    if (this.#block.length > MAX_KEPT_BLOCK_BYTES) this.#moveToNewBlock(0);
+    if (this.#block.length > MAX_KEPT_BLOCK_BYTES) this.#moveToNewBlock();
     return replies;
   }
 
@@ -82,10 +87,10 @@ export class ReplyWriter {
     const removed = this.#block.subarray(this.#start + size, this.#end);
     this.truncate(size);
     this.cutBytes += removed.length;
-    // Usually, copy the removed bytes. If they are huge, leave the block to them and copy the remaining replies
-    // instead.
+    // Later replies must not overwrite `removed`, which is a view of the block. Usually, return a copy. If it is huge,
+    // it is cheaper to return the view, and to continue in a new block.
     if (removed.length <= Math.max(size, MAX_KEPT_BLOCK_BYTES)) return Buffer.from(removed);
-    this.#moveToNewBlock(0);
+    this.#moveToNewBlock();
     return removed;
   }
 
@@ -155,7 +160,7 @@ export class ReplyWriter {
     if (isBytes(value)) return this.#bytes(value);
     const { length } = value;
     // A UTF-16 unit takes at most three bytes.
-    this.#reserveContent(3 * length + NUMBER_BYTES);
+    this.#reserveWithinLimit(3 * length + NUMBER_BYTES);
     const bytes = Buffer.byteLength(value);
     this.#number(BULK, bytes);
     const isAscii = bytes === length;
@@ -164,9 +169,7 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /**
-   * A number or an ID as a bulk string, in ASCII. Skips the size limit, so it cannot fail after a command has written.
-   */
+  /** An ASCII number or ID as a bulk. Skips the size limit, so the reply cannot fail after data has been changed. */
   shortBulk(text: string): void {
     this.#number(BULK, text.length);
     this.#reserve(text.length + NUMBER_BYTES);
@@ -178,7 +181,7 @@ export class ReplyWriter {
   bulkPart(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
     if (length > SHORT_BYTES) return this.#bytes(bytes.subarray(start, end));
-    this.#reserveContent(length + NUMBER_BYTES);
+    this.#reserveWithinLimit(length + NUMBER_BYTES);
     this.#number(BULK, length);
     const block = this.#block;
     const to = this.#end;
@@ -188,7 +191,7 @@ export class ReplyWriter {
   }
 
   #bytes(value: Uint8Array): void {
-    this.#reserveContent(value.length + NUMBER_BYTES);
+    this.#reserveWithinLimit(value.length + NUMBER_BYTES);
     this.#number(BULK, value.length);
     this.#block.set(value, this.#end);
     this.#end += value.length;
@@ -321,8 +324,8 @@ export class ReplyWriter {
     }
   }
 
-  /** Like `#reserve`, but checks the limit for a reply. An error reply skips it, so it always fits. Errors: ERR. */
-  #reserveContent(bytes: number): void {
+  /** Like `#reserve`, but throws ERR beyond the size limit. Only bulks use it, so an error reply always fits. */
+  #reserveWithinLimit(bytes: number): void {
     this.checkRoom(bytes);
     this.#reserve(bytes);
   }
@@ -333,7 +336,7 @@ export class ReplyWriter {
   }
 
   /** @param bytes the room that the new block needs besides the replies that were not taken */
-  #moveToNewBlock(bytes: number): void {
+  #moveToNewBlock(bytes = 0): void {
     const { size } = this;
     const block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, 2 * (size + bytes)));
     this.#block.copy(block, 0, this.#start, this.#end);

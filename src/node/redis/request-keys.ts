@@ -1,4 +1,8 @@
-/** Finds the keys of a request, and checks whether its client may use them. */
+/**
+ * Finds the keys among the arguments of a Redis request, using the command's entry in the command table. The keys
+ * decide whether the client has permission for the request, and whether the request must wait for a *hold*: the write
+ * lock that a long command, such as RENAME of a large key, keeps between its steps (held-keys.ts).
+ */
 import { checkKey } from '../../base/key.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Permissions } from '../access/permissions.js';
@@ -18,6 +22,7 @@ import type { Request } from './request.js';
 export function checkPermissions(permissions: Permissions, command: Command, request: Request): void {
   if (permissions.isAdmin) return;
   if (command.isAdministrative === true) permissions.checkAdmin();
+  // The *effects* of a command are the permissions that it needs for each of its keys, such as `read` or `write`.
   const { effects = [], keys } = command;
   for (const effect of effects) {
     // A command without keys, such as FLUSHALL, needs the permission for all keys: those with the empty prefix.
@@ -27,12 +32,12 @@ export function checkPermissions(permissions: Permissions, command: Command, req
 }
 
 /**
- * Checks the keys of a request with several, before the first is written. Errors: KEY_TOO_LONG.
- * @param step the distance between two keys, the first of which is argument 1
+ * Checks the length of all keys of a multi-key request, before the first key is written. Errors: KEY_TOO_LONG.
+ * @param step the distance between two keys, such as 2 for MSET. The first key is argument 1
  */
 export function checkKeys(request: Request, step = 1): void {
-  // Short keys need no check: a byte takes at most four bytes in the store (names.ts), and the database prefix adds
-  // four.
+  // Skip keys below a quarter of the limit, which always fit. Escaping turns a byte into at most four bytes (names.ts),
+  // which still leaves four bytes for the prefix of the database.
   for (let i = 1; i < request.count; i += step) if (request.length(i) >= MAX_KEY_BYTES / 4) checkKey(request.key(i));
 }
 
@@ -40,15 +45,21 @@ export function checkKeys(request: Request, step = 1): void {
 export function mustWaitForHold(context: Context, request: Request): boolean {
   const hold = context.server.heldKeys.current;
   if (hold === undefined || hold.client === context.client) return false;
-  // Only one client can hold keys at a time, so a command that needs its own hold waits even for unrelated keys.
-  const needsHold = context.client.queue === undefined && commandFor(context, request)?.holdsTarget === true;
+  // After MULTI, the request is only queued, so it takes no hold now.
+  const isInMulti = context.client.queue !== undefined;
+  // A command with `holdsTarget`, such as SUNIONSTORE, locks its destination key. Only one client can hold keys at a
+  // time, so that command waits even if the held keys are unrelated.
+  const needsHold = !isInMulti && commandFor(context, request)?.holdsTarget === true;
   return needsHold || mayWrite(context, request, hold.includes);
 }
 
 /** Whether executing a request now may change a key that `includes` selects. False if MULTI only queues the request. */
 export function mayWrite(context: Context, request: Request, includes: (key: string) => boolean): boolean {
   const command = commandFor(context, request);
-  if (command === undefined || (context.client.queue !== undefined && command.isNeverQueued !== true)) return false;
+  if (command === undefined) return false;
+  // After MULTI, only commands such as EXEC (`isNeverQueued`) run at once.
+  const isOnlyQueued = context.client.queue !== undefined && command.isNeverQueued !== true;
+  if (isOnlyQueued) return false;
   if (command.mayWriteAnyKey !== true && !changesData(command)) return false;
   return keysOf(context, request)?.some(includes) ?? true;
 }
@@ -58,6 +69,7 @@ export function keysOf(context: Context, request: Request): readonly string[] | 
   const command = commandFor(context, request);
   if (command === undefined) return [];
   if (command.mayWriteAnyKey === true || command.keys === undefined) return undefined;
+  // Make `request.key` return the names in the store, which begin with the prefix of the client's selected database.
   request.keyPrefix = context.client.keyPrefix;
   try {
     const positions = keyPositionsIn(request, command.keys);
@@ -76,7 +88,13 @@ function commandFor({ commands }: Context, request: Request): Command | undefine
   return command !== undefined && acceptsCount(command, request.count) ? command : undefined;
 }
 
-/** The positions of the arguments that are keys. */
+/**
+ * The positions of the arguments that are keys. The command's name has position 0. A command can declare:
+ *
+ *   `first`, `last`, `step`   fixed positions. `first` is 0 if there are none; a negative `last` counts from the end
+ *   `countAt`                 the position of NUMKEYS: a count, followed by that many keys
+ *   `streamsFrom`             the earliest position of the word STREAMS, as in XREAD
+ */
 export function keyPositionsIn(
   request: Request,
   { first, last, step = 1, countAt, streamsFrom }: KeyPositions,

@@ -4,6 +4,11 @@
  *
  *   *2 CRLF $3 CRLF GET CRLF $1 CRLF k CRLF
  *
+ * The connection passes received bytes to `add`, and calls `next` until it returns false. The state in between:
+ *
+ *   #bytes   | finished requests | parsed arguments | not parsed yet |     #pieces   | not joined yet | … |
+ *                                ^ #start           ^ #at
+ *
  * Received bytes are copied only if a request spans several *pieces* (reads of the socket). The pieces are then
  * collected, and joined with the beginning of the request once its next argument is complete. No memory is allocated
  * for a length that a client announces, because the length may be false.
@@ -24,9 +29,9 @@ const MAX_ARGUMENTS = 1 << 20;
 const MAX_LINE_BYTES = 64 << 10;
 /**
  * Each piece takes 200 bytes of the heap, so many tiny pieces are merged into one. The reader keeps at most
- * `FREE_PIECES`, plus one for every `BYTES_PER_PIECE` that they contain.
+ * `BASE_PIECE_LIMIT`, plus one for every `BYTES_PER_PIECE` that they contain.
  */
-const FREE_PIECES = 16;
+const BASE_PIECE_LIMIT = 16;
 const BYTES_PER_PIECE = 1024;
 /** One call of `next` copies at most this many bytes, which takes a few milliseconds. */
 const JOINED_AT_ONCE = 4 << 20;
@@ -55,7 +60,10 @@ const TAB = 9;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
 export class RequestReader {
-  /** The request that `next` has found. */
+  /**
+   * The request that `next` has found; each call overwrites it. Its argument `i` lies in `bytes`, from `base +
+   * starts[i]` to `base + ends[i]`.
+   */
   readonly request: Request = new Request();
   /** The received bytes that are being read. */
   #bytes: Buffer = NOTHING;
@@ -104,7 +112,7 @@ export class RequestReader {
       // copy for the first piece, which usually completes the request and is joined at once.
       this.#pieces.push(this.#pieceBytes === 0 ? bytes : unpooled(bytes));
       this.#pieceBytes += bytes.length;
-      if (this.#pieces.length > FREE_PIECES + this.#pieceBytes / BYTES_PER_PIECE)
+      if (this.#pieces.length > BASE_PIECE_LIMIT + this.#pieceBytes / BYTES_PER_PIECE)
         this.#pieces = [Buffer.concat(this.#pieces)];
     }
   }
@@ -114,10 +122,10 @@ export class RequestReader {
    * Errors: a `RedisError` for bytes that violate the protocol; nothing after them can be read.
    */
   next(): boolean {
-    if (this.#pieceBytes > 0 && !this.#join()) return false;
+    if (this.#pieceBytes > 0 && !this.#tryJoinPieces()) return false;
     while (this.#at < this.#bytes.length) {
       const isNew = this.#missingArguments === undefined;
-      if (isNew && this.#readShort()) return true;
+      if (isNew && this.#tryReadShort()) return true;
       const isLine = isNew && this.#bytes[this.#at] !== STAR;
       const isComplete = isLine ? this.#readLine() : this.#readArray();
       if (!isComplete) return false;
@@ -139,7 +147,7 @@ export class RequestReader {
   }
 
   /** Appends the pieces to `#bytes`. Returns false if some are left, or if the next argument would be incomplete. */
-  #join(): boolean {
+  #tryJoinPieces(): boolean {
     if (this.usedBytes < this.#neededBytes) return false;
     if (this.#bytes.length + this.#pieceBytes > this.#joinBuffer.length) this.#beginNewBuffer();
     let at = this.#bytes.length;
@@ -173,7 +181,7 @@ export class RequestReader {
    * The fast path: reads a complete array with up to 9 arguments of up to 99 bytes, as most requests are. Returns false
    * for anything else; then `#readArray` or `#readLine` reads the request and reports its errors.
    */
-  #readShort(): boolean {
+  #tryReadShort(): boolean {
     const bytes = this.#bytes;
     const { request } = this;
     const { starts, ends } = request;
@@ -242,11 +250,13 @@ export class RequestReader {
     if (kind !== DOLLAR) throw protocolError(`expected '$', got '${String.fromCharCode(kind)}'`);
     const length = this.#readNumber('bulk');
     if (length === INCOMPLETE) return false;
-    if (length < 0 || (length > MAX_ARGUMENT_BYTES && !this.#isAtPayload())) throw protocolError('invalid bulk length');
+    if (length < 0 || (length > MAX_ARGUMENT_BYTES && !this.#isAtRestorePayload()))
+      throw protocolError('invalid bulk length');
     const start = this.#at;
     const end = start + length;
     if (end - this.#start > MAX_REQUEST_BYTES) throw protocolError('too big request');
     if (end + 2 > this.#bytes.length) {
+      // The content or its CRLF is incomplete. Rewind to the `$`, and note how many bytes to wait for.
       this.#at = before;
       this.#neededBytes = end + 2 - this.#start;
       return false;
@@ -259,7 +269,7 @@ export class RequestReader {
   }
 
   /** Whether the next argument is the payload in RESTORE KEY TTL PAYLOAD. */
-  #isAtPayload(): boolean {
+  #isAtRestorePayload(): boolean {
     const { count, starts, ends } = this.request;
     const name = this.#bytes.subarray(this.#start).subarray(starts[0], ends[0]);
     return count === 3 && name.toString('latin1').toLowerCase() === 'restore';

@@ -26,6 +26,7 @@ const REQUEST_BYTES = 600;
 const ARGUMENT_BYTES = 16;
 
 export class Request {
+  /** The received bytes. The connection's reader sets this field and the next four for each request. */
   bytes: Buffer = Buffer.alloc(0);
   /** The position in `bytes` to which `starts` and `ends` are relative. */
   base = 0;
@@ -54,6 +55,7 @@ export class Request {
     return this.bytes.subarray(this.start(i), this.end(i));
   }
 
+  /** An argument decoded as UTF-8. Invalid bytes are lost, so use `name` or `key` for identifiers. */
   text(i: number): string {
     const start = this.start(i);
     const end = this.end(i);
@@ -84,7 +86,7 @@ export class Request {
     return this.keyPrefix === '' ? this.name(i) : this.keyPrefix + this.name(i);
   }
 
-  /** Whether the store names a key by the bytes of the argument, without prefix or conversion. */
+  /** Whether the argument needs neither a prefix nor escapes, so that its bytes are the key in the store. */
   isPlainKey(i: number): boolean {
     return this.keyPrefix === '' && isPlainName(this.bytes, this.start(i), this.end(i));
   }
@@ -104,7 +106,10 @@ export class Request {
     return Array.from({ length: to - from }, (_, i) => this.key(from + i));
   }
 
-  /** An element, a field or a channel, as the store names it (names.ts). */
+  /**
+   * An element, a field or a channel as a *name*. Redis allows any bytes there, but the store needs text. So bytes that
+   * are not valid UTF-8 are escaped, and different arguments always give different names (names.ts).
+   */
   name(i: number): string {
     return nameOf(this.bytes, this.start(i), this.end(i));
   }
@@ -143,7 +148,10 @@ export class Request {
     return n;
   }
 
-  /** A request with the first `keptCount` arguments, followed by the arguments in [from, to). Shares `bytes`. */
+  /**
+   * A request with the first `keptCount` arguments, followed by the arguments in [from, to). Shares `bytes`. Example:
+   * for SADD k a b c, `subrequest(2, 3, 5)` is SADD k b c.
+   */
   subrequest(keptCount: number, from: number, to: number): Request {
     const part = new Request();
     part.bytes = this.bytes;

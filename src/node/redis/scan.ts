@@ -7,6 +7,9 @@
  *
  * A key or element that exists from the first page to the last is listed exactly once; others may be missing.
  *
+ * A page is built in three stages: `scanKeys` or `scanElements` collects candidates from the cursor on, `pageOf`
+ * applies MATCH and COUNT to them, and `replyPage` writes the reply.
+ *
  * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
 import { LARGE_BYTES } from '../../base/encoded-items.js';
@@ -24,7 +27,7 @@ import { type Text, textInSteps } from './strings.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_ELEMENTS = 10_000;
-/** A page visits fewer keys than elements, because each key is a cache miss. */
+/** A page visits fewer keys than elements, because each key costs a CPU cache miss. */
 const MAX_VISITED_KEYS = 4000;
 /** `scanKeys` reads the hash index in ranges. Their size doubles from `FIRST_RANGE` up to `LARGEST_RANGE` cells. */
 const FIRST_RANGE = 16;
@@ -32,8 +35,8 @@ const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
- * A smaller COUNT of elements is raised to this, so that a small key is always listed in one page. A cursor would not
- * work there, because only larger keys keep their cells in ascending order.
+ * The minimum COUNT for elements, which ensures that a small key is listed in one page. A small key cannot be resumed
+ * at a cursor, because only larger keys keep their elements sorted by cell number.
  */
 const SMALL_KEY_ELEMENTS = 64;
 /** Cell numbers begin with 1. In a lookup, this means no cell, or no parent. */
@@ -85,7 +88,10 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
       omitsValues = true;
       continue;
     }
-    if (++i >= request.count) throw syntaxError();
+    // All other options have a value.
+    i++;
+    if (i >= request.count) throw syntaxError();
+    // `request.key` adds the prefix of the client's database, with which its keys are stored.
     if (word === 'match') pattern = new Glob(listsKeys ? request.key(i) : request.name(i));
     else if (word === 'count') count = request.clamped(i, NOT_INTEGER);
     else if (word === 'type') type = request.word(i);
@@ -97,22 +103,23 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
 }
 
 /**
- * A page of the elements of a key. Small containers are listed at once, in the order of their creation.
+ * A page of the elements of a key. A small key returns all its elements at once, in the order of their creation.
  * @param tag type of the key
  */
 export function* scanElements({ replica }: Engine, tag: number, key: string, options: ScanOptions): Steps<Page> {
   const { cells, containers } = replica;
+  // The container is the cell of the key itself. It has no parent, and the elements are its children.
   const container = cells.find(tag, cells.encode(key, NO_CELL), NO_CELL);
-  // Merges pending data of other nodes into the key.
+  // Large frames from other nodes are merged lazily, so bring this key up to date first.
   replica.resolveTree(container);
   const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
-  const visited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
-  // Fetch one extra cell, which becomes the cursor of the next page.
-  const page = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, visited + 1);
-  const found: Found[] = [];
-  for (const cell of page.slice(0, visited))
-    if ((cells.flags(cell) & LIVE) !== 0) found.push({ position: cell, name: cells.name(cell) });
-  return yield* pageOf(found, page[visited] ?? NO_CURSOR, { ...options, count });
+  const maxVisited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
+  // Fetch one extra cell, which becomes the cursor of the next page. The list can include tombstones (not LIVE).
+  const elements = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, maxVisited + 1);
+  const candidates: Candidate[] = [];
+  for (const cell of elements.slice(0, maxVisited))
+    if ((cells.flags(cell) & LIVE) !== 0) candidates.push({ position: cell, name: cells.name(cell) });
+  return yield* pageOf(candidates, elements[maxVisited] ?? NO_CURSOR, { ...options, count });
 }
 
 /**
@@ -122,20 +129,21 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
 export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Steps<Page> {
   replica.finishMerging();
   const { cells } = replica;
-  const found: Found[] = [];
+  const candidates: Candidate[] = [];
   // With a pattern, it is unknown how many keys `pageOf` needs for `count` matches.
   const wanted = options.pattern === undefined ? options.count : Number.POSITIVE_INFINITY;
   let next = options.cursor;
-  let size = FIRST_RANGE;
-  for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && found.length <= wanted;) {
-    const range = cells.hashRange(next, size);
+  let rangeSize = FIRST_RANGE;
+  // Hashes run from 0 to HASHES − 1, so the scan is complete when `next` reaches HASHES.
+  for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && candidates.length <= wanted;) {
+    const range = cells.hashRange(next, rangeSize);
     for (const { cell, hash } of range.cells)
-      if (isShownKey(cells, cell) && accepts(cell)) found.push({ position: hash, name: cells.name(cell) });
+      if (isShownKey(cells, cell) && accepts(cell)) candidates.push({ position: hash, name: cells.name(cell) });
     next = range.end;
     visited += range.visited;
-    size = Math.min(2 * size, LARGEST_RANGE);
+    rangeSize = Math.min(2 * rangeSize, LARGEST_RANGE);
   }
-  return yield* pageOf(found, next < HASHES ? next : NO_CURSOR, options);
+  return yield* pageOf(candidates, next < HASHES ? next : NO_CURSOR, options);
 }
 
 /**
@@ -156,6 +164,7 @@ export function* replyPage(
     else if (value !== undefined) texts.push(bytesOfName(name), value);
     const length = value?.length ?? 0;
     bytes += length;
+    // Throws as soon as the values exceed the size limit for a reply.
     reply.checkRoom(bytes);
     if (length > LARGE_BYTES || (i + 1) % ITEMS_AT_ONCE === 0) yield;
   }
@@ -168,7 +177,7 @@ export function* replyPage(
 }
 
 /** A key or an element that was visited. */
-interface Found {
+interface Candidate {
   readonly position: number;
   readonly name: string;
 }
@@ -176,17 +185,17 @@ interface Found {
 /**
  * Lists the first `count` names that match the pattern. Keys with the same hash share a position, and a cursor cannot
  * point between them, so the page includes all of them even beyond `count`.
- * @param next the cursor to return if the page uses up `found`
+ * @param next the cursor to return if the page uses up `candidates`
  */
-function* pageOf(found: readonly Found[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
+function* pageOf(candidates: readonly Candidate[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
   const names: string[] = [];
-  let last = NO_CURSOR;
-  for (const { position, name } of found) {
-    // Continue at `last + 1`. Returning `position` would reveal the hash of a key that the client may not read.
-    if (names.length >= count && position !== last) return { next: last + 1, names };
+  let lastListed = NO_CURSOR;
+  for (const { position, name } of candidates) {
+    // Continue at `lastListed + 1`. Returning `position` would reveal the hash of a key that the client may not read.
+    if (names.length >= count && position !== lastListed) return { next: lastListed + 1, names };
     if (pattern === undefined || pattern.matches(name)) {
       names.push(name);
-      last = position;
+      lastListed = position;
     }
     if (pattern !== undefined) yield;
   }

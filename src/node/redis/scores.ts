@@ -45,7 +45,9 @@ export function setScoreEvenIfSame(
 export function addToScore(sorted: Sorted, member: string, n: number): number {
   const sum = (scoreOf(sorted, member) ?? 0) + n;
   if (Number.isNaN(sum)) throw new RedisError('ERR resulting score is not a number (NaN)');
-  if (Number.isFinite(checkScore(sum))) sorted.increment(member, n);
+  checkScore(sum);
+  // Prefer an increment, which adds up with concurrent increments. An infinite score can only be set.
+  if (Number.isFinite(sum)) sorted.increment(member, n);
   else setScore(sorted, member, sum);
   return scoreOf(sorted, member) as number;
 }
@@ -55,10 +57,12 @@ export function withShownScore({ member, score }: Scored): Scored {
   return { member, score: shownScore(score) };
 }
 
+/** From the store to Redis: ±MAX_SCORE becomes ±Infinity. */
 function shownScore(score: number): number {
   return Math.abs(score) < MAX_SCORE ? score : score * Number.POSITIVE_INFINITY;
 }
 
+/** From Redis to the store: ±Infinity becomes ±MAX_SCORE. */
 export function storedScore(score: number): number {
   return Number.isFinite(score) ? score : Math.sign(score) * MAX_SCORE;
 }

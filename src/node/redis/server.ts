@@ -18,11 +18,17 @@ import { Settings } from './settings.js';
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
   readonly gateway: Gateway;
+  /** The memory budget for the buffers of connections. */
   readonly connectionMemory: ConnectionMemory;
+  /** Pub/sub. */
   readonly channels: Channels;
+  /** Lua scripts (EVAL). */
   readonly scripts: Scripts;
+  /** Lua libraries (FUNCTION LOAD). */
   readonly functions: Functions;
+  /** Keyspace notifications. */
   readonly keyEvents: KeyEvents;
+  /** CONFIG GET and CONFIG SET. */
   readonly settings: Settings;
   /** The connected clients, by number. */
   readonly clients: Map<number, Client> = new Map();
@@ -33,7 +39,7 @@ export class Server {
    * Whether a SET in the current batch of requests has read the wall clock. Later ones in the batch reuse that time.
    */
   hasReadClock = false;
-  /** A lock that lets one command at a time hold much memory: the client that has it, if any (large-reads.ts). */
+  /** Only one command at a time may use much memory. This is its client, if there is one (large-reads.ts). */
   largeReader: Client | undefined;
   /** Clients whose connection has closed while their command, which changes data, is still running. */
   readonly departed: Set<Client> = new Set();
@@ -41,6 +47,7 @@ export class Server {
   readonly waiting: WaitingClients;
   /** The write lock of long commands such as RENAME. */
   readonly heldKeys: HeldKeys = new HeldKeys();
+  /** The clients that have sent MONITOR. */
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */
   lastClientId = 0;

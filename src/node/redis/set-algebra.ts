@@ -2,6 +2,9 @@
  * The intersection and the difference of sets and sorted sets. Both list only one of their inputs, and look its members
  * up in the others. Example: the intersection of three tags with a set of a million takes three look-ups.
  *
+ * Both operations are generators (`Steps`). A plain `yield` allows a pause, in which the node serves other clients.
+ * Yielding LATER forces a pause, because an input is waiting for other work.
+ *
  * Cost: the number of inputs times the members of the smallest (intersection), or at most of the first (difference).
  */
 import {
@@ -22,7 +25,7 @@ export type Scores = ReadonlyMap<string, number>;
 /** Makes one score of the scores that a member has in two inputs. */
 export type Aggregate = (a: number, b: number) => number;
 
-/** A key, with its scores multiplied by a weight. */
+/** One operand: a set or sorted set, with its scores multiplied by a weight. */
 export interface Input {
   /** The number of members when the command began. */
   readonly size: number;
@@ -31,7 +34,7 @@ export interface Input {
   scoreOf(member: string): number | undefined;
 }
 
-/** Each element has the score 1. Errors: TYPE_CONFLICT. */
+/** Wraps a plain set. Each element has the score 1 before weighting. Errors: TYPE_CONFLICT. */
 export function inputOfSet(set: SetHandle, weight = 1): Input {
   return {
     size: set.size(),
@@ -40,7 +43,10 @@ export function inputOfSet(set: SetHandle, weight = 1): Input {
   };
 }
 
-/** Errors: TYPE_CONFLICT. */
+/**
+ * Wraps a sorted set. The store represents infinite scores by finite limits, which `withShownScore` and `scoreOf`
+ * convert back. Errors: TYPE_CONFLICT.
+ */
 export function inputOfSorted(sorted: Sorted, weight = 1): Input {
   return {
     size: sorted.size(),
@@ -79,7 +85,8 @@ export function* intersection(inputs: readonly Input[], aggregate: Aggregate, li
   }
   for (const batch of smallest?.members() ?? []) {
     // `members` yields either an array of members, or a request to pause, which is passed on below.
-    for (const item of typeof batch === 'object' ? batch : []) {
+    const members = typeof batch === 'object' ? batch : [];
+    for (const item of members) {
       const total = yield* totalOf(item);
       if (total !== undefined) common.set(item.member, total);
       if (common.size === limit) return common;

@@ -1,4 +1,7 @@
-/** The reply to MGET and HMGET, which read all their values in one step. */
+/**
+ * Builds the reply to MGET and HMGET in two phases. First, all values are read without a pause, so that they show the
+ * store at one moment. Then they are converted to texts with pauses, because a long JSON value takes milliseconds.
+ */
 import { EncodedValue } from '../../base/encoded-value.js';
 import type { Steps } from '../../base/steps.js';
 import type { Context } from './command.js';
@@ -7,41 +10,44 @@ import { replyTexts } from './long-replies.js';
 import { needsSteps, textInSteps, textOf } from './strings.js';
 
 /**
- * Replies with the values of several keys or fields. They are read at one moment, except the elements of sets, and are
- * then converted to texts in steps: a long JSON value takes milliseconds. Errors: ERR if the reply would be too large;
+ * Replies with the values of several keys or fields. Errors: ERR if the reply would be too large (`checkRoom`);
  * OUT_OF_MEMORY.
- * @param read returns a value that may still be encoded, or the steps that list a set
+ * @param read returns the value for a name. A long value comes as an `EncodedValue`. A set comes as a generator that
+ * lists its elements in phase 2, so these can be newer than the other values
  */
 export function* replyValues(context: Context, names: readonly string[], read: (name: string) => unknown): Steps<void> {
   const { reply } = context;
   const values: unknown[] = [];
-  let bytes = 0;
-  let mayBeLarge = false;
-  // First read all values without a pause. Only long values are still encoded, and only their size is counted.
+  let replyBytes = 0;
+  let isLargeReader = false;
+  // Phase 1: read. `replyBytes` estimates the size of the reply from the long values alone.
   while (values.length < names.length) {
     const value = read(names[values.length] as string);
     values.push(value);
     if (!EncodedValue.is(value)) continue;
-    bytes += value.encoded.length;
-    reply.checkRoom(bytes);
-    if (mayBeLarge) countMemory(context, value.encoded.length);
-    else if (isLarge(context, bytes)) {
-      // Only one command at a time may hold this much memory (large-reads.ts), so wait for that permission. Drop the
-      // values and start over afterwards, so that a waiting client holds none of them.
-      values.length = bytes = 0;
+    replyBytes += value.encoded.length;
+    reply.checkRoom(replyBytes);
+    if (isLargeReader) {
+      // Charge the value to this client's memory.
+      countMemory(context, value.encoded.length);
+    } else if (isLarge(context, replyBytes)) {
+      // A lock lets only one command at a time hold this much memory, and `becomeLargeReader` waits for that lock. Drop
+      // the values first, so that a waiting client holds none. This also restarts the loop at the first name.
+      values.length = 0;
+      replyBytes = 0;
       yield* becomeLargeReader(context);
-      mayBeLarge = true;
+      isLargeReader = true;
     }
   }
-  // Then convert the values that take long, with pauses. In `bytes`, the length of each text replaces the encoded
-  // length.
+  // Phase 2: convert nested values and sets. In `replyBytes`, the length of each text replaces the encoded length.
   for (const [i, value] of values.entries()) {
     if (!needsSteps(value)) continue;
-    if (EncodedValue.is(value)) bytes -= value.encoded.length;
+    if (EncodedValue.is(value)) replyBytes -= value.encoded.length;
     const text = yield* textInSteps(value);
     values[i] = text;
-    bytes += text?.length ?? 0;
-    reply.checkRoom(bytes);
+    replyBytes += text?.length ?? 0;
+    reply.checkRoom(replyBytes);
   }
+  // `textOf` converts the remaining, simple values while the reply is written.
   yield* replyTexts(reply, values, textOf);
 }

@@ -33,7 +33,7 @@ export function ranksIn(
   if (by === 'score') return ranksByScore(sorted, request.text(minAt), request.text(maxAt));
   if (by === 'lex') return ranksByName(sorted, request.bytesAt(minAt), request.bytesAt(maxAt));
   const size = sorted.size();
-  // A negative rank counts from the end.
+  // A negative rank counts from the end. `clamped` parses a 64-bit integer argument, and clamps it to a safe integer.
   const rankAt = (i: number): number => {
     const n = request.clamped(i);
     return n < 0 ? size + n : n;
@@ -45,6 +45,7 @@ export function ranksIn(
 
 function ranksByScore(sorted: Sorted, min: string, max: string): Ranks {
   const [low, high] = [scoreBound(min), scoreBound(max)];
+  // `sorted.count` includes both of its bounds.
   const countUpTo = (score: number): number => sorted.count(Number.NEGATIVE_INFINITY, score);
   const countBelow = (score: number): number => sorted.size() - sorted.count(score, Number.POSITIVE_INFINITY);
   return [
@@ -58,6 +59,7 @@ function scoreBound(text: string): { readonly score: number; readonly isExclusiv
   const isExclusive = text.startsWith('(');
   const score = floatIn(isExclusive ? text.slice(1) : text);
   if (score === undefined) throw new RedisError('ERR min or max is not a float');
+  // The store has no infinite scores, so `storedScore` maps ±inf to the largest and smallest score that it allows.
   return { score: storedScore(score), isExclusive };
 }
 
@@ -77,13 +79,14 @@ function rankOfBound(sorted: Sorted, size: number, bound: Buffer, side: 'min' | 
   if (bound.length === 1 && kind === '+') return size;
   if (kind !== '[' && kind !== '(') throw new RedisError('ERR min or max not valid string range item');
   // Whether a member with exactly this name comes before the bound.
-  const isBefore = side === 'min' ? kind === '(' : kind === '[';
+  const isEqualNameBefore = side === 'min' ? kind === '(' : kind === '[';
   let low = 0;
   for (let high = size; low < high;) {
     const middle = (low + high) >>> 1;
     const [found] = sorted.range(middle, middle + 1);
+    // The store keeps names as escaped strings. Convert the name back to the client's bytes, which Redis compares.
     const order = compareBytes(bytesOf(bytesOfName((found as Scored).member)), name);
-    if (order < 0 || (order === 0 && isBefore)) low = middle + 1;
+    if (order < 0 || (order === 0 && isEqualNameBefore)) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -101,6 +104,7 @@ export function* membersIn(
   const [first, end] = isReversed
     ? [Math.max(from, to - offset - length), Math.max(from, to - offset)]
     : [Math.min(to, from + offset), Math.min(to, from + offset + length)];
+  // Read with pauses for other clients. `withShownScore` turns the extreme scores back into ±inf.
   const members = yield* mapInSteps(sorted.rangeInSteps(first, end), withShownScore);
   return isReversed ? members.reverse() : members;
 }
@@ -125,7 +129,8 @@ export function rangeOptions(request: Request, from: number, allowed: readonly s
     words.add(word);
     if (word !== 'limit') continue;
     if (i + 2 >= request.count) throw syntaxError();
-    limit = [request.clamped(++i), request.clamped(++i)];
+    limit = [request.clamped(i + 1), request.clamped(i + 2)];
+    i += 2;
   }
   if (words.has('byscore') && words.has('bylex')) throw syntaxError();
   const by = words.has('byscore') ? 'score' : words.has('bylex') ? 'lex' : 'rank';

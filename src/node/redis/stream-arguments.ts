@@ -1,6 +1,12 @@
 /**
  * Reads IDs and fields of stream entries from requests, and writes entries to replies. An ID is a time in milliseconds
  * and a sequence number, such as `1700000000000-3`.
+ *
+ * The file has four sections: IDs and ranges; the fields of an entry; the arguments of XREAD and XREADGROUP; and the
+ * replies to these two commands.
+ *
+ * Long work returns `Steps`: a generator that yields so that other clients can be served. Steps that pause in the
+ * middle of a reply must run within `writeInParts`, which sets the unfinished reply aside during each pause.
  */
 import { isPlainObject } from '../../base/argument.js';
 import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
@@ -29,12 +35,14 @@ const LEADING_ZEROS = /\b0+(?=\d)/g;
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */
 const VALUE_FIELD = 'value';
 
-/** A blocking read finds its entries in one step, so it returns at most this many entries. The next read has the rest. */
+/** A blocking read cannot pause while it collects entries, so their number is limited. The next read gets the rest. */
 const MAX_BLOCKING_ENTRIES = 1000;
 /** The most repeated keys in one read. Each repetition keeps the entries of its stream in memory once more. */
 const MAX_REPEATED_KEYS = 10;
 
 type Field = readonly [name: string, value: unknown];
+
+// IDs and ranges.
 
 /** Like `parseId`, but `-` and `+` stand for the smallest and the largest ID. */
 export function parseIdOrEnd(text: string, defaultSequence?: string): string {
@@ -85,13 +93,15 @@ function parseBound(text: string, defaultSequence: string): Bound {
 
 /** Number of entries with a smaller ID. */
 export function countBefore(stream: Stream, id: string): number {
-  return stream.rankOf(id, false);
+  return stream.rankOf(id, /* orEqual */ false);
 }
 
 /** Number of entries with a smaller or the same ID. */
 export function countUpTo(stream: Stream, id: string): number {
-  return stream.rankOf(id, true);
+  return stream.rankOf(id, /* orEqual */ true);
 }
+
+// The fields of an entry. The store keeps them as one value, which it may return undecoded, as an `EncodedValue`.
 
 /** Reads FIELD VALUE … from argument `from` on, and returns the value that the store keeps for the entry. */
 export function fieldsIn(request: Request, from: number): unknown {
@@ -122,8 +132,8 @@ function fieldIn(request: Request, i: number): Field {
 export function valueOfFields(fields: readonly Field[]): unknown {
   const record = Object.fromEntries(fields);
   const names = Object.keys(record);
-  const isSame = names.length === fields.length && names.every((name, i) => name === fields[i]?.[0]);
-  return isSame ? record : fields;
+  const isLossless = names.length === fields.length && names.every((name, i) => name === fields[i]?.[0]);
+  return isLossless ? record : fields;
 }
 
 /** The names and values of the fields, one after the other. */
@@ -137,7 +147,8 @@ export function textsOf(value: unknown): (Text | undefined)[] {
  * The fields of a stored entry: the inverse of `valueOfFields`. Any other value becomes the single field `VALUE_FIELD`.
  */
 function pairsOf(value: unknown): Iterable<Field> {
-  // The contents of the fields stay encoded, which is faster to convert.
+  // `fieldsOf` splits an encoded object without decoding the contents, which is faster. It returns undefined for any
+  // other value.
   if (EncodedValue.is(value)) return fieldsOf(value) ?? pairsOf(value.decode());
   if (isPlainObject(value)) return Object.entries(value);
   const isList =
@@ -160,7 +171,7 @@ export function replyEntry(reply: ReplyWriter, id: string, value: unknown): Step
 
 function* writeLongFields(reply: ReplyWriter, value: EncodedValue): Steps<void> {
   const texts: (Text | undefined)[] = [];
-  for (const [name, content] of fieldsOf(value) ?? (yield* listedPairs(value))) {
+  for (const [name, content] of fieldsOf(value) ?? (yield* pairsOfEncodedList(value))) {
     texts.push(bytesOfName(name), yield* textInSteps(content));
     if (texts.length % ITEMS_PER_STEP === 0) yield;
   }
@@ -173,11 +184,12 @@ function* writeLongFields(reply: ReplyWriter, value: EncodedValue): Steps<void> 
 }
 
 /** Like `pairsOf`, in steps, for a value that is not an object. The contents of the fields stay encoded. */
-function* listedPairs(value: EncodedValue): Steps<Field[]> {
+function* pairsOfEncodedList(value: EncodedValue): Steps<Field[]> {
   const pairs: Field[] = [];
   const items = itemsOf(value);
   if (items === undefined) return [[VALUE_FIELD, value]];
   for (const item of items) {
+    // Each item must be an array `[name, content]`. Decode only the name, and only if it is no array or object.
     const parts = EncodedValue.is(item) ? itemsOf(item) : undefined;
     const [first, content, third] = parts ?? [];
     const name = EncodedValue.is(first) && !first.isNested ? first.decode() : first;
@@ -199,21 +211,23 @@ export function writeEntries(reply: ReplyWriter, entries: readonly StreamEntry[]
   );
 }
 
+// The arguments of XREAD and XREADGROUP.
+
 /** The keys of XREAD and XREADGROUP, and how they are read. */
 export interface ReadOptions {
   readonly keys: readonly string[];
-  /** For each key an ID, or a sign such as `$` or `>`. */
+  /** For each key an ID, or a special ID such as `$` or `>`. */
   readonly ids: readonly string[];
   /** The most entries of each key. */
   readonly limit: number;
-  /** How long the client waits for entries, in milliseconds; undefined: it does not. */
+  /** The argument of BLOCK, in milliseconds; undefined if the read does not block. */
   readonly timeoutMs: number | undefined;
   readonly needsNoAcknowledgement: boolean;
 }
 
 /**
  * Reads [COUNT n] [BLOCK ms] [NOACK] STREAMS KEY … ID …. Errors: ERR.
- * @param newEntriesSign the sign that asks for new entries in this command. Only an error text uses it
+ * @param newEntriesSign `$` or `>`, which requests new entries in this command. Only an error text uses it
  */
 export function readOptions(request: Request, from: number, newEntriesSign: string): ReadOptions {
   const name = request.word(0);
@@ -223,8 +237,9 @@ export function readOptions(request: Request, from: number, newEntriesSign: stri
   let i = from;
   for (; i < request.count && request.word(i) !== 'streams'; i++) {
     const word = request.word(i);
+    const lacksValue = i + 1 === request.count;
     if (word === 'noack' && name === 'xreadgroup') needsNoAcknowledgement = true;
-    else if (i + 1 === request.count) throw syntaxError();
+    else if (lacksValue) throw syntaxError();
     else if (word === 'count') {
       const count = request.clamped(++i);
       limit = count > 0 ? count : Number.MAX_SAFE_INTEGER;
@@ -257,6 +272,8 @@ function keysAndIdsIn(request: Request, from: number, newEntriesSign: string): P
   return { keys, ids };
 }
 
+// The replies to XREAD and XREADGROUP.
+
 /** The entries of one key in the reply to XREAD or XREADGROUP. */
 export interface Found {
   readonly key: string;
@@ -281,8 +298,9 @@ export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | 
   const found = finishWithinMemory(context, read);
   if (found.length === 0) return false;
   const steps = sendFound(context, found);
+  // Run the first step now. It completes a short reply.
   const isComplete = steps.next().done === true;
-  return isComplete || steps;
+  return isComplete ? true : steps;
 }
 
 function* sendFound(context: Context, found: readonly Found[]): Steps<void> {
@@ -293,12 +311,13 @@ function* sendFound(context: Context, found: readonly Found[]): Steps<void> {
 /** Writes the reply to a read. Must run within `writeInParts`. */
 export function writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
   const writing = writeStreams(reply, found);
+  // Entries that a group has recorded as delivered must reach the client, so turn off the size limit for replies.
   return found.some(({ isDelivered }) => isDelivered) ? withoutLimit(reply, writing) : writing;
 }
 
 function* writeStreams(reply: ReplyWriter, found: readonly Found[]): Steps<void> {
   if (found.length === 0) return reply.nullArray();
-  // Version 3 has a map, version 2 a list of pairs.
+  // RESP3 has a map, RESP2 a list of pairs.
   if (reply.respVersion === 3) reply.map(found.length);
   else reply.array(found.length);
   for (const { key, entries } of found) {

@@ -6,8 +6,10 @@
  * continues with the `StreamReader` of that reply, which knows the entries that it has not returned yet.
  *
  * A read with any other ID, or on another connection, begins after that ID. It can return entries again, and it misses
- * the late ones with smaller IDs. So does the read of a stream whose reader was dropped: a client keeps as many readers
- * as one XREAD can have streams, and the least recently used one is dropped first.
+ * the late ones with smaller IDs. The same happens after a reader was evicted: a client keeps at most MAX_OPENED_KEYS
+ * readers (the limit for streams in one XREAD), and the least recently used one is evicted first.
+ *
+ * For each stream, XREAD calls `open`, reads entries from the reader, and calls `noteSent` once its reply is complete.
  */
 import { MAX_OPENED_KEYS } from '../../base/limits.js';
 import type { Stream } from '../../store/handles/stream.js';
@@ -23,47 +25,48 @@ interface Position {
 
 export class StreamReaders {
   /** By the key of the stream. */
-  readonly #readers = new Map<string, Position>();
+  readonly #positions = new Map<string, Position>();
 
   get size(): number {
-    return this.#readers.size;
+    return this.#positions.size;
   }
 
   /**
    * Returns a reader for the entries after `id`: the client's previous reader if it stopped at `id`, or else a new one.
    */
   open(stream: Stream, id: string): StreamReader {
-    const known = this.#readers.get(stream.key);
+    const known = this.#positions.get(stream.key);
     // `rewind` is still set if the last reply has failed, for example for lack of memory. The client has not received
     // those entries, so read them again.
     if (known?.last === id) known.rewind?.();
     const reader = known?.last === id ? known.reader : stream.readAfter(id);
-    this.#set({ reader, last: id, rewind: reader.markPosition() });
+    this.#remember({ reader, last: id, rewind: reader.markPosition() });
     return reader;
   }
 
   /** Records that a reply up to the ID `last` is complete, so that the next `open` does not rewind the reader. */
   noteSent(reader: StreamReader, last: string): void {
-    this.#set({ reader, last });
+    this.#remember({ reader, last });
   }
 
   end(): void {
-    for (const key of this.#readers.keys()) this.#endReader(key);
+    for (const key of this.#positions.keys()) this.#endReader(key);
   }
 
-  #set(position: Position): void {
+  /** Stores a position as the most recently used one. Ends the reader that it replaces or evicts. */
+  #remember(position: Position): void {
     const { reader } = position;
     const { key } = reader;
-    if (this.#readers.get(key)?.reader !== reader) this.#endReader(key);
+    if (this.#positions.get(key)?.reader !== reader) this.#endReader(key);
     // Deleting first moves the entry to the end of the map, so the first entry is the least recently used.
-    this.#readers.delete(key);
-    this.#readers.set(key, position);
-    const [oldest] = this.#readers.keys();
-    if (this.#readers.size > MAX_OPENED_KEYS) this.#endReader(oldest as string);
+    this.#positions.delete(key);
+    this.#positions.set(key, position);
+    const [oldest] = this.#positions.keys();
+    if (this.#positions.size > MAX_OPENED_KEYS) this.#endReader(oldest as string);
   }
 
   #endReader(key: string): void {
-    this.#readers.get(key)?.reader.end();
-    this.#readers.delete(key);
+    this.#positions.get(key)?.reader.end();
+    this.#positions.delete(key);
   }
 }

@@ -2,6 +2,11 @@
  * Reads and edits parts of long strings without decoding them. A stored string never changes, because snapshots and
  * frames share it, so an edit is made in a copy, which the store copies again.
  *
+ * A command such as SETRANGE reads the bytes with `contentOf`, modifies an `editableCopy` of them, and stores the
+ * result of `encodedEdit`. The shared buffer leaves room to put the header directly before the content:
+ *
+ *   unused | kind | length (varint) | content, from the offset HEADER_BYTES
+ *
  * Cost: a read takes constant time. All edits use one buffer, because new memory costs more than the copying.
  */
 import { isUtf8 } from 'node:buffer';

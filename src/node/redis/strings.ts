@@ -1,12 +1,20 @@
 /**
  * Stores the strings of Redis. A Redis string is a text and a number at once, whereas the store has a type for each:
  *
- *   SET                      creates a register with a text, or with bytes if they are no valid UTF-8
+ *   SET                      creates a register with a text, or with bytes if they are not valid UTF-8
  *   INCR of an absent key    creates a counter
  *
  * GET, SET and INCR work on both types, and SDK clients can use the same keys. Increments of all regions add up; a
  * concurrent SET wins over them. SET replaces a key of any type. If an SDK client has set a register to another JSON
  * value, GET returns it as JSON text.
+ *
+ * The functions after the class also serve hashes and other types. They do the arithmetic of INCR and INCRBYFLOAT, and
+ * convert stored values to `Text`. A stored value (`unknown`) has one of three forms:
+ *
+ *   a plain value       a string, bytes, or another JSON value
+ *   an `EncodedValue`   not decoded yet, as `getInSteps` may return it. Only arrays and objects (`isNested`) are slow
+ *                       to convert
+ *   a generator         lists the elements of a set
  */
 import { isUtf8 } from 'node:buffer';
 import { LARGE_BYTES } from '../../base/encoded-items.js';
@@ -29,6 +37,9 @@ import { contentOf, encodedEdit } from './string-edits.js';
 
 const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
+/** A value up to this length needs no exact size check: even when encoded, it stays well below the limit. */
+const ALWAYS_FITTING_BYTES = MAX_VALUE_BYTES / 2;
+
 /** The decimals in a sum of INCRBYFLOAT, as in Redis. */
 const DECIMALS = 17;
 
@@ -37,7 +48,7 @@ export function isString(type: string | undefined): boolean {
   return type === 'register' || type === 'counter';
 }
 
-/** The `mergeNote` of commands that increment. */
+/** Text for docs/redis.md (`mergeNote`): the outcome if two regions increment the same number concurrently. */
 export const BOTH_COUNT = 'both count; a write that replaces the number wins over increments';
 
 /** A string of Redis: any bytes. A JavaScript string stands for its UTF-8. */
@@ -67,10 +78,11 @@ export class Strings {
   /** The value of a key as bytes, which must not be changed; empty if the key does not exist. Errors: WRONGTYPE. */
   bytes(key: string): Buffer {
     const value = this.lazyValue(key);
+    // `contentOf` returns the bytes of an encoded string without decoding or copying them.
     return bytesOf(contentOf(value) ?? textOf(value) ?? '');
   }
 
-  /** `set` deletes a key that is no string, so the client then needs the permission to delete. Errors: NOT_ALLOWED. */
+  /** `set` deletes a key that is not a string, which requires the permission to delete. Errors: NOT_ALLOWED. */
   checkReplacement(permissions: Permissions, key: string): void {
     if (permissions.isAdmin) return;
     const type = this.#store.type(key);
@@ -110,6 +122,7 @@ export class Strings {
     let isAnyExpired = false;
     for (const key of keys) {
       elements += this.#store.elementCount(key);
+      // This only tests for an expired key. The returned steps are not run.
       isAnyExpired ||= this.#store.removeExpiredInSteps(key) !== undefined;
     }
     if (elements > ITEMS_AT_ONCE || isAnyExpired) return this.#replaceInSteps(keys, values, write);
@@ -119,7 +132,7 @@ export class Strings {
 
   *#replaceInSteps(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> {
     // Check the size of the values and the free memory first, so that a refused write leaves the old elements in place.
-    for (const value of values) toStorable(storedValueOf(value));
+    for (const value of values) checkSize(value);
     if (values.length > 0) this.#store.checkMemory();
     for (const key of keys) {
       if (!isString(this.#store.type(key))) yield* this.deleteInSteps(key);
@@ -211,22 +224,30 @@ export function addTo(n: bigint, value: Text | undefined, change: NumberChange, 
 }
 
 /**
- * Adds to a number that is stored as a text, and returns the text of the sum: up to 17 decimals, no exponent. Redis adds
- * with more precision than a double has. So this function adds in decimal: 12.3 − 13.1 gives `-0.8`. Errors: ERR.
+ * Adds to a number that is stored as a text, and returns the text of the sum. Errors: ERR.
+ *
+ * Redis adds with more precision than a double has: 12.3 − 13.1 gives `-0.8`, not `-0.7999999999999989`. To match that,
+ * both operands are scaled to integers, added exactly, and scaled back.
  */
 export function addFloat(value: Text | undefined, n: number, error: string = NOT_FLOAT): string {
   const before = value === undefined ? 0 : floatIn(bytesOf(value).toString());
   if (before === undefined) throw new RedisError(error);
   const sum = Number.isFinite(before + n) ? Number(`${fixedPointOf(before) + fixedPointOf(n)}e-${DECIMALS}`) : NaN;
   if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
-  const digits = `${fixedPointOf(Math.abs(sum))}`.padStart(DECIMALS + 1, '0');
+  return formatDecimal(sum);
+}
+
+/** Formats a number with up to DECIMALS decimals, without an exponent or trailing zeros. */
+function formatDecimal(n: number): string {
+  const digits = `${fixedPointOf(Math.abs(n))}`.padStart(DECIMALS + 1, '0');
   const text = `${digits.slice(0, -DECIMALS)}.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '');
-  return sum < 0 ? `-${text}` : text;
+  return n < 0 ? `-${text}` : text;
 }
 
 /** The shortest decimal form of a number, times 10^DECIMALS and rounded. */
 function fixedPointOf(n: number): bigint {
   if (n < 0) return -fixedPointOf(-n);
+  // Example: 12.3 is '1.23e+1'. Its digits 123 are shifted left by 17 + 1 − 2 = 16 places.
   const [mantissa = '', exponent] = n.toExponential().split('e');
   const digits = mantissa.replace('.', '');
   const shift = DECIMALS + Number(exponent) - (digits.length - 1);
@@ -244,18 +265,23 @@ function integerOf(text: Text, error: string): bigint {
   return n;
 }
 
-/** The value that a register keeps for these bytes. */
+/** The value to store for these bytes: a string if they are valid UTF-8. `decodeShort` is a fast path for ASCII. */
 export function storedValueOf(bytes: Uint8Array): Text {
   return decodeShort(bytes, 0, bytes.length) ?? (isUtf8(bytes) ? bytesOf(bytes).toString() : bytes);
 }
 
 /**
- * Checks the values of a request with several, before the first is written. Errors: VALUE_TOO_LARGE.
+ * Checks all values of a request such as HSET, before the first is written. Errors: VALUE_TOO_LARGE.
  * @param step the distance between two values in the request
  */
 export function checkValues(request: Request, first: number, step = 1): void {
   for (let i = first; i < request.count; i += step)
-    if (request.length(i) > MAX_VALUE_BYTES / 2) toStorable(storedValueOf(request.bytesAt(i)));
+    if (request.length(i) > ALWAYS_FITTING_BYTES) checkSize(request.bytesAt(i));
+}
+
+/** Throws VALUE_TOO_LARGE if the store would refuse these bytes. */
+function checkSize(bytes: Uint8Array): void {
+  toStorable(storedValueOf(bytes));
 }
 
 /** Converts the value of a register or field to the string that Redis clients receive. */

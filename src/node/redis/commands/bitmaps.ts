@@ -1,4 +1,9 @@
-/** Commands for the bits of strings. Bit 0 is the highest one of the first byte. */
+/**
+ * Commands for the bits of strings. Bit 0 is the highest one of the first byte.
+ *
+ * A write copies the whole string, changes the copy, and stores it. Commands that can take long are generators; other
+ * clients are served at each `yield`. Argument 0 of a request is the name of the command.
+ */
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
@@ -9,6 +14,7 @@ import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { editableCopy } from '../string-edits.js';
 
+/** The `mergeNote` for docs/redis.md: the outcome if two regions write concurrently. */
 const LAST_WINS = 'the last write wins, for the whole string';
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const MAX_BITS = MAX_VALUE_BYTES * 8;
@@ -26,7 +32,7 @@ export const BITMAPS: Commands = {
       const [key, offset] = [request.key(1), offsetIn(request, 2)];
       const bit = request.integer(3, 'ERR bit is not an integer or out of range');
       if (bit !== 0 && bit !== 1) throw new RedisError('ERR bit is not an integer or out of range');
-      const bytes = extended(strings.bytes(key), offset + 1);
+      const bytes = copyWithRoomFor(strings.bytes(key), offset + 1);
       const before = bitAt(bytes, offset);
       setBit(bytes, offset, bit);
       strings.setKeepingExpiry(key, bytes);
@@ -57,6 +63,7 @@ export const BITMAPS: Commands = {
     arity: atLeast(4),
     keys: { first: 2, last: -1 },
     effects: ['read', 'write'],
+    // `withHeldTarget` locks the target, which can also be a source, and replies with the result of `bitop`.
     holdsTarget: true,
     mergeNote: LAST_WINS,
     run: (context, request) => withHeldTarget(context, request.key(2), bitop(context, request)),
@@ -98,8 +105,10 @@ function* bitop({ strings, client: { permissions } }: Context, request: Request)
     }
   }
   const isEmpty = result.length === 0;
+  // Deleting the target needs the permission to delete. So does overwriting a target that is not a string.
   if (isEmpty) permissions.check('delete', target);
   else strings.checkReplacement(permissions, target);
+  // `replace` runs the callback. If the old target has many elements, it returns steps that first remove them.
   const steps = strings.replace([target], isEmpty ? [] : [result], () => {
     if (isEmpty) strings.delete(target);
     else strings.set(target, result);
@@ -149,7 +158,7 @@ function onesIn(byte: number): number {
 }
 
 /** A copy with room for this many bits. */
-function extended(bytes: Uint8Array, bits: number): Buffer {
+function copyWithRoomFor(bytes: Uint8Array, bits: number): Buffer {
   return editableCopy(bytes, Math.ceil(bits / 8));
 }
 
@@ -179,6 +188,7 @@ function findBit({ store, strings, reply }: Context, request: Request): void {
   if (bytes.length === 0 && store.type(request.key(1)) === undefined) return reply.integer(bit === 1 ? -1 : 0);
   const byteWithoutBit = bit === 1 ? 0x00 : 0xff;
   for (let at = from; at <= to; at++) {
+    // Skip a whole byte that lacks the bit: 7 positions here, and one more by the loop.
     if (startsWholeByte(at, to) && bytes[at / 8] === byteWithoutBit) at += 7;
     else if (bitAt(bytes, at) === bit) return reply.integer(at);
   }
@@ -211,6 +221,7 @@ function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
+    // `handsOutData` marks a write that also returns stored data. EXEC needs to know that if the command lacks memory.
     ...(!isReadOnly && { mergeNote: LAST_WINS, handsOutData: (request) => request.hasWord('get', 2) }),
     *run({ strings, reply }, request) {
       checkArgumentCount(request);
@@ -231,7 +242,7 @@ function applyAll(
   before: Buffer,
 ): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined } {
   const writes = operations.filter(({ name }) => name !== 'get');
-  const bytes = writes.length === 0 ? before : extended(before, Math.max(...writes.map(endOf)));
+  const bytes = writes.length === 0 ? before : copyWithRoomFor(before, Math.max(...writes.map(endOf)));
   // A write that OVERFLOW FAIL prevents must not make the string longer, so only the others count.
   let writtenEnd = 0;
   const results = operations.map((operation) => {
@@ -280,7 +291,7 @@ function endOf({ offset, type }: FieldOperation): number {
 function apply({ name, type, offset, operand, overflow }: FieldOperation, bytes: Uint8Array): bigint | undefined {
   const before = integerAt(bytes, offset, type);
   if (name === 'get') return before;
-  const value = fitted(name === 'incrby' ? before + operand : operand, type, overflow);
+  const value = fitToType(name === 'incrby' ? before + operand : operand, type, overflow);
   if (value === undefined) return undefined;
   writeInteger(bytes, offset, type, value);
   return name === 'set' ? before : value;
@@ -324,7 +335,7 @@ function writeInteger(bytes: Uint8Array, offset: number, { size }: IntegerType, 
 }
 
 /** Fits a value into the range of a type. Beyond it, `wrap` wraps around, `sat` saturates, `fail` gives undefined. */
-function fitted(value: bigint, { isSigned, size }: IntegerType, overflow: string): bigint | undefined {
+function fitToType(value: bigint, { isSigned, size }: IntegerType, overflow: string): bigint | undefined {
   const wrapped = isSigned ? BigInt.asIntN(size, value) : BigInt.asUintN(size, value);
   if (wrapped === value || overflow === 'wrap') return wrapped;
   if (overflow === 'fail') return undefined;

@@ -1,4 +1,10 @@
-/** CLIENT and MONITOR: commands that list, configure and watch the clients of a node. */
+/**
+ * CLIENT and MONITOR: commands that list, configure and watch the clients of a node.
+ *
+ * In the command tables, `arity` and the positions of arguments include the command's name: in CLIENT SETNAME x, the
+ * arity is 3 and x is argument 2. `request.word` returns an argument in lower case. `mergeNote` is a remark for
+ * docs/redis.md.
+ */
 import type { Client } from '../client.js';
 import { atLeast, type Commands, type Context, withSubcommands } from '../command.js';
 import { NOT_INTEGER, RedisError, syntaxError } from '../redis-error.js';
@@ -45,7 +51,10 @@ const SUBCOMMANDS: Commands = {
       if (request.count > 4 || (reason !== 'timeout' && reason !== 'error'))
         throw new RedisError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
       const error = reason === 'error' ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : undefined;
-      reply.oneOrZero(server.clients.get(request.integer(2))?.connection.interrupt(error) === true);
+      const target = server.clients.get(request.integer(2));
+      // Without an error, the blocked command ends as if it had timed out.
+      const wasBlocked = target?.connection.interrupt(error) === true;
+      reply.oneOrZero(wasBlocked);
     },
   },
   reply: {
@@ -53,7 +62,7 @@ const SUBCOMMANDS: Commands = {
     run({ client, reply }, request) {
       const wanted = request.word(2);
       if (wanted !== 'on' && wanted !== 'off' && wanted !== 'skip') throw syntaxError();
-      // While all replies are off, there is none to skip.
+      // SKIP suppresses only the next reply. Ignore it unless replies are on, so that it does not cancel OFF.
       if (wanted !== 'skip' || client.replyMode === 'on') client.replyMode = wanted;
       if (wanted === 'on') reply.ok();
     },
@@ -96,6 +105,7 @@ export function userOf({ credential, permissions }: Client): string {
 /** The line of a client in CLIENT LIST and CLIENT INFO, with the field names of Redis. */
 function describe(client: Client): string {
   const { idleMs, isBlocked, inputBytes, outputBytes } = client.connection.state;
+  // The flags of Redis: P = subscriber, x = within MULTI, b = blocked, N = none of these.
   const flags = [client.isSubscribed && 'P', client.queue !== undefined && 'x', isBlocked && 'b'].filter(Boolean);
   const fields = {
     id: client.id,
@@ -155,8 +165,8 @@ function kill({ server, client, reply }: Context, request: Request): void {
   const found = connected(server, hasFilters ? filterIn(request, client) : hasAddress(request.text(2)));
   for (const killed of found) {
     killed.connection.end();
-    // End its subscriptions and its shares of gauges and presences now, because a hung client may never close its half
-    // of the connection.
+    // Clean up now instead of when the socket closes, because a hung client may never close its half. `shares` are the
+    // client's contributions to gauges and presences, which end with its connection.
     server.channels.remove(killed);
     killed.shares.drop();
   }
@@ -204,6 +214,7 @@ function filterNamed(word: string, request: Request, i: number): Filter {
     case 'type':
       return hasType(request.word(i));
     case 'maxage': {
+      // MAXAGE is the age in seconds that connections may reach, so the filter selects the older ones.
       const minAgeMs = 1000 * request.integer(i, NOT_INTEGER);
       return ({ connectedAt }) => Date.now() - connectedAt >= minAgeMs;
     }

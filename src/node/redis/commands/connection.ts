@@ -1,4 +1,14 @@
-/** Commands for the connection of a client: credentials, version of the protocol, and its name. */
+/**
+ * Commands for the connection of a client: credentials, version of the protocol, and its name.
+ *
+ * The fields of a command:
+ *
+ *   arity              the number of arguments. Like `request.count`, it includes the name of the command
+ *   allowsAnonymous    allowed before authentication
+ *   isForSubscribers   allowed while a RESP2 client has subscriptions
+ *   isNeverQueued      runs at once, even after MULTI
+ *   mergeNote          text for docs/redis.md, here about a difference from Redis
+ */
 import { atLeast, type Commands, type Context, withSubcommands } from '../command.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import { REDIS_VERSION } from '../redis-version.js';
@@ -12,6 +22,7 @@ export const CONNECTION: Commands = {
     mergeNote: 'the password is an access token; the user name is not checked',
     run({ client, reply }, request) {
       if (request.count > 3) throw syntaxError();
+      // AUTH [user] token
       client.connection.authenticate(request.text(request.count - 1));
       reply.ok();
     },
@@ -23,6 +34,7 @@ export const CONNECTION: Commands = {
     run({ client, reply }, request) {
       if (request.count > 2) throw new RedisError("ERR wrong number of arguments for 'ping' command");
       const text = request.count === 2 ? request.bytesAt(1) : undefined;
+      // A RESP2 subscriber expects every reply in the form of a published message: an array.
       if (client.respVersion === 2 && client.isSubscribed) reply.bulks(['pong', text ?? '']);
       else if (text === undefined) reply.status('PONG');
       else reply.bulk(text);

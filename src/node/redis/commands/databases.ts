@@ -1,6 +1,12 @@
 /**
  * Commands for the 16 numbered databases of Redis. They share one store, in which the keys of each database begin with
  * its own prefix, the *mark* (base/databases.ts).
+ *
+ * Moving a key to another database is therefore a rename: its content is copied, and the original is deleted. MOVE and
+ * SWAPDB are generators, and other clients may run at each `yield`.
+ *
+ * In the command table, `effects` are the permissions that the client needs, and `mergeNote` is the text in
+ * docs/redis.md about concurrent use in two regions.
  */
 import { databaseOf, DATABASES, markOf } from '../../../base/databases.js';
 import type { Steps } from '../../../base/steps.js';
@@ -31,18 +37,22 @@ export const DATABASE_COMMANDS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write', 'delete'],
+    // The target key is not among the arguments, so wait while another client has locked any key.
     mayWriteAnyKey: true,
     mergeNote: 'as RENAME; both may succeed',
     *run(context, request) {
       const { store, client, reply } = context;
       const database = databaseIn(request, 2);
+      // `request.key` includes the mark of the selected database, and `request.name` does not.
       const [from, to] = [request.key(1), markOf(database) + request.name(1)];
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
+      // Finish any half-done deletion of the two keys, so that the following check of their existence is reliable.
       yield* prepareCopy(store, [from, to]);
       const isPossible = store.type(from) !== undefined && store.type(to) === undefined;
       const replaces = false;
-      reply.oneOrZero(isPossible && (yield* moveKey(context, from, to, replaces)));
+      const wasMoved = isPossible && (yield* moveKey(context, from, to, replaces));
+      reply.oneOrZero(wasMoved);
     },
   },
   swapdb: {
@@ -55,13 +65,15 @@ export const DATABASE_COMMANDS: Commands = {
       request.integer(2, 'ERR invalid second DB index');
       const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
       const { client, server } = context;
-      const isHeld = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
+      const isInEitherDatabase = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
       // Finish even if the client leaves, because stopping between the two writes of an exchange would lose a key.
       // Restore the flag afterwards instead of clearing it, because an enclosing EXEC has set it too.
       const mustFinishBefore = client.mustFinishCommand;
       client.mustFinishCommand = true;
       try {
-        if (marks[0] !== marks[1]) yield* server.heldKeys.hold(client, isHeld, exchange(context, marks));
+        // `hold` locks the keys of both databases against other clients while the swap runs.
+        if (marks[0] !== marks[1])
+          yield* server.heldKeys.hold(client, isInEitherDatabase, swapDatabases(context, marks));
       } finally {
         client.mustFinishCommand = mustFinishBefore;
       }
@@ -97,11 +109,12 @@ export function* forEachKey(
 }
 
 /**
- * Exchanges the keys of the databases with these two marks, name by name. Gauges and presences stay. Errors: ERR, before
- * the first write, if a key cannot be copied, is being imported, or would replace a gauge or presence.
+ * Exchanges the keys of the databases with these two marks, name by name. Gauges and presences stay. Errors: ERR,
+ * before the first write, if a key cannot be copied, is being imported, or would replace a gauge or presence.
  */
-function* exchange(context: Context, [first, second]: readonly [string, string]): Steps<void> {
+function* swapDatabases(context: Context, [first, second]: readonly [string, string]): Steps<void> {
   const { store } = context;
+  // First collect and validate all names, without their marks. Only then begin to write.
   const names = new Set<string>();
   for (const mark of [first, second])
     yield* forEachKey(store, databaseOf(mark), mark, function* (key) {
@@ -115,30 +128,33 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
     });
   for (const name of names) {
     // Disable the check of free memory, because a refusal would leave the databases half exchanged.
-    yield* withoutRefusal(context, exchangeKeys(context, [first + name, second + name]));
+    yield* withoutRefusal(context, swapKeys(context, [first + name, second + name]));
     yield;
   }
 }
 
-function* exchangeKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
+/** Exchanges the contents of two keys. Either key may be missing. */
+function* swapKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
   const { store } = context;
   const replaces = true;
+  // A large key is deleted in steps. Finish such a deletion, so that no half-deleted key is copied.
   yield* store.completeDeletions([first, second]);
   // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
   if (store.type(second) === undefined) return void (yield* moveKey(context, first, second, replaces));
   if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));
-  const [ofFirst, ofSecond] = [yield* sourceOf(context, first), yield* sourceOf(context, second)];
-  yield* replace(context, second, ofFirst);
+  // Both keys exist. Read both contents into memory, and then overwrite each key.
+  const [firstContent, secondContent] = [yield* sourceOf(context, first), yield* sourceOf(context, second)];
+  yield* replace(context, second, firstContent);
   try {
-    return yield* replace(context, first, ofSecond);
+    return yield* replace(context, first, secondContent);
   } catch (error) {
-    // The second key is already overwritten, and `ofSecond` is the only copy of its content. Write that content back.
-    yield* restoreDespiteFullMemory(store, replace(context, second, ofSecond));
+    // The second key is already overwritten, and `secondContent` is the only copy of its content. Write it back.
+    yield* restoreDespiteFullMemory(store, replace(context, second, secondContent));
     throw error;
   }
 }
 
-/** Whether a key exists, and is no gauge or presence, whose content belongs to client sessions. */
+/** Whether a key exists and owns its content. Gauges and presences do not: they consist of the shares of sessions. */
 export function hasOwnContent(store: Engine, key: string): boolean {
   const type = store.type(key);
   return type !== undefined && dataTypeOf(type).share === undefined;

@@ -1,4 +1,7 @@
-/** Commands for the expiry of keys. */
+/**
+ * The Redis commands that set, remove and read the expiry of a key. Argument 0 of a request is the command's name, and
+ * argument 1 is the key. Before `run` is called, the arity and the client's permissions for the `effects` are checked.
+ */
 import type { Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { AT_MILLISECOND, AT_SECOND, expiryIn, MILLISECONDS, PAST, SECONDS, type TimeUnit } from '../expiry-options.js';
@@ -9,6 +12,10 @@ import type { Request } from '../request.js';
 const [NO_KEY, NO_EXPIRY] = [-2, -1];
 /** The expiry time of a key that does not expire. */
 const NEVER = Number.POSITIVE_INFINITY;
+/**
+ * The `mergeNote` of these commands: the text in docs/redis.md about concurrent use in two regions. The expiry furthest
+ * in the future wins, and "no expiry" beats any time.
+ */
 const LATEST_WINS = 'the latest expiry wins, and none is the latest';
 
 export const EXPIRY: Commands = {
@@ -57,6 +64,7 @@ export const EXPIRY: Commands = {
 function expire(unit: TimeUnit) {
   return ({ store, strings, reply }: Context, request: Request): Steps<void> | void => {
     const key = request.key(1);
+    // Either a relative `{ ttl }`, an absolute `{ expireAt }`, or PAST if the time has already passed.
     const expiry = expiryIn(request, 2, unit, store);
     const conditions = conditionsIn(request);
     if (store.type(key) === undefined) return reply.oneOrZero(false);
@@ -70,9 +78,10 @@ function expire(unit: TimeUnit) {
       (conditions.has('gt') && newExpiry <= currentExpiry) ||
       (conditions.has('lt') && newExpiry >= currentExpiry);
     if (isRefused) return reply.oneOrZero(false);
-    // An expiry in the past deletes the key. `replace` first empties a large key in steps, and then runs the callback.
+    // An expiry in the past deletes the key. `strings.replace` handles keys of any type: it first empties a large key
+    // in steps, and then runs the callback.
     if (expiry === PAST)
-      return strings.replace([key], [], () => {
+      return strings.replace([key], /* values to store */ [], () => {
         strings.delete(key);
         reply.oneOrZero(true);
       });

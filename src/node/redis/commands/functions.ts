@@ -1,4 +1,10 @@
-/** Commands for functions, which are scripts with a name (scripts/functions.ts). */
+/**
+ * The Redis commands FUNCTION and FCALL. A *library* is a Lua script that registers named functions. FUNCTION manages
+ * the libraries, which are replicated to all nodes (scripts/functions.ts). FCALL runs a function as EVAL runs a script.
+ *
+ * `isReady` tells whether scripts can run: Lua is loaded, and no large transfer from another node is being merged.
+ * `whenReady` delays a command until then. `mergeNote` is only text for docs/redis.md.
+ */
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../command.js';
 import { librariesIn, payloadOfLibraries } from '../dump/payload.js';
 import { Glob } from '../glob.js';
@@ -40,7 +46,10 @@ const SUBCOMMANDS: Commands = {
       throw new RedisError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     let heldBytes = 0;
     // The payload can be compressed, so check the free memory while it is unpacked.
-    const countMemory = (bytes: number): void => store.replica.checkRoomForCommand((heldBytes += bytes));
+    const countMemory = (bytes: number): void => {
+      heldBytes += bytes;
+      store.replica.checkRoomForCommand(heldBytes);
+    };
     const sources = librariesIn(Buffer.from(request.bytesAt(2)), countMemory);
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });
     reply.ok();
@@ -57,6 +66,7 @@ const SUBCOMMANDS: Commands = {
     run: whenReady(({ server, reply }) => {
       const libraries = [...server.functions.libraries.values()];
       reply.map(2);
+      // The reply is { running_script: null, engines: { LUA: { libraries_count, functions_count } } }.
       reply.bulk('running_script');
       reply.null();
       reply.bulk('engines');
@@ -74,7 +84,7 @@ const SUBCOMMANDS: Commands = {
 
 /**
  * Builds a subcommand that changes the libraries. It is for administrators only, because other clients will execute the
- * code. `whenReady` delays the subcommand until Lua can run.
+ * code.
  */
 function changeLibraries(arity: number, run: (context: Context, request: Request) => void): Command {
   return { arity, isAdministrative: true, run: whenReady(run) };
@@ -86,6 +96,7 @@ function changeLibraries(arity: number, run: (context: Context, request: Request
  */
 function functionIn({ server, client }: Context, request: Request, mustBeReadOnly: boolean): Callee {
   const functionName = request.word(1);
+  // `find` also adds the function's library to the script cache on behalf of this client. `hash` identifies it there.
   const { hash, found } = server.functions.find(functionName, client.credential);
   const isReadOnly = found.flags.includes(NO_WRITES);
   if (mustBeReadOnly && !isReadOnly)

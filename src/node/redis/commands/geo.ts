@@ -2,6 +2,9 @@
  * The GEO commands. As in Redis, places are members of a sorted set, and each score is a geohash: a number that encodes
  * the member's longitude and latitude (../geography.ts).
  *
+ * All search commands parse their arguments into a `Search`, and run it with `find`. A search is a generator (`Steps`),
+ * so that other clients are served at each `yield`.
+ *
  * Cost of a search: proportional to the members in and near its area.
  */
 import { LATER, sortInSteps, type Steps } from '../../../base/steps.js';
@@ -20,9 +23,20 @@ import { replaceMembers } from './sorted-sets.js';
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];
 /** GEOADD has three arguments for each member: longitude, latitude and name. */
 const ADD_ITEM_LENGTH = 3;
+/** The position of the name among these three arguments. */
+const NAME_OFFSET = 2;
 const WITH_OPTIONS = ['withcoord', 'withdist', 'withhash'];
-const STORES = 'the result of each region is added: members of both remain';
+const STORE_NOTE = 'the result of each region is added: members of both remain';
 
+/**
+ * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
+ *
+ *   effects          the permissions that the client needs on the keys
+ *   mergeNote        text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting        how a very long request is split into short requests, and how their replies are combined
+ *   holdsTarget      the command locks its target key, so it waits while another client has locked any key
+ *   mayWriteAnyKey   the command may write a key that `keys` does not list
+ */
 export const GEO: Commands = {
   geoadd: {
     arity: atLeast(5),
@@ -34,7 +48,7 @@ export const GEO: Commands = {
       options: ADD_OPTIONS,
       itemLength: ADD_ITEM_LENGTH,
       combine: 'sum',
-      check: (_, request, first) => void scoresIn(request, first),
+      check: (_, request, first) => void parseScores(request, first),
     },
     run: add,
   },
@@ -45,7 +59,7 @@ export const GEO: Commands = {
     run({ store, reply }, request) {
       if (request.count > 5) throw syntaxError();
       const sorted = store.sorted(request.key(1));
-      const metresPerUnit = request.count === 5 ? unitIn(request, 4) : 1;
+      const metresPerUnit = request.count === 5 ? parseUnit(request, 4) : 1;
       const [from, to] = [sorted.score(request.name(2)), sorted.score(request.name(3))];
       if (from === undefined || to === undefined) reply.null();
       else reply.bulk((distance(positionOf(from), positionOf(to)) / metresPerUnit).toFixed(4));
@@ -60,23 +74,23 @@ export const GEO: Commands = {
     arity: atLeast(7),
     keys: ONE_KEY,
     effects: ['read'],
-    run: (context, request) => replyFound(context, searchIn(context, request, { keyAt: 1, isStore: false })),
+    run: (context, request) => replyFound(context, parseSearch(context, request, { keyAt: 1, storesResult: false })),
   },
   geosearchstore: {
     arity: atLeast(8),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
     holdsTarget: true,
-    mergeNote: STORES,
+    mergeNote: STORE_NOTE,
     run(context, request) {
-      const search = searchIn(context, request, { keyAt: 2, isStore: true });
-      return storeFound(context, { ...search, storeIn: request.key(1) });
+      const search = parseSearch(context, request, { keyAt: 2, storesResult: true });
+      return storeFound(context, { ...search, targetKey: request.key(1) });
     },
   },
-  georadius: radiusSearch({ isFromMember: false, isReadOnly: false }),
-  georadius_ro: radiusSearch({ isFromMember: false, isReadOnly: true }),
-  georadiusbymember: radiusSearch({ isFromMember: true, isReadOnly: false }),
-  georadiusbymember_ro: radiusSearch({ isFromMember: true, isReadOnly: true }),
+  georadius: radiusCommand({ isFromMember: false, isReadOnly: false }),
+  georadius_ro: radiusCommand({ isFromMember: false, isReadOnly: true }),
+  georadiusbymember: radiusCommand({ isFromMember: true, isReadOnly: false }),
+  georadiusbymember_ro: radiusCommand({ isFromMember: true, isReadOnly: true }),
 };
 
 /** A parsed search request. After parsing, `centre` is set, and so is either `radius` or `box`. */
@@ -97,8 +111,8 @@ interface Search {
   /** The `WITH_OPTIONS` of the request. Each adds an item to every member in the reply. */
   readonly withOptions: Set<string>;
   /** The key that receives the result instead of the client. */
-  storeIn?: string;
-  /** The option STOREDIST: the scores in `storeIn` are distances instead of geohashes. */
+  targetKey?: string;
+  /** The option STOREDIST: the scores in `targetKey` are distances instead of geohashes. */
   storesDistance?: boolean;
 }
 
@@ -110,38 +124,42 @@ interface Found extends Scored {
 
 /** GEOADD KEY [NX | XX] [CH] LONGITUDE LATITUDE MEMBER … */
 function add({ store, reply }: Context, request: Request): void {
-  const words = new Set<string>();
+  const options = new Set<string>();
   let from = 2;
-  while (ADD_OPTIONS.includes(request.word(from))) words.add(request.word(from++));
+  while (ADD_OPTIONS.includes(request.word(from))) options.add(request.word(from++));
   const hasWholeItems = request.count > from && (request.count - from) % ADD_ITEM_LENGTH === 0;
-  if (!hasWholeItems || (words.has('nx') && words.has('xx'))) throw syntaxError();
-  const scores = scoresIn(request, from);
+  if (!hasWholeItems || (options.has('nx') && options.has('xx'))) throw syntaxError();
+  const scores = parseScores(request, from);
   const sorted = store.sorted(request.key(1));
   let [added, changed] = [0, 0];
   for (const [i, score] of scores.entries()) {
-    const member = request.name(from + ADD_ITEM_LENGTH * i + 2);
+    const member = request.name(from + ADD_ITEM_LENGTH * i + NAME_OFFSET);
     const before = sorted.score(member);
     // XX only changes existing members, and NX only adds new ones.
-    const isRefused = before === undefined ? words.has('xx') : words.has('nx');
+    const isRefused = before === undefined ? options.has('xx') : options.has('nx');
     if (isRefused) continue;
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
     setScoreEvenIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (before !== score) changed++;
   }
-  reply.integer(words.has('ch') ? added + changed : added);
+  // With CH, the reply also counts the members that have moved.
+  reply.integer(options.has('ch') ? added + changed : added);
 }
 
-/** The scores of the positions from argument `from` on. Errors: ERR, also for a member that is too long. */
-function scoresIn(request: Request, from: number): number[] {
-  checkNames(request, from + 2, ADD_ITEM_LENGTH);
+/**
+ * Validates the items of GEOADD from argument `from` on, and returns the geohash of each position. Throws for an
+ * invalid position or a name that is too long.
+ */
+function parseScores(request: Request, from: number): number[] {
+  checkNames(request, from + NAME_OFFSET, ADD_ITEM_LENGTH);
   const scores: number[] = [];
-  for (let i = from; i < request.count; i += ADD_ITEM_LENGTH) scores.push(scoreOf(positionIn(request, i)));
+  for (let i = from; i < request.count; i += ADD_ITEM_LENGTH) scores.push(scoreOf(parsePosition(request, i)));
   return scores;
 }
 
 /** Reads a longitude and a latitude. Errors: ERR. */
-function positionIn(request: Request, i: number): Position {
+function parsePosition(request: Request, i: number): Position {
   const position = { longitude: request.float(i), latitude: request.float(i + 1) };
   if (isOnMap(position)) return position;
   const { longitude, latitude } = position;
@@ -149,13 +167,13 @@ function positionIn(request: Request, i: number): Position {
 }
 
 /** Reads a unit, and returns its length in metres. Errors: ERR. */
-function unitIn(request: Request, i: number): number {
+function parseUnit(request: Request, i: number): number {
   const metres = UNITS.get(request.word(i));
   if (metres === undefined) throw new RedisError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return metres;
 }
 
-function lengthIn(request: Request, i: number, lengthName: string): number {
+function parseLength(request: Request, i: number, lengthName: string): number {
   const length = request.float(i, `ERR need numeric ${lengthName}`);
   if (length < 0) throw new RedisError(`ERR ${lengthName} cannot be negative`);
   return length;
@@ -199,10 +217,10 @@ function writePosition(reply: ReplyWriter, { longitude, latitude }: Position): v
 }
 
 /** Reads the arguments of GEOSEARCH or GEOSEARCHSTORE, from the searched key at position `keyAt` on. Errors: ERR. */
-function searchIn(
+function parseSearch(
   { store }: Context,
   request: Request,
-  { keyAt, isStore }: { readonly keyAt: number; readonly isStore: boolean },
+  { keyAt, storesResult }: { readonly keyAt: number; readonly storesResult: boolean },
 ): Search {
   const sorted = store.sorted(request.key(keyAt));
   const search: Search = { sorted, unit: 1, count: Number.POSITIVE_INFINITY, withOptions: new Set() };
@@ -210,20 +228,20 @@ function searchIn(
     const word = request.word(i);
     if (word === 'frommember' && search.centre === undefined) search.centre = memberPosition(sorted, request.name(++i));
     else if (word === 'fromlonlat' && search.centre === undefined) {
-      search.centre = positionIn(request, i + 1);
+      search.centre = parsePosition(request, i + 1);
       i += 2;
     } else if (word === 'byradius' && search.box === undefined) {
-      search.unit = unitIn(request, i + 2);
-      search.radius = lengthIn(request, i + 1, 'radius') * search.unit;
+      search.unit = parseUnit(request, i + 2);
+      search.radius = parseLength(request, i + 1, 'radius') * search.unit;
       i += 2;
     } else if (word === 'bybox' && search.radius === undefined) {
-      search.unit = unitIn(request, i + 3);
-      const [width, height] = [lengthIn(request, i + 1, 'width'), lengthIn(request, i + 2, 'height')];
+      search.unit = parseUnit(request, i + 3);
+      const [width, height] = [parseLength(request, i + 1, 'width'), parseLength(request, i + 2, 'height')];
       search.box = [width * search.unit, height * search.unit];
       i += 3;
-    } else if (word === 'storedist' && isStore) search.storesDistance = true;
-    else if (WITH_OPTIONS.includes(word) && !isStore) search.withOptions.add(word);
-    else i = readOrderOrCount(search, request, i);
+    } else if (word === 'storedist' && storesResult) search.storesDistance = true;
+    else if (WITH_OPTIONS.includes(word) && !storesResult) search.withOptions.add(word);
+    else i = parseOrderOrCount(search, request, i);
   }
   if (search.centre === undefined)
     throw new RedisError(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${request.word(0)}`);
@@ -233,7 +251,7 @@ function searchIn(
 }
 
 /** Reads ASC, DESC or COUNT n [ANY] into `search`. Returns the position of the option's last argument. Errors: ERR. */
-function readOrderOrCount(search: Search, request: Request, i: number): number {
+function parseOrderOrCount(search: Search, request: Request, i: number): number {
   const word = request.word(i);
   if (word === 'asc' || word === 'desc') {
     search.order = word;
@@ -250,38 +268,38 @@ function readOrderOrCount(search: Search, request: Request, i: number): number {
 }
 
 /** GEORADIUS KEY longitude latitude radius unit …, and GEORADIUSBYMEMBER KEY member radius unit … */
-function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isReadOnly: boolean }): Command {
+function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; isReadOnly: boolean }): Command {
   const radiusAt = isFromMember ? 3 : 4;
   return {
     arity: atLeast(radiusAt + 2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write', 'delete'],
-    ...(!isReadOnly && { mayWriteAnyKey: true, mergeNote: `with STORE, ${STORES}` }),
+    ...(!isReadOnly && { mayWriteAnyKey: true, mergeNote: `with STORE, ${STORE_NOTE}` }),
     run(context, request) {
       const sorted = context.store.sorted(request.key(1));
-      const unit = unitIn(request, radiusAt + 1);
+      const unit = parseUnit(request, radiusAt + 1);
       const search: Search = {
         sorted,
         unit,
-        radius: lengthIn(request, radiusAt, 'radius') * unit,
+        radius: parseLength(request, radiusAt, 'radius') * unit,
         count: Number.POSITIVE_INFINITY,
         withOptions: new Set(),
       };
       for (let i = radiusAt + 2; i < request.count; i++) {
         const word = request.word(i);
-        const isStore = (word === 'store' || word === 'storedist') && !isReadOnly && i + 1 < request.count;
-        if (isStore) {
-          search.storeIn = request.key(++i);
+        const isStoreOption = (word === 'store' || word === 'storedist') && !isReadOnly && i + 1 < request.count;
+        if (isStoreOption) {
+          search.targetKey = request.key(++i);
           search.storesDistance = word === 'storedist';
           // The target is not among the declared `keys`, so its permissions have not been checked yet.
-          for (const effect of ['write', 'delete'] as const) context.client.permissions.check(effect, search.storeIn);
+          for (const effect of ['write', 'delete'] as const) context.client.permissions.check(effect, search.targetKey);
         } else if (WITH_OPTIONS.includes(word)) search.withOptions.add(word);
-        else i = readOrderOrCount(search, request, i);
+        else i = parseOrderOrCount(search, request, i);
       }
-      if (search.storeIn !== undefined && search.withOptions.size > 0)
+      if (search.targetKey !== undefined && search.withOptions.size > 0)
         throw new RedisError('ERR STORE cannot be combined with WITHDIST, WITHHASH or WITHCOORD');
-      search.centre = isFromMember ? memberPosition(sorted, request.name(2)) : positionIn(request, 2);
-      return search.storeIn === undefined ? replyFound(context, search) : storeFound(context, search);
+      search.centre = isFromMember ? memberPosition(sorted, request.name(2)) : parsePosition(request, 2);
+      return search.targetKey === undefined ? replyFound(context, search) : storeFound(context, search);
     },
   };
 }
@@ -295,8 +313,10 @@ function* find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: 
   const from = centre as Position;
   const [width, height] = box ?? [2 * radius, 2 * radius];
   for (const batch of sorted.rangesByScoreInSteps(scoresAround(from, width, height))) {
-    // `batch` is either an array of members or a request to pause, which the `yield` below passes on.
-    for (const { member, score } of typeof batch === 'object' ? batch : []) {
+    // `batch` is an array of members, or only a request to pause: undefined, or LATER if other work must progress
+    // first. The `yield` below passes LATER on to the scheduler.
+    const candidates = typeof batch === 'object' ? batch : [];
+    for (const { member, score } of candidates) {
       const position = positionOf(score);
       const metres = distance(from, position);
       const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);
@@ -305,12 +325,14 @@ function* find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: 
     if (stopsAtCount === true && found.length >= count) break;
     yield batch === LATER ? LATER : undefined;
   }
+  // With ANY, drop the surplus of the last batch before sorting. Without ANY, COUNT applies after sorting.
   if (stopsAtCount === true) found.splice(count);
   if (order !== undefined)
     yield* sortInSteps(found, (a, b) => (order === 'asc' ? a.distance - b.distance : b.distance - a.distance));
   return found.slice(0, count);
 }
 
+/** Whether a position lies in the box around `centre`. The width is measured at the position's own latitude. */
 function isInBox(
   centre: Position,
   { longitude, latitude }: Position,
@@ -321,6 +343,7 @@ function isInBox(
   return northSouthMetres <= height / 2 && eastWestMetres <= width / 2;
 }
 
+/** Runs the search, and replies with a list of names. With a WITH… option, each member is an array instead. */
 function* replyFound({ reply }: Context, search: Search): Steps<void> {
   const found = yield* find(search);
   const { withOptions, unit } = search;
@@ -334,9 +357,9 @@ function* replyFound({ reply }: Context, search: Search): Steps<void> {
   });
 }
 
-/** Replaces the key `search.storeIn` with the result of the search, and replies with the number of members. */
+/** Replaces the key `search.targetKey` with the result of the search, and replies with the number of members. */
 function storeFound(context: Context, search: Search): Steps<void> {
-  const { storesDistance = false, unit, storeIn } = search;
+  const { storesDistance = false, unit, targetKey } = search;
   function* compute(): Steps<Scored[]> {
     const found = yield* find(search);
     return found.map(({ member, score, distance: metres }) => ({
@@ -344,5 +367,5 @@ function storeFound(context: Context, search: Search): Steps<void> {
       score: storesDistance ? metres / unit : score,
     }));
   }
-  return replaceMembers(context, storeIn as string, compute());
+  return replaceMembers(context, targetKey as string, compute());
 }

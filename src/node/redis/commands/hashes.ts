@@ -5,6 +5,9 @@
  * Each entry is a `Command` (../command.ts), usually made by `read`, `write` or `readAndWrite` below. Their first
  * parameter is the arity. Argument 0 of a request is the command, and 1 is the key. A generator pauses at each `yield`,
  * so that other clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
+ *
+ * Redis sends bytes. `request.name(i)` converts argument `i` to a field name of the store, and `bytesOfName` converts
+ * it back. `storedValueOf` and `textOf` do the same for values.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
@@ -35,7 +38,7 @@ import {
 } from '../strings.js';
 import { checkType } from '../types.js';
 
-/** A `mergeNote` is the text for the table of commands in docs/redis.md. */
+/** The default `mergeNote`: the text in docs/redis.md on the outcome if two regions write concurrently. */
 const LAST_WINS = 'fields merge one by one; of each, the last write wins';
 
 export const HASHES: Commands = {
@@ -83,9 +86,11 @@ export const HASHES: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: 'removes the value that has arrived in this region; concurrent writes survive',
+    // Split a long request between any two fields, and add up the replies.
     splitting: BY_NAMES,
     *run({ store, reply }, request) {
       const map = store.map(request.key(1));
+      // Check the length of all names first, so that an error leaves the hash unchanged.
       checkNames(request, 2);
       let count = 0;
       for (const field of request.names(2)) {
@@ -216,8 +221,8 @@ function setFields(
 
 /** Checks the pairs FIELD VALUE … after the key. Errors: KEY_TOO_LONG, VALUE_TOO_LARGE. */
 function checkFields(request: Request): void {
-  checkNames(request, 2, 2);
-  checkValues(request, 3, 2);
+  checkNames(request, /* first */ 2, /* step */ 2);
+  checkValues(request, /* first */ 3, /* step */ 2);
 }
 
 /** Continues `setFields` at argument `from`. Pauses while it removes the elements of large sets. */

@@ -1,4 +1,9 @@
-/** Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`. */
+/**
+ * Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`.
+ *
+ * PFCOUNT of several keys and PFMERGE export each sketch, and merge the sketches in a temporary `JointEstimate`. They
+ * are generators, so that other clients are served between two keys.
+ */
 import type { Steps } from '../../../base/steps.js';
 import { JointEstimate } from '../../../crdt/unique.js';
 import { bytesIn } from '../../../store/export/json-value.js';
@@ -9,6 +14,7 @@ import { BY_NAMES, checkKeyCount, checkNames } from '../long-requests.js';
 import { wrongType } from '../redis-error.js';
 import type { Request } from '../request.js';
 
+/** For docs/redis.md: the outcome if two regions use the command concurrently. */
 const UNION = 'elements of both regions count';
 
 export const HYPERLOGLOGS: Commands = {
@@ -17,9 +23,13 @@ export const HYPERLOGLOGS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: UNION,
+    // A very long PFADD runs as several short ones. Their largest reply counts: 1 if any of them has changed the
+    // sketch.
     splitting: { ...BY_NAMES, combine: 'largest' },
     run({ store, reply }, request) {
       const unique = store.unique(request.key(1));
+      // Check the lengths of all elements (from argument 2 on) first, so that an invalid one does not leave half a
+      // write.
       checkNames(request, 2);
       const lastWrite = store.dot;
       for (const element of request.names(2)) unique.add(element);
@@ -45,6 +55,7 @@ export const HYPERLOGLOGS: Commands = {
     effects: ['read', 'write'],
     mergeNote: UNION,
     *run(context, request) {
+      // The first key is the target, and is also one of the sources.
       checkKeyCount('PFMERGE', request.count - 1);
       const { store } = context;
       const union = new JointEstimate();

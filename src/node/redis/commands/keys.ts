@@ -1,4 +1,21 @@
-/** Commands for keys of any type, except their expiry (expiry.ts). */
+/**
+ * Commands for keys of any type, except their expiry (expiry.ts).
+ *
+ * All Redis databases share one store, in which a prefix of the key (`markOf`) identifies the database. `request.key`
+ * returns an argument with the client's prefix, and `request.name` without it. `store.type` is undefined for a missing
+ * key.
+ *
+ * Each command in the table below is described by:
+ *
+ *   arity       the number of arguments, including the command name, which is argument 0
+ *   keys        which arguments are keys
+ *   effects     the permissions that the client needs for these keys
+ *   mergeNote   text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
+ *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
+ *
+ * Commands that lock keys while they copy them set `mayWriteAnyKey`, which makes them wait for any other client's lock.
+ */
 import { databaseOf, databaseOfWord, DATABASES, markOf } from '../../../base/databases.js';
 import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
@@ -17,7 +34,7 @@ import { HASHES } from '../../../store/indexes/key-index.js';
 import { FIRST_PAGE, NO_CURSOR, replyPage, scanKeys, scanOptions } from '../scan.js';
 import { redisTypeOf } from '../types.js';
 
-const REMOVAL = 'removes the content that has arrived in this region; concurrent writes survive';
+const REMOVAL_NOTE = 'removes the content that has arrived in this region; concurrent writes survive';
 /** Splits a very long list of keys into short requests, and adds up the counts in their replies. */
 const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
@@ -28,12 +45,19 @@ const ALL_DATABASES = Array.from({ length: DATABASES }, (_, i) => i);
 const NO_KEY = 'ERR no such key';
 
 export const KEYS: Commands = {
-  del: { arity: atLeast(2), keys: ALL_KEYS, effects: ['delete'], mergeNote: REMOVAL, splitting: BY_KEYS, run: remove },
+  del: {
+    arity: atLeast(2),
+    keys: ALL_KEYS,
+    effects: ['delete'],
+    mergeNote: REMOVAL_NOTE,
+    splitting: BY_KEYS,
+    run: remove,
+  },
   unlink: {
     arity: atLeast(2),
     keys: ALL_KEYS,
     effects: ['delete'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     splitting: BY_KEYS,
     run: remove,
   },
@@ -50,13 +74,15 @@ export const KEYS: Commands = {
     arity: atLeast(2),
     *run({ store, reply, client }, request) {
       const options = scanOptions(request, 1);
+      // The client must be allowed to read all keys that begin with the literal prefix of the pattern.
       client.permissions.checkAll('read', options.pattern?.prefix ?? client.keyPrefix);
       const { replica } = store;
       const isWanted = (cell: number): boolean =>
         isInDatabase(store, client, cell) &&
         (options.type === undefined || redisTypeOf(replica.type(cell).name) === options.type);
       const isEmpty = keyCountOf(store, client) === 0;
-      yield* replyPage(reply, isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, options, isWanted));
+      const page = isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, options, isWanted);
+      yield* replyPage(reply, page);
     },
   },
   randomkey: { arity: 1, effects: ['read'], run: randomKey },
@@ -88,7 +114,8 @@ export const KEYS: Commands = {
       const [from, to] = [request.key(1), request.key(2)];
       if (store.type(from) === undefined) throw new RedisError(NO_KEY);
       const replaces = false;
-      reply.oneOrZero(store.type(to) === undefined && (yield* move(context, from, to, replaces)));
+      const isRenamed = store.type(to) === undefined && (yield* move(context, from, to, replaces));
+      reply.oneOrZero(isRenamed);
     },
   },
   copy: {
@@ -118,13 +145,13 @@ export const KEYS: Commands = {
   flushdb: {
     arity: atLeast(1),
     effects: ['delete'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     run: (context, request) => flush(context, request, [context.client.database]),
   },
   flushall: {
     arity: atLeast(1),
     effects: ['delete'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     run: (context, request) => flush(context, request, ALL_DATABASES),
   },
 };
@@ -158,6 +185,7 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
         const key = yield* store.replica.keyOrder.keyAt(client.database, Math.random());
         return key === undefined ? reply.null() : reply.bulk(bytesOfName(key));
       }
+      // Count the page as empty in advance. `isWanted` resets the count if the scan meets any key.
       emptyPages++;
       const { next, names } = yield* scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
       // Pick at random within the page. Taking the first key would favour a key that follows many deleted ones.
@@ -169,6 +197,7 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
   return reply.null();
 }
 
+/** DEL and UNLINK. */
 function* remove({ store, strings, reply }: Context, request: Request): Steps<void> {
   // With several keys, check their lengths first, so that the command cannot fail on a key after deleting others.
   if (request.count > 2) checkKeys(request);
@@ -177,6 +206,7 @@ function* remove({ store, strings, reply }: Context, request: Request): Steps<vo
     const key = request.key(i);
     if (store.type(key) === undefined) continue;
     count++;
+    // `strings.deleteInSteps` deletes a key of any type, not only a string.
     yield* strings.deleteInSteps(key);
   }
   reply.integer(count);
@@ -193,6 +223,7 @@ function countExisting({ store, reply }: Context, request: Request): void {
  * KEY_IN_IMPORT.
  */
 function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  // Complete any half-done deletions of the two keys before checking whether the source exists.
   yield* prepareCopy(context.store, [from, to]);
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
   return from === to || (yield* moveKey(context, from, to, replaces));
@@ -224,6 +255,7 @@ function isInDatabase({ replica }: Engine, { database }: Client, cell: number): 
   return databaseOfWord(replica.cells.keyWord(cell, 0)) === database;
 }
 
+/** KEYS PATTERN */
 function* listKeys({ store, reply, client }: Context, request: Request): Steps<void> {
   const pattern = new Glob(request.key(1));
   client.permissions.checkAll('read', pattern.prefix);

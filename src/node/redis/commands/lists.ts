@@ -1,6 +1,12 @@
 /**
  * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
  * change it by its ID, which stays valid while other clients insert and remove elements.
+ *
+ * Long commands are generators (`Steps`). Each `yield` is a *pause*, in which other clients may change the list. So a
+ * command that has paused checks an element with `isUnchanged` before it removes the element or inserts next to it.
+ *
+ * SDK clients can store any JSON value in a list. Redis clients see its *text*: a string or bytes as they are, and any
+ * other value as JSON. This conversion is slow for long arrays and objects, and is another reason to pause.
  */
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
@@ -34,6 +40,9 @@ interface Item {
   readonly value: unknown;
 }
 
+/** An element before its value is converted to text. */
+type StoredItem = Omit<Item, 'text'>;
+
 /** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
 const REMOVAL = 'removes the elements that have arrived in this region; concurrent insertions survive';
@@ -45,6 +54,10 @@ type End = (typeof ENDS)[number];
 /** The callbacks from which ../pops.ts builds LMPOP and the blocking pops. */
 const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany, countAtOnce };
 
+/**
+ * The number in each definition is the arity, which includes the name of the command. So argument 0 is the name, and
+ * argument 1 the key. `request.word` reads an argument in lower case, and `request.clamped` as a safe integer.
+ */
 export const LISTS: Commands = {
   lpush: push('left', { mustExist: false }),
   rpush: push('right', { mustExist: false }),
@@ -55,7 +68,7 @@ export const LISTS: Commands = {
     const where = request.word(2);
     if (where !== 'before' && where !== 'after') throw syntaxError();
     const matches = hasBytes(request.bytesAt(3));
-    const pivot = yield* findItem(
+    const pivot = yield* visitUntil(
       context,
       list,
       'left',
@@ -69,7 +82,7 @@ export const LISTS: Commands = {
     else list.insertAfter(pivot.id, value);
     return reply.integer(list.size());
   }),
-  lset: write(4, 'of each element, the last write wins', (list, request, { reply }) => {
+  lset: writeCommand(4, 'of each element, the last write wins', (list, request, { reply }) => {
     const size = list.size();
     if (size === 0) throw new RedisError('ERR no such key');
     const item = itemAt(list, request.clamped(2));
@@ -78,7 +91,7 @@ export const LISTS: Commands = {
     reply.ok();
   }),
   lrem: searchAndWrite(4, REMOVAL, removeMatches),
-  ltrim: write(4, REMOVAL, function* (list, request, { reply }) {
+  ltrim: writeCommand(4, REMOVAL, function* (list, request, { reply }) {
     const [from, to] = rangeIn(request, list.size());
     // `trimInSteps` keeps the given range, so an empty range removes all elements.
     yield* from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0);
@@ -94,14 +107,14 @@ export const LISTS: Commands = {
   blmpop: blockingMultiPop(POPPING),
   blmove: blockingMove(6, (request) => [endIn(request, 3), endIn(request, 4)]),
   brpoplpush: blockingMove(4, () => ['right', 'left']),
-  llen: read(2, (list, _, { reply }) => reply.integer(list.size())),
-  lindex: read(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.clamped(2))?.text)),
-  lrange: read(4, function* (list, request, { reply }) {
+  llen: readCommand(2, (list, _, { reply }) => reply.integer(list.size())),
+  lindex: readCommand(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.clamped(2))?.text)),
+  lrange: readCommand(4, function* (list, request, { reply }) {
     const items = yield* itemsIn(list, ...rangeIn(request, list.size()));
     const begin = (): void => reply.array(items.length);
     yield* replyInParts(reply, items, begin, ({ text }) => reply.bulk(text));
   }),
-  lpos: read(atLeast(3), positions),
+  lpos: readCommand(atLeast(3), positions),
 };
 
 type Run = (list: List, request: Request, context: Context) => Steps<void> | void;
@@ -109,7 +122,7 @@ type Run = (list: List, request: Request, context: Context) => Steps<void> | voi
 type Ends = readonly [source: End, target: End];
 
 /** A command that reads the list in argument 1. */
-function read(arity: number, run: Run): Command {
+function readCommand(arity: number, run: Run): Command {
   return {
     arity,
     keys: ONE_KEY,
@@ -118,23 +131,25 @@ function read(arity: number, run: Run): Command {
   };
 }
 
-function write(arity: number, mergeNote: string, run: Run): Command {
-  return { ...read(arity, run), effects: ['write'], mergeNote };
+function writeCommand(arity: number, mergeNote: string, run: Run): Command {
+  return { ...readCommand(arity, run), effects: ['write'], mergeNote };
 }
 
 /** A write that searches for an element. Its reply reveals whether there is a match, so it needs read permission. */
 function searchAndWrite(arity: number, mergeNote: string, run: Run): Command {
-  return { ...write(arity, mergeNote, run), effects: ['read', 'write'] };
+  return { ...writeCommand(arity, mergeNote, run), effects: ['read', 'write'] };
 }
 
 function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command {
   return {
-    ...write(atLeast(3), INSERTIONS, (list, request, { reply }) => {
+    ...writeCommand(atLeast(3), INSERTIONS, (list, request, { reply }) => {
+      // Check the sizes of all values, from argument 2 on, before the first value is written.
       checkValues(request, 2);
       if (!mustExist || list.size() > 0)
         for (let i = 2; i < request.count; i++) add(list, end, storedValueOf(request.bytesAt(i)));
       reply.integer(list.size());
     }),
+    // A very long request runs as several short ones. The client receives the last reply, which has the final length.
     splitting: { firstItem: 2, combine: 'last', check: (_, part) => checkValues(part, 2) },
   };
 }
@@ -150,10 +165,10 @@ function itemsIn(list: List, from: number, to: number): Steps<Item[]> {
 }
 
 /**
- * Collects batches of elements, and converts each value to its text. A "batch" that is LATER or undefined is a request
- * to pause, and is passed on.
+ * Collects batches of elements, and converts each value to its text. Pauses after each batch. Instead of a batch, the
+ * store can yield undefined (a plain pause) or LATER (wait for other work); both are passed on.
  */
-function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LATER | undefined>): Steps<Item[]> {
+function* withTexts(batches: Iterable<readonly StoredItem[] | typeof LATER | undefined>): Steps<Item[]> {
   const items: Item[] = [];
   for (const batch of batches) {
     if (batch !== LATER)
@@ -186,6 +201,7 @@ function rangeIn(request: Request, size: number): [from: number, to: number] {
 
 /** Returns a test for elements with these bytes. */
 function hasBytes(bytes: Buffer): (item: Item) => boolean {
+  // `storedValueOf` returns a string for valid UTF-8, and otherwise the bytes.
   const wanted = storedValueOf(bytes);
   return ({ text }) =>
     typeof wanted === 'string' ? text === wanted : typeof text !== 'string' && bytesOf(text).equals(wanted);
@@ -197,7 +213,7 @@ function* removeMatches(list: List, request: Request, context: Context): Steps<v
   const limit = count === 0 ? Infinity : Math.abs(count);
   const matches = hasBytes(request.bytesAt(3));
   let removed = 0;
-  yield* findItem(context, list, count < 0 ? 'right' : 'left', list.size(), (item) => {
+  yield* visitUntil(context, list, count < 0 ? 'right' : 'left', list.size(), (item) => {
     if (!matches(item) || !isUnchanged(list, item)) return false;
     list.delete(item.id);
     removed++;
@@ -210,7 +226,7 @@ function* removeMatches(list: List, request: Request, context: Context): Steps<v
  * Calls `visit` for up to `length` elements, starting at `end`. Stops when `visit` returns true, and returns that
  * element. The search pauses, so a callback must check `isUnchanged` before it relies on an element for a write.
  */
-function* findItem(
+function* visitUntil(
   context: Context,
   list: List,
   end: End,
@@ -265,7 +281,7 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
   let [visited, matches] = [0, 0];
   const isForward = rank > 0;
   const maxVisited = maxlen === 0 ? size : Math.min(maxlen, size);
-  yield* findItem(context, list, isForward ? 'left' : 'right', maxVisited, (item) => {
+  yield* visitUntil(context, list, isForward ? 'left' : 'right', maxVisited, (item) => {
     if (equals(item)) {
       matches++;
       if (matches >= Math.abs(rank)) found.push(isForward ? visited : size - 1 - visited);
@@ -280,8 +296,8 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
 
 /**
  * Reads up to `length` elements for a pop, the outermost first. If possible it reads them without a pause, so that no
- * other client can pop them in between. If they are too many, or too slow to convert (`countFitting`), it pauses and
- * sets `hasPaused`. The pop must then check each element again.
+ * other client can pop them in between. If they are too many, or too slow to convert (`convertibleCount`), it
+ * pauses and sets `hasPaused`. The pop must then check each element again.
  */
 function* readForPop(
   context: Context,
@@ -294,16 +310,17 @@ function* readForPop(
    * The elements that `tryWithoutPause` has consumed from `elements`, kept in case it gives up. Each element is a batch
    * of its own, so that the free memory is checked after each conversion.
    */
-  let consumed: Omit<Item, 'text'>[][] | undefined;
+  let consumed: StoredItem[][] | undefined;
   function* tryWithoutPause(): Steps<Item[] | undefined> {
     const listed = yield* listInSteps(elements);
     consumed = listed.map((element) => [element]);
-    return countFitting(listed) < listed.length ? undefined : yield* withTexts(consumed);
+    return convertibleCount(listed) < listed.length ? undefined : yield* withTexts(consumed);
   }
+  // `finishWithinMemory` runs all steps without pausing, and only checks the free memory between them.
   const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, tryWithoutPause()) : undefined;
-  const hasPaused = atOnce === undefined;
-  const items = atOnce ?? (yield* withTexts(consumed ?? elements));
-  return { items, hasPaused };
+  if (atOnce !== undefined) return { items: atOnce, hasPaused: false };
+  const items = yield* withTexts(consumed ?? elements);
+  return { items, hasPaused: true };
 }
 
 /** Up to `length` elements at one end, the outermost first. */
@@ -315,13 +332,13 @@ function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['r
 /** How many of the `count` elements at one end BLMPOP can pop without a pause. */
 function countAtOnce(context: Context, key: string, end: End, count: number): number {
   function* countInSteps(): Steps<number> {
-    const elements: Omit<Item, 'text'>[] = [];
+    const elements: StoredItem[] = [];
     for (const batch of elementsAtEnd(context.store.list(key), count, end)) {
       if (typeof batch === 'object') elements.push(...batch);
-      if (countFitting(elements) < elements.length) break;
+      if (convertibleCount(elements) < elements.length) break;
       yield;
     }
-    return countFitting(elements);
+    return convertibleCount(elements);
   }
   return finishWithinMemory(context, countInSteps());
 }
@@ -330,7 +347,7 @@ function countAtOnce(context: Context, key: string, end: End, count: number): nu
  * How many of the leading elements can be converted to text in one step. Their arrays and objects may have
  * `MAX_VALUE_BYTES` in total. The first element always fits.
  */
-function countFitting(elements: readonly Omit<Item, 'text'>[]): number {
+function convertibleCount(elements: readonly StoredItem[]): number {
   let bytes = 0;
   const firstOverLimit = elements.findIndex(({ value }) => {
     bytes += bytesToConvert(value);
@@ -373,6 +390,7 @@ function* popUpTo(
 
 /** Whether the list still has an element that was read before a pause, with the same value. */
 function isUnchanged(list: List, { id, value, text }: Item): boolean {
+  // Despite its name, `getInSteps` returns at once. It leaves a long value encoded.
   const present = list.getInSteps(id);
   // Compare long values in their encoded form, because converting them to text again would be slow.
   if (EncodedValue.is(value) && EncodedValue.is(present)) return Buffer.compare(value.encoded, present.encoded) === 0;
@@ -385,7 +403,7 @@ function isUnchanged(list: List, { id, value, text }: Item): boolean {
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */
 function pop(end: End): Command {
   return {
-    ...write(atLeast(2), POPS, (list, request, context) => {
+    ...writeCommand(atLeast(2), POPS, (list, request, context) => {
       const { reply } = context;
       const length = popCount(request);
       if (request.count === 2) {
@@ -398,6 +416,8 @@ function pop(end: End): Command {
       return length === 0 ? reply.array(0) : popOrNull(context, list, end, length);
     }),
     effects: ['read', 'write'],
+    // If the pop fails for lack of memory in a transaction, this flag keeps later commands from giving the key an
+    // expiry, because the client has not received the data.
     handsOutData: true,
   };
 }
@@ -423,6 +443,7 @@ function popOne({ store, reply }: Context, key: string, end: End): boolean {
   return true;
 }
 
+/** LMOVE and RPOPLPUSH. `endsIn` returns the ends that a request selects. */
 function move(arity: number, endsIn: (request: Request) => Ends): Command {
   return {
     arity,

@@ -7,6 +7,8 @@
  * the share on its first use, and the second changes it.
  *
  * A bounded counter stays between a minimum and a maximum. A window counts events in buckets of time.
+ *
+ * The comment of each handler begins with the syntax of its arguments. Argument 0 is the command, and 1 is the key.
  */
 import { MerganserError } from '../../../base/error.js';
 import { listInSteps, type Steps } from '../../../base/steps.js';
@@ -19,9 +21,10 @@ import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { storedValueOf, textOf } from '../strings.js';
 
-const SHARES = 'the shares of all connections add up, wherever they are';
-const PRESENT = 'a member is present while any of its connections is';
-const BOUNDS = 'the bounds hold for all regions together; each spends its own part';
+/** Values of `mergeNote`: texts for docs/redis.md on the outcome if several regions write concurrently. */
+const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
+const PRESENCE_NOTE = 'a member is present while any of its connections is';
+const BOUNDED_NOTE = 'the bounds hold for all regions together; each spends its own part';
 /** The default COUNT of MG.PRESENCE.MEMBERS. */
 const PAGE_SIZE = 1000;
 
@@ -41,7 +44,7 @@ function boundedWrite(method: 'increment' | 'decrement'): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    mergeNote: BOUNDS,
+    mergeNote: BOUNDED_NOTE,
     run: (context, request) => addToBounded(context, request, method),
   };
 }
@@ -57,11 +60,11 @@ function numericRead(read: (context: Context, key: string) => number): Command {
 }
 
 export const LIVE_TYPES: Commands = {
-  'mg.gauge.incr': numericWrite(SHARES, (context, request) => addToGauge(context, request, 1)),
-  'mg.gauge.decr': numericWrite(SHARES, (context, request) => addToGauge(context, request, -1)),
+  'mg.gauge.incr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, 1)),
+  'mg.gauge.decr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, -1)),
   'mg.gauge.get': numericRead(({ store }, key) => store.gauge(key).value()),
-  'mg.presence.join': { ...numericWrite(PRESENT, join), arity: atLeast(3) },
-  'mg.presence.leave': { ...numericWrite(PRESENT, leave), arity: 3 },
+  'mg.presence.join': { ...numericWrite(PRESENCE_NOTE, join), arity: atLeast(3) },
+  'mg.presence.leave': { ...numericWrite(PRESENCE_NOTE, leave), arity: 3 },
   'mg.presence.count': numericRead(({ store }, key) => store.presence(key).count()),
   'mg.presence.members': { arity: atLeast(2), keys: ONE_KEY, effects: ['read'], run: members },
   'mg.bounded.incr': boundedWrite('increment'),
@@ -166,6 +169,7 @@ function addToBounded(
     timeoutMs: RIGHTS_MS,
     attempt,
     replyTimeout: () => reply.error(textOfError(refusal)),
+    // Poll: each call of `changed` triggers another `attempt`.
     watch(changed) {
       const timer = setInterval(changed, RIGHTS_RETRY_MS);
       return () => clearInterval(timer);

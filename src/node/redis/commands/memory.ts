@@ -72,10 +72,14 @@ function* bytesOfKey({ store, strings }: Context, key: string, samples: number):
   let sampleBytes = count * CELL_BYTES;
   for (let i = 0; i < count; i++) {
     const name = names[i] ?? '';
+    // The sample of a map has only the field names, so read each value here. Its size is the length of its text in
+    // Redis.
     const value = type === 'map' ? store.map(key).getInSteps(name) : values[i];
     const length = Buffer.byteLength((yield* textInSteps(value)) ?? '');
     sampleBytes += Buffer.byteLength(name) + length;
-    if (length > LARGE_BYTES || i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+    // Let other clients run after a large value, and after each batch of elements.
+    const isBatchEnd = i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1;
+    if (length > LARGE_BYTES || isBatchEnd) yield;
   }
   const bytesPerElement = sampleBytes / Math.max(1, count);
   return bytes + Math.round(bytesPerElement * handle.size());

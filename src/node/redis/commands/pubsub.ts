@@ -1,6 +1,9 @@
 /**
  * Commands for messages between clients (../channels.ts). A channel needs the same permissions as a key with its name:
  * `write` to publish, `read` to subscribe.
+ *
+ * A subscription is to a 'channel', to a glob 'pattern' of channels, or to a 'shard' channel (SSUBSCRIBE and SPUBLISH
+ * of Redis Cluster). `isForSubscribers` marks the commands that a RESP2 client may send while it has subscriptions.
  */
 import { MAX_SUBSCRIPTIONS } from '../../../base/limits.js';
 import type { Steps } from '../../../base/steps.js';
@@ -11,6 +14,7 @@ import { bytesOfName } from '../names.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
+/** The note in docs/redis.md on how publishing differs from Redis. */
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
 
 /** Limits the total length of a client's patterns, because PSUBSCRIBE parses them without a pause. */
@@ -56,14 +60,15 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
     arity: atLeast(2),
     isForSubscribers: true,
     *run({ store, server, client, reply }, request): Steps<void> {
-      // Wait until any large transfer from another node has been merged. It can contain messages that were published
-      // before this subscription, and the client must not receive them.
+      // `indexReservedNames` waits until any large transfer from another node has been merged. The transfer can contain
+      // messages that were published before this subscription, and the client must not receive them.
       yield* store.indexReservedNames();
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
       if (kind === 'pattern') checkPatternLength(client.subscriptions.pattern, names);
       for (const name of names) {
+        // A pattern needs the permission for all names with its literal prefix: `news.` for `news.*`.
         if (kind === 'pattern') client.permissions.checkAll('read', new Glob(name).prefix);
         else client.permissions.check('read', name);
       }
@@ -113,6 +118,7 @@ function confirm(
   name: string | undefined,
 ): void {
   const { channel, pattern, shard } = client.subscriptions;
+  // The header of a push message with three elements.
   reply.push(3);
   reply.bulk(commandName);
   reply.bulk(name === undefined ? undefined : bytesOfName(name));

@@ -1,4 +1,9 @@
-/** Commands that execute scripts in Lua (scripts/scripts.ts). Each command in a script needs its own permissions. */
+/**
+ * Commands that execute scripts in Lua (scripts/scripts.ts). Each command in a script needs its own permissions.
+ *
+ * EVAL takes this path: `whenReady` waits until Lua can run, and starts the time limit. `scriptCommand` parses the
+ * arguments, and runs the script without a pause. Each `redis.call` in the script comes back to `commandCallerFor`.
+ */
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import {
   acceptsCount,
@@ -17,6 +22,7 @@ import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
 import type { ScriptRun } from '../scripts/scripts.js';
 
+/** A `mergeNote`: the text in docs/redis.md about the use of a command in several regions. */
 const RUNS_IN_ONE_REGION =
   'the script runs in one region, and its effects merge with changes elsewhere like those of its commands';
 
@@ -47,7 +53,7 @@ export const KILL: Command = {
 const SUBCOMMANDS: Commands = {
   load: {
     arity: 3,
-    run: whenReady((context, request) => context.reply.bulk(add(context, request.bytesAt(2)))),
+    run: whenReady((context, request) => context.reply.bulk(cacheScript(context, request.bytesAt(2)))),
   },
   show: {
     arity: 3,
@@ -75,7 +81,7 @@ const SUBCOMMANDS: Commands = {
 };
 
 function scriptBySource(context: Context, request: Request): Callee {
-  return { hash: add(context, request.bytesAt(1)) };
+  return { hash: cacheScript(context, request.bytesAt(1)) };
 }
 
 function scriptByHash(_: Context, request: Request): Callee {
@@ -103,6 +109,7 @@ export function scriptCommand(
     arity: atLeast(3),
     keys: countedKeys(2),
     isReady,
+    // A script can write undeclared keys. `mayWriteAnyKey` makes it wait while another client has locked any key.
     ...(isReadOnly ? {} : { mayWriteAnyKey: true, mergeNote: RUNS_IN_ONE_REGION }),
     run: whenReady((context, request) => {
       checkArgumentCount(request);
@@ -136,7 +143,7 @@ export function scriptCommand(
 }
 
 /** Adds a script to the cache, and returns its SHA-1. Errors: ERR if the script is invalid. */
-function add({ server, client }: Context, source: Buffer): string {
+function cacheScript({ server, client }: Context, source: Buffer): string {
   // Called only for its errors: it refuses an invalid first line.
   flagsOf(source);
   return server.scripts.add(client.credential, source);
@@ -172,6 +179,7 @@ export function whenReady(execute: (context: Context, request: Request) => void)
     while (!isReady(context)) yield LATER;
     run(context, request);
   }
+  // Copy a request that must wait, because the parser reuses its `Request` object.
   return (context, request) => (isReady(context) ? run(context, request) : wait(context, request.copy()));
 }
 
@@ -192,10 +200,11 @@ function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['ex
     try {
       checkCommand(commands, request, isReadOnly);
       const run = (): void => {
-        const rest = call(request);
-        // A script cannot wait: steps run without pauses, and a blocked command times out at once.
-        if (isSteps(rest)) for (const _ of rest) checkTime();
-        else rest?.replyTimeout();
+        const unfinished = call(request);
+        // `call` returns steps for a long command, a `Blocked` for a blocking one, and otherwise undefined. A script
+        // cannot wait: steps run without pauses, and a blocked command times out at once.
+        if (isSteps(unfinished)) for (const _ of unfinished) checkTime();
+        else unfinished?.replyTimeout();
       };
       // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
       reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
@@ -213,6 +222,7 @@ function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['ex
 
 /** Scripts cannot use commands that change the state of the connection, or that concern scripts. */
 function isAllowedInScript(name: string, command: Command): boolean {
+  // `allowsAnonymous` marks commands such as AUTH and HELLO, and `isNeverQueued` commands such as EXEC.
   const changesConnection = command.allowsAnonymous === true || command.isNeverQueued === true || name === 'client';
   const changesSubscriptions = command.isForSubscribers === true && name !== 'ping';
   // Only the commands for scripts and functions have `isReady`.

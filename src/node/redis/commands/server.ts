@@ -1,4 +1,10 @@
-/** Commands with which clients and tools examine the server. */
+/**
+ * Commands with which clients and tools examine the server.
+ *
+ * Each entry is a `Command` (../command.ts). Argument 0 is the name of the command, and `arity` includes it.
+ * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/redis.md on
+ * how the command differs from Redis.
+ */
 import {
   acceptsCount,
   atLeast,
@@ -52,6 +58,7 @@ export const SERVER: Commands = {
     },
   },
   config: withSubcommands(() => CONFIG),
+  // Unlike the others, COMMAND is also valid without a subcommand, and then describes all commands.
   command: { ...withSubcommands(() => COMMAND), arity: atLeast(1), run: (context) => describeCommands(context) },
   object: withSubcommands(() => OBJECT),
   slowlog: withSubcommands(() => SLOWLOG),
@@ -66,6 +73,7 @@ function refused(remedy: string): Command {
   return {
     arity: atLeast(1),
     isAdministrative: true,
+    // Not allowed in transactions and scripts.
     mustRunAlone: true,
     mergeNote: `always refused: ${remedy}`,
     run(_, request) {
@@ -74,7 +82,12 @@ function refused(remedy: string): Command {
   };
 }
 
-/** WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node. */
+/**
+ * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node.
+ *
+ * The command blocks: the connection calls `attempt` now and whenever `watch` reports a change, until it returns true.
+ * If the timeout comes first, the connection calls `replyTimeout`.
+ */
 function waitForRegions({ server: { gateway }, reply }: Context, request: Request): Blocked {
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
@@ -169,7 +182,8 @@ const COMMAND: Commands = {
     arity: atLeast(3),
     run({ commands, reply }, request) {
       // The request without COMMAND GETKEYS.
-      const examined = request.subrequest(0, 2, request.count);
+      const keptLeadingArguments = 0;
+      const examined = request.subrequest(keptLeadingArguments, 2, request.count);
       const parent = commands.get(examined.word(0));
       const command = parent?.subcommands?.()[examined.word(1)] ?? parent;
       if (command === undefined) throw new RedisError('ERR Invalid command specified');
@@ -196,6 +210,7 @@ function flagsOf({ effects = [], keys, isAdministrative, allowsAnonymous }: Comm
   if (effects.length === 1 && effects[0] === 'read') flags.push('readonly');
   if (isAdministrative === true) flags.push('admin');
   if (allowsAnonymous === true) flags.push('no_auth');
+  // The positions of the keys vary if they follow an argument NUMKEYS (`countAt`) or the word STREAMS (`streamsFrom`).
   if (keys?.countAt !== undefined || keys?.streamsFrom !== undefined) flags.push('movablekeys');
   return flags;
 }
@@ -232,6 +247,7 @@ const SLOWLOG: Commands = {
     arity: atLeast(2),
     isAdministrative: true,
     run({ server, reply }, request) {
+      // `commands` has the newest entry first. `count` includes the entries that were dropped, so it is the newest ID.
       const { count, commands } = server.gateway.slowLog.status;
       const wanted = request.count > 2 ? request.clamped(2) : DEFAULT_SLOWLOG_ENTRIES;
       if (wanted < -1) throw new RedisError('ERR count should be greater than or equal to -1');

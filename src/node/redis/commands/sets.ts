@@ -1,4 +1,8 @@
-/** Commands for sets. ../command.ts explains the fields of an entry. */
+/**
+ * Commands for sets.
+ *
+ * Long commands are generators (`Steps`). Each `yield` is a pause in which other clients can run and change the data.
+ */
 import { finish, forEachInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
 import { set as setType } from '../../../crdt/set.js';
 import type { Engine } from '../../../store/engine.js';
@@ -27,15 +31,26 @@ import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { difference, type Input, inputOfSet, intersection } from '../set-algebra.js';
 import { checkType } from '../types.js';
 
-const ADD_WINS = 'an addition wins over a removal';
-const STORES = 'the result of each region is added: elements of both remain';
+const ADD_WINS_NOTE = 'an addition wins over a removal';
+const STORE_NOTE = 'the result of each region is added: elements of both remain';
+/** `intersection` also serves sorted sets, so it needs a function that combines scores. This file ignores scores. */
+const ANY_SCORE = Math.min;
 
+/**
+ * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
+ *
+ *   effects        the permissions that the client needs on the keys
+ *   mergeNote      text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting      how a very long request is split into short requests, and how their replies are combined
+ *   holdsTarget    the command locks its target key, so it waits while another client has locked any key
+ *   handsOutData   the command writes and also returns stored data, as a pop does
+ */
 export const SETS: Commands = {
   sadd: {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: ADD_WINS,
+    mergeNote: ADD_WINS_NOTE,
     splitting: BY_NAMES,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
@@ -49,7 +64,7 @@ export const SETS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: ADD_WINS,
+    mergeNote: ADD_WINS_NOTE,
     splitting: BY_NAMES,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
@@ -108,7 +123,7 @@ export const SETS: Commands = {
       for (const isThere of found) reply.oneOrZero(isThere);
     },
   },
-  smembers: { arity: 2, keys: ONE_KEY, effects: ['read'], run: replyCombined(union) },
+  smembers: { arity: 2, keys: ONE_KEY, effects: ['read'], run: replyCombined(unionOfKeys) },
   srandmember: {
     arity: atLeast(2),
     keys: ONE_KEY,
@@ -125,13 +140,13 @@ export const SETS: Commands = {
       yield* replyPage(reply, yield* scanElements(store, setType.tag, key, scanOptions(request, 2)));
     },
   },
-  sunion: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(union) },
-  sinter: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(common) },
-  sdiff: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(onlyInFirst) },
-  sunionstore: storeCombined(union),
-  sinterstore: storeCombined(common),
-  sdiffstore: storeCombined(onlyInFirst),
-  sintercard: countCommon((context, keys) => inputsOf(context, new Set(keys))),
+  sunion: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(unionOfKeys) },
+  sinter: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(intersectionOfKeys) },
+  sdiff: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(differenceOfKeys) },
+  sunionstore: storeCombined(unionOfKeys),
+  sinterstore: storeCombined(intersectionOfKeys),
+  sdiffstore: storeCombined(differenceOfKeys),
+  sintercard: countCommon((context, keys) => openOperands(context, new Set(keys))),
 };
 
 /**
@@ -155,9 +170,12 @@ function* popRandom(context: Context, request: Request): Steps<void> {
   const mayRepeat = false;
   const sample = (): Steps<string[]> => set.sampleInSteps(count, mayRepeat, Math.random);
   let chosen = yield* sample();
-  // Sampling pauses, so other clients may have removed some of the chosen elements. `popInParts` checks for that only
-  // above `ITEMS_AT_ONCE` elements. So draw a smaller stale sample again, this time without a pause.
-  if (chosen.length <= ITEMS_AT_ONCE && !chosen.every(isThere)) chosen = finish(sample());
+  // Sampling pauses, so other clients may have removed some of the chosen elements. `popInParts` skips such elements in
+  // a large sample, but pops a small sample unchecked. So if a small sample is stale, draw it again with `finish`,
+  // which runs all steps without a pause.
+  const mustResample = chosen.length <= ITEMS_AT_ONCE && !chosen.every(isThere);
+  if (mustResample) chosen = finish(sample());
+  // Remove the elements and reply with them. If there are none left, this returns false and writes no reply.
   const hasPopped = yield* popInParts(reply, {
     items: chosen,
     begin: (length) => (hasCount ? reply.set(length) : undefined),
@@ -176,31 +194,34 @@ function* popRandom(context: Context, request: Request): Steps<void> {
 /** Computes a union, intersection or difference. `keys()` of the result (a Set or a Map) lists its elements. */
 type Combine = (context: Context, keys: readonly string[]) => Steps<Pick<ReadonlySet<string>, 'size' | 'keys'>>;
 
-function* union({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
+function* unionOfKeys({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
   const all = new Set<string>();
   for (const key of new Set(keys))
     yield* mapInSteps(store.set(key).valuesInSteps(), (element) => void all.add(element));
   return all;
 }
 
-function* common(context: Context, keys: readonly string[]): ReturnType<Combine> {
-  // `intersection` also serves sorted sets, so it takes a function that combines scores. Sets ignore the scores.
-  return yield* intersection(yield* inputsOf(context, new Set(keys)), Math.min);
+function* intersectionOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  return yield* intersection(yield* openOperands(context, new Set(keys)), ANY_SCORE);
 }
 
-function* onlyInFirst(context: Context, keys: readonly string[]): ReturnType<Combine> {
+function* differenceOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
   // Drop duplicates only among the subtracted keys, because `SDIFF a a` must still subtract `a`.
-  return yield* difference(yield* inputsOf(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
+  return yield* difference(yield* openOperands(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
 }
 
 /** Opens the sets as operands for `intersection` and `difference`. Errors: WRONGTYPE. */
-function* inputsOf({ store }: Context, keys: Iterable<string>): Steps<Input[]> {
+function* openOperands({ store }: Context, keys: Iterable<string>): Steps<Input[]> {
   const inputs: Input[] = [];
   yield* forEachInSteps(keys, (key) => inputs.push(inputOfSet(store.set(key))));
   return inputs;
 }
 
-/** SINTERCARD and ZINTERCARD: NUMKEYS KEY … [LIMIT n] */
+/**
+ * Builds SINTERCARD or ZINTERCARD: NUMKEYS KEY … [LIMIT n]. The reply is the size of the intersection. LIMIT 0 means no
+ * limit.
+ * @param open opens the keys as operands of the intersection
+ */
 export function countCommon(open: (context: Context, keys: readonly string[]) => Steps<Input[]>): Command {
   return {
     arity: atLeast(3),
@@ -213,8 +234,7 @@ export function countCommon(open: (context: Context, keys: readonly string[]) =>
       const limit = hasLimit ? request.clamped(end + 1, "ERR LIMIT can't be negative") : 0;
       if (limit < 0) throw new RedisError("ERR LIMIT can't be negative");
       const inputs = yield* open(context, request.keys(2, end));
-      // Only the number of members matters, so any aggregate will do.
-      const { size } = yield* intersection(inputs, Math.min, limit === 0 ? Infinity : limit);
+      const { size } = yield* intersection(inputs, ANY_SCORE, limit === 0 ? Infinity : limit);
       context.reply.integer(size);
     },
   };
@@ -237,6 +257,7 @@ function replyCombined(combine: Combine): Command['run'] {
 function storeCombined(combine: Combine): Command {
   function* replace(context: Context, key: string, sources: readonly string[]): Steps<number> {
     const found = yield* combine(context, sources);
+    // Delete the old target, of any type. If memory is already full, this throws before deleting anything.
     yield* context.strings.clearTargetInSteps(key, found.size);
     const set = context.store.set(key);
     // The old content is gone, so `completeWrites` lets the additions use the memory reserve if memory becomes full.
@@ -251,7 +272,7 @@ function storeCombined(combine: Combine): Command {
     keys: ALL_KEYS,
     effects: ['read', 'write', 'delete'],
     holdsTarget: true,
-    mergeNote: STORES,
+    mergeNote: STORE_NOTE,
     run: (context, request) =>
       withHeldTarget(context, request.key(1), replace(context, request.key(1), request.keys(2))),
   };

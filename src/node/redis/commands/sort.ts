@@ -5,6 +5,9 @@
  * Example: `SORT ids BY age:* GET user:*->name` sorts the element 7 by the value of the key `age:7`, and replies with
  * the field `name` of the hash `user:7`.
  *
+ * The functions are generators, and each `yield` lets the node serve other clients. Keys and members are bytes in
+ * Redis, but strings in the store; `nameOf` and `bytesOfName` convert between the two.
+ *
  * Cost: all elements are in memory together, with the value by which each is sorted.
  */
 import { compareBytes } from '../../../base/byte-array.js';
@@ -36,8 +39,8 @@ const SHORT_BYTES = 64;
 type Reader = (pattern: Buffer, element: Buffer) => Steps<Buffer | undefined>;
 
 export const SORT: Commands = {
-  sort: sort({ isReadOnly: false }),
-  sort_ro: sort({ isReadOnly: true }),
+  sort: sortCommand({ isReadOnly: false }),
+  sort_ro: sortCommand({ isReadOnly: true }),
 };
 
 interface Options {
@@ -60,17 +63,21 @@ interface Item {
   readonly score: number;
 }
 
-function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
+function sortCommand({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
   return {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
+    // The target of STORE is not listed in `keys`, so `mayWriteAnyKey` makes SORT wait while any key is locked.
+    // `mergeNote` is the text for docs/redis.md about concurrent calls in two regions.
     ...(isReadOnly
       ? {}
       : { mayWriteAnyKey: true, mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
     *run(context, request) {
       const options = optionsIn(context, request, isReadOnly);
       const { target } = options;
+      // This generator has not started yet. With STORE, it runs inside `withHeldTarget`, which first locks the target
+      // (it may also be the source), and finally replies with the length of the list.
       const result = resultOf(context, request.key(1), options);
       if (target !== undefined) return yield* withHeldTarget(context, target, replaceList(context, target, result));
       return yield* replyTexts(context.reply, yield* result, (text) => text);
@@ -81,7 +88,7 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
 /** Sorts the elements, and applies LIMIT and GET. An item is undefined if a GET pattern finds no value. */
 function* resultOf(context: Context, key: string, options: Options): Steps<(Buffer | undefined)[]> {
   const read = limitedReader(context);
-  const order = orderFor(context, key, options);
+  const order = withDeterministicOrder(context, key, options);
   const [offset, count] = options.limit;
   const from = Math.max(0, offset);
   const page = [from, count < 0 ? Infinity : from + count] as const;
@@ -90,9 +97,9 @@ function* resultOf(context: Context, key: string, options: Options): Steps<(Buff
   else {
     const readsBackwards = false;
     const all = yield* elementsOf(context, key, [0, Infinity], readsBackwards);
-    chosen = (yield* sorted(read, all, order)).slice(...page);
+    chosen = (yield* sortElements(read, all, order)).slice(...page);
   }
-  return options.getPatterns.length === 0 ? chosen : yield* valuesFor(read, chosen, options.getPatterns);
+  return options.getPatterns.length === 0 ? chosen : yield* readGetPatterns(read, chosen, options.getPatterns);
 }
 
 /** The option STORE: replaces `key` with a list of the results, and returns its length. The caller locks the key. */
@@ -106,6 +113,7 @@ function* replaceList({ store, strings }: Context, key: string, result: Steps<(B
       if (isPauseDue(i + 1, text)) yield;
     }
   }
+  // The old content is gone, so `completeWrites` lets the writes use the memory reserve instead of failing halfway.
   yield* completeWrites(store, fill());
   return texts.length;
 }
@@ -116,7 +124,11 @@ function isPauseDue(count: number, text: Text | undefined): boolean {
 }
 
 /** For each element, the values of all patterns of GET. */
-function* valuesFor(read: Reader, elements: Buffer[], patterns: readonly Buffer[]): Steps<(Buffer | undefined)[]> {
+function* readGetPatterns(
+  read: Reader,
+  elements: Buffer[],
+  patterns: readonly Buffer[],
+): Steps<(Buffer | undefined)[]> {
   const values: (Buffer | undefined)[] = [];
   for (const element of elements)
     for (const pattern of patterns) {
@@ -159,7 +171,7 @@ function optionsIn({ client: { permissions, keyPrefix } }: Context, request: Req
  * Returns the options to sort with. They differ from the request in one case: `BY nosort` on a set, which has no
  * defined order. Scripts and STORE need a deterministic result, so for them the set is sorted alphabetically.
  */
-function orderFor({ store, client }: Context, key: string, options: Options): Options {
+function withDeterministicOrder({ store, client }: Context, key: string, options: Options): Options {
   const needsOrder = client.isInScript || options.target !== undefined;
   if (!needsOrder || !keepsOrder(options.by) || store.type(key) !== 'set') return options;
   return { ...options, by: undefined, isAlphabetic: true };
@@ -174,6 +186,7 @@ function* elementsOf({ store }: Context, key: string, [from, to]: Ranks, isRever
   if (type === undefined) return [];
   if (type === 'set')
     return (yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)))).slice(from, to);
+  // Converts [from, to) into positions that count from the start, clamped to `size`.
   const ranksAmong = (size: number): Ranks =>
     isReversed ? [Math.max(0, size - to), Math.max(0, size - from)] : [Math.min(from, size), Math.min(to, size)];
   let elements: Buffer[] = [];
@@ -197,7 +210,7 @@ function keepsOrder(by: Buffer | undefined): boolean {
   return by !== undefined && !by.includes(ELEMENT);
 }
 
-function* sorted(read: Reader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Steps<Buffer[]> {
+function* sortElements(read: Reader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Steps<Buffer[]> {
   const items: Item[] = [];
   for (const element of elements) {
     const text = by === undefined ? element : yield* read(by, element);
@@ -231,12 +244,13 @@ function compareValues(a: Buffer, b: Buffer): number {
   return a.length > SHORT_BYTES ? Buffer.compare(a, b) : compareBytes(a, b);
 }
 
-/** Wraps `valueFor`, and counts the bytes that one request reads. The reader throws ERR above `MAX_READ_BYTES`. */
+/** Wraps `readPattern`, and counts the bytes that one request reads. The reader throws ERR above `MAX_READ_BYTES`. */
 function limitedReader(context: Context): Reader {
   let bytes = 0;
   return function* read(pattern, element) {
-    const value = yield* valueFor(context, pattern, element);
+    const value = yield* readPattern(context, pattern, element);
     const valueBytes = VALUE_OVERHEAD_BYTES + (value?.length ?? 0);
+    // Also charge the bytes to the client. This throws OUT_OF_MEMORY if the node runs short.
     countMemory(context, valueBytes);
     bytes += valueBytes;
     if (bytes <= MAX_READ_BYTES) return value;
@@ -245,7 +259,11 @@ function limitedReader(context: Context): Reader {
 }
 
 /** The value of the key, or of the field, that a pattern names for an element; undefined if there is none. */
-function* valueFor({ store, strings, client }: Context, pattern: Buffer, element: Buffer): Steps<Buffer | undefined> {
+function* readPattern(
+  { store, strings, client }: Context,
+  pattern: Buffer,
+  element: Buffer,
+): Steps<Buffer | undefined> {
   if (pattern.length === 1 && pattern.toString() === ITSELF) return element;
   const starAt = pattern.indexOf(ELEMENT);
   if (starAt < 0) return undefined;

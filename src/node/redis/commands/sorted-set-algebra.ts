@@ -1,4 +1,10 @@
-/** Commands that combine several sorted sets: ZUNION, ZINTER and ZDIFF. Sets take part with the score 1. */
+/**
+ * Commands that combine several sorted sets: ZUNION, ZINTER and ZDIFF. Sets take part with the score 1.
+ *
+ * `parseAndCombine` does the work: it opens each key as an `Input` (its members with weighted scores), applies an
+ * `Operation`, and sorts the result. The functions are generators (`Steps`), so that other clients are served during
+ * long work.
+ */
 import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, countedKeys, endOfCountedKeys } from '../command.js';
@@ -51,13 +57,13 @@ const INTERSECTION: Operation = {
 const DIFFERENCE: Operation = { combine: difference, hasWeights: false, maxReadsPerInput: ([first = 0]) => first };
 
 export const SORTED_SET_ALGEBRA: Commands = {
-  zunion: replyResult(UNION),
-  zinter: replyResult(INTERSECTION),
-  zdiff: replyResult(DIFFERENCE),
-  zunionstore: storeResult(UNION),
-  zinterstore: storeResult(INTERSECTION),
-  zdiffstore: storeResult(DIFFERENCE),
-  zintercard: countCommon((context, keys) => inputsOf(context, keys, [], INTERSECTION)),
+  zunion: replyingCommand(UNION),
+  zinter: replyingCommand(INTERSECTION),
+  zdiff: replyingCommand(DIFFERENCE),
+  zunionstore: storingCommand(UNION),
+  zinterstore: storingCommand(INTERSECTION),
+  zdiffstore: storingCommand(DIFFERENCE),
+  zintercard: countCommon((context, keys) => inputsOf(context, keys, /* weights */ [], INTERSECTION)),
 };
 
 function* union(inputs: readonly Input[], aggregate: Aggregate): Steps<Scores> {
@@ -93,13 +99,14 @@ function* inputsOf(
 }
 
 /** Reads [TARGET] NUMKEYS KEY … [WEIGHTS n …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES], and combines the sorted sets. */
-function* combined(
+function* parseAndCombine(
   context: Context,
   request: Request,
   operation: Operation,
   { hasTarget }: { readonly hasTarget: boolean },
 ): Steps<{ readonly members: Scored[]; readonly hasScores: boolean }> {
   const { combine, hasWeights } = operation;
+  // NUMKEYS is at `countAt`. The keys follow it, and the options begin at `end`.
   const countAt = hasTarget ? 2 : 1;
   const end = endOfCountedKeys(request, countAt);
   const keys = request.keys(countAt + 1, end);
@@ -112,8 +119,10 @@ function* combined(
     else if (hasWeights && word === 'weights' && i + keys.length < request.count) {
       weights = keys.map((_, n) => request.float(i + 1 + n, 'ERR weight value is not a float'));
       i += keys.length;
-    } else if (hasWeights && word === 'aggregate') aggregate = AGGREGATES.get(request.word(++i));
-    else throw syntaxError();
+    } else if (hasWeights && word === 'aggregate') {
+      i++;
+      aggregate = AGGREGATES.get(request.word(i));
+    } else throw syntaxError();
   }
   if (aggregate === undefined) throw syntaxError();
   const scores = yield* combine(yield* inputsOf(context, keys, weights, operation), aggregate);
@@ -126,28 +135,33 @@ function byScoreThenName(a: Scored, b: Scored): number {
   return a.score - b.score || compareAsBytes(a.member, b.member);
 }
 
-function replyResult(operation: Operation): Command {
+/** Builds ZUNION, ZINTER or ZDIFF, which reply with the resulting members. */
+function replyingCommand(operation: Operation): Command {
   return {
     arity: atLeast(3),
     keys: countedKeys(1),
     effects: ['read'],
     *run(context, request): Steps<void> {
-      const { members, hasScores } = yield* combined(context, request, operation, { hasTarget: false });
+      const { members, hasScores } = yield* parseAndCombine(context, request, operation, { hasTarget: false });
       yield* replyMembers(context.reply, members, hasScores);
     },
   };
 }
 
-function storeResult(operation: Operation): Command {
+/** Builds a …STORE command, which replaces its target with the resulting members, and replies with their number. */
+function storingCommand(operation: Operation): Command {
   return {
     arity: atLeast(4),
+    // Argument 1 is the target. Argument 2 is NUMKEYS, followed by the sources.
     keys: { first: 1, last: 1, countAt: 2 },
     effects: ['read', 'write', 'delete'],
+    // `replaceMembers` locks the target against other Redis writers while it runs `compute`.
     holdsTarget: true,
+    // For docs/redis.md: the outcome if two regions run the command concurrently.
     mergeNote: 'the result of each region is added: members of both remain',
     run(context, request) {
       function* compute(): Steps<Scored[]> {
-        return (yield* combined(context, request, operation, { hasTarget: true })).members;
+        return (yield* parseAndCombine(context, request, operation, { hasTarget: true })).members;
       }
       return replaceMembers(context, request.key(1), compute());
     },

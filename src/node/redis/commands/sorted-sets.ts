@@ -1,4 +1,12 @@
-/** Commands for a single sorted set. ZUNION, ZINTER and ZDIFF are in sorted-set-algebra.ts. */
+/**
+ * Commands for a single sorted set. ZUNION, ZINTER and ZDIFF are in sorted-set-algebra.ts.
+ *
+ * A request gives a range by rank, by score or by name ('lex'). `ranksIn` converts each kind into the ranks [from, to),
+ * and `membersIn` reads the members with these ranks. Example: in { a: 1, b: 5, c: 9 }, the scores 2 to 9 are the ranks
+ * [1, 3), which are the members b and c.
+ *
+ * Long commands are generators (`Steps`). Each `yield` is a pause in which other clients can run and change the data.
+ */
 import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.js';
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
@@ -26,26 +34,36 @@ type Order = 'ascending' | 'descending';
 /** How a reply shows members: only their names, names and scores in one flat list, or a pair for each. */
 type Layout = 'names' | 'flat' | 'pairs';
 
-/** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
-const REMOVAL = 'removes the score that has arrived; a concurrent ZINCRBY survives with its own amount';
-const POPS = 'both may return the same member';
-const SCORES = 'of two scores that are set the last wins; increments add up';
+const REMOVAL_NOTE = 'removes the score that has arrived; a concurrent ZINCRBY survives with its own amount';
+const POP_NOTE = 'both may return the same member';
+const ADD_NOTE = 'of two scores that are set the last wins; increments add up';
+/** The positions of MIN and MAX in a request KEY MIN MAX. */
+const BOUND_POSITIONS = [2, 3] as const;
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
 /** The callbacks from which ../pops.ts builds ZMPOP and the blocking pops. */
-const POPPING: Popping<End> = { type: 'sorted', mergeNote: POPS, ends: ['min', 'max'], popOne, popMany };
+const POPPING: Popping<End> = { type: 'sorted', mergeNote: POP_NOTE, ends: ['min', 'max'], popOne, popMany };
 
+/**
+ * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
+ *
+ *   effects        the permissions that the client needs on the keys
+ *   mergeNote      text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting      how a very long request is split into short requests, and how their replies are combined
+ *   holdsTarget    the command locks its target key, so it waits while another client has locked any key
+ *   handsOutData   the command writes and also returns stored data, as a pop does
+ */
 export const SORTED_SETS: Commands = {
   zadd: {
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: SCORES,
+    mergeNote: ADD_NOTE,
     splitting: {
       firstItem: 2,
       options: ADD_OPTIONS,
       itemLength: 2,
       combine: 'sum',
-      check: (_, request, first) => void scoresIn(request, first),
+      check: (_, request, first) => void parseScores(request, first),
     },
     run: zadd,
   },
@@ -63,7 +81,7 @@ export const SORTED_SETS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     splitting: BY_NAMES,
     run({ store, reply }, request) {
       const sorted = store.sorted(request.key(1));
@@ -72,36 +90,38 @@ export const SORTED_SETS: Commands = {
       reply.integer(found.size);
     },
   },
-  zremrangebyrank: removeRange('rank'),
-  zremrangebyscore: removeRange('score'),
-  zremrangebylex: removeRange('lex'),
-  zpopmin: pop('min'),
-  zpopmax: pop('max'),
+  zremrangebyrank: removeRangeCommand('rank'),
+  zremrangebyscore: removeRangeCommand('score'),
+  zremrangebylex: removeRangeCommand('lex'),
+  zpopmin: popCommand('min'),
+  zpopmax: popCommand('max'),
   zmpop: multiPop(POPPING),
   bzpopmin: blockingPop(POPPING, 'min'),
   bzpopmax: blockingPop(POPPING, 'max'),
   bzmpop: blockingMultiPop(POPPING),
-  zcard: read(2, (sorted, _, { reply }) => reply.integer(sorted.size())),
-  zscore: read(3, (sorted, request, { reply }) => replyScore(reply, scoreOf(sorted, request.name(2)))),
+  zcard: readCommand(2, (sorted, _, { reply }) => reply.integer(sorted.size())),
+  zscore: readCommand(3, (sorted, request, { reply }) => replyScore(reply, scoreOf(sorted, request.name(2)))),
   zmscore: {
-    ...read(atLeast(3), (sorted, request, { reply }) => {
+    ...readCommand(atLeast(3), (sorted, request, { reply }) => {
       reply.array(request.count - 2);
       for (const member of request.names(2)) replyScore(reply, scoreOf(sorted, member));
     }),
     splitting: { firstItem: 2, combine: 'list' },
   },
-  zcount: count('score'),
-  zlexcount: count('lex'),
-  zrank: rank('ascending'),
-  zrevrank: rank('descending'),
-  zrange: read(atLeast(4), (sorted, request, context) =>
+  zcount: countCommand('score'),
+  zlexcount: countCommand('lex'),
+  zrank: rankCommand('ascending'),
+  zrevrank: rankCommand('descending'),
+  // ZRANGE KEY MIN MAX, with options from argument 4 on.
+  zrange: readCommand(atLeast(4), (sorted, request, context) =>
     replyRange(sorted, request, context, rangeOptions(request, 4, ['byscore', 'bylex', 'rev', 'limit', 'withscores'])),
   ),
-  zrevrange: fixedRange('rank', 'descending', ['withscores']),
-  zrangebyscore: fixedRange('score', 'ascending', ['withscores', 'limit']),
-  zrevrangebyscore: fixedRange('score', 'descending', ['withscores', 'limit']),
-  zrangebylex: fixedRange('lex', 'ascending', ['limit']),
-  zrevrangebylex: fixedRange('lex', 'descending', ['limit']),
+  zrevrange: rangeCommand('rank', 'descending', ['withscores']),
+  zrangebyscore: rangeCommand('score', 'ascending', ['withscores', 'limit']),
+  zrevrangebyscore: rangeCommand('score', 'descending', ['withscores', 'limit']),
+  zrangebylex: rangeCommand('lex', 'ascending', ['limit']),
+  zrevrangebylex: rangeCommand('lex', 'descending', ['limit']),
+  // ZRANGESTORE TARGET SOURCE MIN MAX, with options from argument 5 on.
   zrangestore: {
     arity: atLeast(5),
     keys: TWO_KEYS,
@@ -110,17 +130,17 @@ export const SORTED_SETS: Commands = {
     mergeNote: 'the result of each region is added: members of both remain',
     run(context, request) {
       const options = rangeOptions(request, 5, ['byscore', 'bylex', 'rev', 'limit']);
-      const members = selected(context.store.sorted(request.key(2)), request, 3, options);
+      const members = membersInRange(context.store.sorted(request.key(2)), request, 3, options);
       return replaceMembers(context, request.key(1), members);
     },
   },
-  zrandmember: read(atLeast(2), (sorted, request, { reply }) =>
+  zrandmember: readCommand(atLeast(2), (sorted, request, { reply }) =>
     randomItems(request, reply, sorted, {
       option: 'withscores',
       of: (member) => scoreOf(sorted, member) ?? 0,
     }),
   ),
-  zscan: read(atLeast(3), function* (sorted, request, { store, reply }) {
+  zscan: readCommand(atLeast(3), function* (sorted, request, { store, reply }) {
     checkType(sorted);
     const options = scanOptions(request, 2, 'noscores');
     const page = yield* scanElements(store, sortedType.tag, request.key(1), options);
@@ -135,7 +155,7 @@ export const SORTED_SETS: Commands = {
 type Run = (sorted: Sorted, request: Request, context: Context) => Steps<void> | void;
 
 /** A command that reads the sorted set in argument 1. */
-function read(arity: number, run: Run): Command {
+function readCommand(arity: number, run: Run): Command {
   return {
     arity,
     keys: ONE_KEY,
@@ -145,56 +165,62 @@ function read(arity: number, run: Run): Command {
 }
 
 /** Reads and checks the options of ZADD. `from` is the position of the first score. Errors: ERR. */
-function addOptions(request: Request): { readonly words: ReadonlySet<string>; readonly from: number } {
-  const words = new Set<string>();
+function parseAddOptions(request: Request): { readonly options: ReadonlySet<string>; readonly from: number } {
+  const options = new Set<string>();
   let from = 2;
-  while (ADD_OPTIONS.includes(request.word(from))) words.add(request.word(from++));
+  while (ADD_OPTIONS.includes(request.word(from))) options.add(request.word(from++));
   const pairs = (request.count - from) / 2;
   if (pairs < 1 || !Number.isInteger(pairs)) throw syntaxError();
-  if (words.has('nx') && words.has('xx'))
+  if (options.has('nx') && options.has('xx'))
     throw new RedisError('ERR XX and NX options at the same time are not compatible');
-  if (['gt', 'lt', 'nx'].filter((word) => words.has(word)).length > 1)
+  if (['gt', 'lt', 'nx'].filter((word) => options.has(word)).length > 1)
     throw new RedisError('ERR GT, LT, and/or NX options at the same time are not compatible');
-  if (words.has('incr') && pairs > 1) throw new RedisError('ERR INCR option supports a single increment-element pair');
-  return { words, from };
+  if (options.has('incr') && pairs > 1)
+    throw new RedisError('ERR INCR option supports a single increment-element pair');
+  return { options, from };
 }
 
 /** ZADD KEY [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER … */
 function zadd({ store, reply, client }: Context, request: Request): void {
-  const { words, from } = addOptions(request);
-  const isIncrement = words.has('incr');
+  const { options, from } = parseAddOptions(request);
+  const isIncrement = options.has('incr');
   // With INCR, the reply reveals the score, so the client also needs the permission to read.
   if (isIncrement) client.permissions.check('read', request.key(1));
-  const scores = scoresIn(request, from);
+  const scores = parseScores(request, from);
   const sorted = store.sorted(request.key(1));
   let [added, changed] = [0, 0];
-  let result: number | undefined;
+  // The reply for INCR. It stays undefined if an option prevents the write.
+  let finalScore: number | undefined;
   for (const [i, n] of scores.entries()) {
     const member = request.name(from + 2 * i + 1);
     const before = scoreOf(sorted, member);
     const score = isIncrement ? (before ?? 0) + n : n;
-    if (!optionsAllow(words, before, score)) continue;
+    if (!optionsAllow(options, before, score)) continue;
     if (isIncrement) addToScore(sorted, member, n);
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
     else setScoreEvenIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (score !== before) changed++;
-    result = scoreOf(sorted, member);
+    finalScore = scoreOf(sorted, member);
   }
-  if (isIncrement) replyScore(reply, result);
-  else reply.integer(words.has('ch') ? added + changed : added);
+  if (isIncrement) replyScore(reply, finalScore);
+  else reply.integer(options.has('ch') ? added + changed : added);
 }
 
-/** The scores of the pairs from argument `from` on. Errors: ERR, also for a member that is too long. */
-function scoresIn(request: Request, from: number): number[] {
+/**
+ * Validates the SCORE MEMBER pairs from argument `from` on, and returns the scores. Throws for an invalid score or a
+ * name that is too long.
+ */
+function parseScores(request: Request, from: number): number[] {
   checkNames(request, from + 1, 2);
   return Array.from({ length: (request.count - from) / 2 }, (_, i) => checkScore(request.float(from + 2 * i)));
 }
 
 /** Whether the options permit a write. XX: only existing members; NX: only new ones; GT, LT: only up, only down. */
-function optionsAllow(words: ReadonlySet<string>, before: number | undefined, score: number): boolean {
-  if (before === undefined) return !words.has('xx');
-  const isRefused = words.has('nx') || (words.has('gt') && score <= before) || (words.has('lt') && score >= before);
+function optionsAllow(options: ReadonlySet<string>, before: number | undefined, score: number): boolean {
+  if (before === undefined) return !options.has('xx');
+  const isRefused =
+    options.has('nx') || (options.has('gt') && score <= before) || (options.has('lt') && score >= before);
   return !isRefused;
 }
 
@@ -229,6 +255,7 @@ export function replaceMembers(context: Context, key: string, compute: Steps<rea
   function* replace(): Steps<number> {
     const members = yield* compute;
     yield* forEachInSteps(members, ({ score }) => checkScore(score));
+    // Delete the old target, of any type. If memory is already full, this throws before deleting anything.
     yield* context.strings.clearTargetInSteps(key, members.length);
     const sorted = context.store.sorted(key);
     // The old content is gone, so `completeWrites` lets the writes use the memory reserve if memory becomes full.
@@ -242,7 +269,7 @@ export function replaceMembers(context: Context, key: string, compute: Steps<rea
 }
 
 /** The members between two bounds, which are the arguments `from` and `from + 1`. */
-function* selected(
+function* membersInRange(
   sorted: Sorted,
   request: Request,
   from: number,
@@ -258,28 +285,28 @@ function* selected(
 function* replyRange(sorted: Sorted, request: Request, { reply }: Context, options: RangeOptions): Steps<void> {
   if (options.hasScores && options.by === 'lex')
     throw new RedisError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
-  yield* replyMembers(reply, yield* selected(sorted, request, 2, options), options.hasScores);
+  yield* replyMembers(reply, yield* membersInRange(sorted, request, 2, options), options.hasScores);
 }
 
 /** Builds a variant of ZRANGE with a fixed selection and order, such as ZREVRANGEBYSCORE. */
-function fixedRange(by: Selection, order: Order, allowedOptions: readonly string[]): Command {
+function rangeCommand(by: Selection, order: Order, allowedOptions: readonly string[]): Command {
   const isReversed = order === 'descending';
-  return read(atLeast(4), (sorted, request, context) =>
+  return readCommand(atLeast(4), (sorted, request, context) =>
     replyRange(sorted, request, context, { ...rangeOptions(request, 4, allowedOptions), by, isReversed }),
   );
 }
 
 /** ZCOUNT and ZLEXCOUNT: KEY MIN MAX */
-function count(by: Selection): Command {
-  return read(4, (sorted, request, { reply }) => {
-    const [from, to] = ranksIn(sorted, request, by, [2, 3]);
+function countCommand(by: Selection): Command {
+  return readCommand(4, (sorted, request, { reply }) => {
+    const [from, to] = ranksIn(sorted, request, by, BOUND_POSITIONS);
     reply.integer(Math.max(0, to - from));
   });
 }
 
 /** ZRANK and ZREVRANK: KEY MEMBER [WITHSCORE] */
-function rank(order: Order): Command {
-  return read(atLeast(3), (sorted, request, { reply }) => {
+function rankCommand(order: Order): Command {
+  return readCommand(atLeast(3), (sorted, request, { reply }) => {
     const hasScore = request.count === 4 && request.word(3) === 'withscore';
     if (request.count > 3 && !hasScore) throw syntaxError();
     const member = request.name(2);
@@ -292,19 +319,22 @@ function rank(order: Order): Command {
   });
 }
 
-function removeRange(by: Selection): Command {
+/** ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX: KEY MIN MAX */
+function removeRangeCommand(by: Selection): Command {
   return {
     arity: 4,
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     *run(context, request): Steps<void> {
       const sorted = context.store.sorted(request.key(1));
-      const [from, to] = ranksIn(sorted, request, by, [2, 3]);
+      const [from, to] = ranksIn(sorted, request, by, BOUND_POSITIONS);
       let removed = 0;
       // Only one batch is in memory at a time, so `uncounted` exempts the batches from the command's memory limit.
-      for (const batch of from < to ? uncounted(context, sorted.rangeInSteps(from, to)) : []) {
-        // `batch` is either an array of members or just a request to pause.
+      const batches = from < to ? uncounted(context, sorted.rangeInSteps(from, to)) : [];
+      for (const batch of batches) {
+        // `batch` is an array of members, or only a request to pause: undefined, or LATER if other work must progress
+        // first. Pause in each case, and pass LATER on to the scheduler.
         yield batch === LATER ? LATER : undefined;
         if (typeof batch !== 'object') continue;
         for (const { member, score } of batch) {
@@ -326,7 +356,9 @@ function removeRange(by: Selection): Command {
 function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
   const size = sorted.size();
   const isReversed = end === 'max';
-  const steps = membersIn(sorted, [0, size], isReversed, [0, Math.min(length, size)]);
+  const allRanks = [0, size] as const;
+  const offsetAndCount = [0, Math.min(length, size)] as const;
+  const steps = membersIn(sorted, allRanks, isReversed, offsetAndCount);
   return length <= ITEMS_AT_ONCE ? finish(steps) : yield* steps;
 }
 
@@ -348,6 +380,7 @@ function* popUpTo(
   while (sorted.size() > 0) {
     const hasPopped = yield* popInParts(reply, {
       items: yield* outermost(sorted, length, end),
+      // If `outermost` may have paused, `popInParts` must recheck each member with `isThere`.
       hasPaused: length > ITEMS_AT_ONCE,
       begin,
       write: (member) => replyMember(reply, member, layout),
@@ -360,13 +393,14 @@ function* popUpTo(
   return false;
 }
 
-function pop(end: End): Command {
+/** ZPOPMIN and ZPOPMAX: KEY [COUNT] */
+function popCommand(end: End): Command {
   return {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
     handsOutData: true,
-    mergeNote: POPS,
+    mergeNote: POP_NOTE,
     *run(context, request) {
       const { reply, store } = context;
       // Even in RESP 3, only a request with a count has a reply of pairs.

@@ -4,7 +4,8 @@
  *
  * Both commands work in two phases, so that an entry is never claimed without appearing in the reply. `prepare` encodes
  * the reply item of each entry, which can fail, but changes nothing. `commit` then claims the entries. The reply is
- * assembled from the items of the entries that were really claimed.
+ * assembled from the items of the entries that were really claimed. Both phases pause at each `yield`, so other clients
+ * can change the stream in between.
  */
 import { forEachInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
@@ -20,9 +21,9 @@ import type { Request } from '../request.js';
 import { lowerBound, parseId, replyEntry } from '../stream-arguments.js';
 import { firstPending, groupOfCommand, idleTime, MAX_DELIVERED_BYTES, oneMoreDelivery } from './stream-groups.js';
 
-const CLAIMS = 'both may receive the same entry; the last one is its consumer';
+const CLAIM_NOTE = 'both may receive the same entry; the last one is its consumer';
 
-const COUNT_RANGE = 'ERR COUNT must be > 0';
+const COUNT_ERROR = 'ERR COUNT must be > 0';
 /** The most entries that XAUTOCLAIM claims at once. */
 const MAX_CLAIMED = 1_000_000;
 /** XAUTOCLAIM examines at most COUNT times this many pending entries. */
@@ -30,13 +31,20 @@ const EXAMINED_PER_CLAIM = 10;
 /** The entries that XAUTOCLAIM claims without the option COUNT. */
 const DEFAULT_CLAIMED = 100;
 
+/**
+ * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
+ *
+ *   effects        the permissions that the client needs on the keys
+ *   mergeNote      text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   handsOutData   the command writes and also returns stored data, as a pop does
+ */
 export const STREAM_CLAIMS: Commands = {
   xclaim: {
     arity: atLeast(6),
     keys: ONE_KEY,
     effects: ['read', 'write'],
     handsOutData: true,
-    mergeNote: CLAIMS,
+    mergeNote: CLAIM_NOTE,
     run: xclaim,
   },
   xautoclaim: {
@@ -44,7 +52,7 @@ export const STREAM_CLAIMS: Commands = {
     keys: ONE_KEY,
     effects: ['read', 'write'],
     handsOutData: true,
-    mergeNote: CLAIMS,
+    mergeNote: CLAIM_NOTE,
     run: xautoclaim,
   },
 };
@@ -77,7 +85,7 @@ interface Candidate {
   readonly item: ReplyParts;
 }
 
-/** The pending entry with this ID, if it has been idle long enough. */
+/** The pending entry with this ID, if it has been idle long enough. FORCE supplies a stand-in if it is not pending. */
 function claimable({ group, now, minIdle, isForced }: Claim, id: string): PendingEntry | undefined {
   const forced = isForced ? { id, consumer: '', deliveredAt: 0, deliveries: 0 } : undefined;
   const entry = group.pendingEntry(id) ?? forced;
@@ -90,12 +98,15 @@ function claimable({ group, now, minIdle, isForced }: Claim, id: string): Pendin
  * @param otherBytes the length of the earlier items, which counts towards the size limit of the reply
  */
 function* prepare(reply: ReplyWriter, claim: Claim, id: string, otherBytes: number): Steps<Candidate | undefined> {
+  // `getInSteps` looks the entry up at once. Only the value that it returns is read lazily.
   const value = claim.stream.getInSteps(id);
   const isRemoved = value === undefined;
   // An entry that was removed from the stream leaves the pending list regardless of its idle time.
   const pending = isRemoved ? claim.group.pendingEntry(id) : claimable(claim, id);
   if (pending === undefined) return undefined;
   const item = new ReplyParts(reply);
+  // `item.add` captures the output of the callback. For a long entry, `replyEntry` returns steps that finish the
+  // output.
   const longEntrySteps = item.add(
     () => (isRemoved || claim.isJustId ? reply.bulk(id) : replyEntry(reply, id, value)),
     otherBytes,
@@ -121,7 +132,7 @@ function* commit(
   const { stream, group, consumer } = claim;
   const claimed: Candidate[] = [];
   const removed: Candidate[] = [];
-  let reached = 0;
+  let processedCount = 0;
   function* change(): Steps<void> {
     if (!group.exists()) return;
     group.noteConsumer(consumer);
@@ -138,12 +149,12 @@ function* commit(
         const wasPending = group.acknowledge(id);
         if (wasPending) removed.push(candidate);
       }
-      reached++;
+      processedCount++;
       yield;
     }
   }
   yield* untilRefused(store, change());
-  return { claimed, removed, firstUnprocessed: candidates[reached] };
+  return { claimed, removed, firstUnprocessed: candidates[processedCount] };
 }
 
 /** Adds a list with the items of these candidates to a reply. */
@@ -219,14 +230,15 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
   for (let i = 6; i < request.count; i++) {
     const word = request.word(i);
     if (word === 'justid') isJustId = true;
-    else if (word === 'count' && i + 1 < request.count) limit = request.integer(++i, COUNT_RANGE);
+    else if (word === 'count' && i + 1 < request.count) limit = request.integer(++i, COUNT_ERROR);
     else throw syntaxError();
-    if (limit < 1 || limit > MAX_CLAIMED) throw new RedisError(COUNT_RANGE);
+    if (limit < 1 || limit > MAX_CLAIMED) throw new RedisError(COUNT_ERROR);
   }
   const group = groupOfCommand(context, request);
   const now = store.replica.clock.wall;
   const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
   const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
+  // A START of the form `(ID` excludes that ID.
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
   // Fetch one extra entry, so that its ID can be the cursor for the next call.

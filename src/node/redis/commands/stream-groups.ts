@@ -2,6 +2,15 @@
  * Commands for the consumer groups of streams. A group delivers each entry to one of its consumers. The entry is then
  * *pending* until the consumer acknowledges it. stream-claims.ts lets another consumer take it over, and
  * stream-info.ts describes groups and their consumers.
+ *
+ * Each command in the table below is described by:
+ *
+ *   arity       the number of arguments, including the command name, which is argument 0
+ *   keys        which arguments are keys
+ *   effects     the permissions that the client needs for these keys
+ *   mergeNote   text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
+ *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../base/limits.js';
 import { forEachInSteps, LATER, sortInSteps, type Batches, type Steps } from '../../../base/steps.js';
@@ -43,28 +52,29 @@ import {
 } from '../stream-arguments.js';
 import { checkType } from '../types.js';
 
-const GROUPS = 'all regions have the group; the one that was created last replaces the other';
-const READS = 'both may receive the same entry, but no entry is lost, however late it arrives';
-const ACKNOWLEDGED = 'acknowledged everywhere; a delivery in another region at the same time stays pending';
+const GROUP_NOTE = 'all regions have the group; the one that was created last replaces the other';
+const READ_NOTE = 'both may receive the same entry, but no entry is lost, however late it arrives';
+const ACK_NOTE = 'acknowledged everywhere; a delivery in another region at the same time stays pending';
 
 /** In XREADGROUP, this takes the place of an ID to ask for entries that no consumer has received. */
 const UNDELIVERED = '>';
 
 export const STREAM_GROUPS: Commands = {
-  xgroup: withSubcommands(() => XGROUP, GROUPS),
+  xgroup: withSubcommands(() => XGROUP, GROUP_NOTE),
   xreadgroup: {
     arity: atLeast(7),
     keys: keysAfterStreams(4),
     effects: ['read', 'write'],
+    // Marks a write whose reply hands stored data to the client, like LPOP.
     handsOutData: true,
-    mergeNote: READS,
+    mergeNote: READ_NOTE,
     run: xreadgroup,
   },
   xack: {
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: ACKNOWLEDGED,
+    mergeNote: ACK_NOTE,
     splitting: { firstItem: 3, combine: 'sum', check: (_, request, first) => idsIn(request, first) },
     run({ store, reply }, request) {
       const ids = idsIn(request, 3);
@@ -92,21 +102,24 @@ function existingGroup({ store }: Context, key: string, name: string): StreamGro
 const XGROUP: Commands = {
   // XGROUP CREATE KEY GROUP ID [MKSTREAM] [ENTRIESREAD n]
   create: xgroupSubcommand(atLeast(5), (context, stream, request) => {
-    // MKSTREAM can come before or after ENTRIESREAD n.
+    // The options begin at argument 5. MKSTREAM can come before ENTRIESREAD n, or after it as argument 7.
     const isMkstreamFirst = request.word(5) === 'mkstream';
     const isMkstreamLast = !isMkstreamFirst && request.word(7) === 'mkstream' && request.count === 8;
     const createsStream = isMkstreamFirst || isMkstreamLast;
-    const read = entriesRead(request, isMkstreamFirst ? 6 : 5, isMkstreamLast ? 7 : request.count);
+    const entriesReadAt = isMkstreamFirst ? 6 : 5;
+    const entriesReadEnd = isMkstreamLast ? 7 : request.count;
+    const entriesRead = parseEntriesRead(request, entriesReadAt, entriesReadEnd);
     if (createsStream) checkType(stream);
     else checkExists(context, stream);
     const group = stream.group(request.name(3));
     if (group.exists()) throw new RedisError('BUSYGROUP Consumer Group name already exists');
-    group.startAfter(startIn(stream, request.text(4), parseId), read);
+    group.startAfter(parseStartId(stream, request.text(4), parseId), entriesRead);
     context.reply.ok();
   }),
+  // XGROUP SETID KEY GROUP ID [ENTRIESREAD n]
   setid: xgroupSubcommand(atLeast(5), (context, stream, request) => {
-    const read = entriesRead(request, 5, request.count);
-    groupOf(context, stream, request).startAfter(startIn(stream, request.text(4), parseIdOrEnd), read);
+    const entriesRead = parseEntriesRead(request, 5, request.count);
+    groupOf(context, stream, request).startAfter(parseStartId(stream, request.text(4), parseIdOrEnd), entriesRead);
     context.reply.ok();
   }),
   destroy: xgroupSubcommand(4, function* (context, stream, request): Steps<void> {
@@ -117,7 +130,8 @@ const XGROUP: Commands = {
     yield* group.clearInSteps();
     // In Redis, an empty stream outlives its last group. Here the key can vanish with the group, so write the stream's
     // metadata (`history`) to keep the key in existence.
-    if (context.store.type(request.key(2)) === undefined && exists) stream.setHistory(last, deleted, 0);
+    const removedEntries = 0;
+    if (context.store.type(request.key(2)) === undefined && exists) stream.setHistory(last, deleted, removedEntries);
     context.reply.oneOrZero(exists);
   }),
   createconsumer: xgroupSubcommand(5, (context, stream, request) => {
@@ -142,7 +156,7 @@ function xgroupSubcommand(arity: number, run: RunOnStream): Command {
     arity,
     keys: KEY_OF_SUBCOMMAND,
     effects: ['write'],
-    mergeNote: GROUPS,
+    mergeNote: GROUP_NOTE,
     run: (context, request) => run(context, context.store.stream(request.key(2)), request),
   };
 }
@@ -165,12 +179,12 @@ export function groupOf(context: Context, stream: Stream, request: Request): Str
 }
 
 /** The ID after which a group begins to deliver. `$` stands for the end of the stream. */
-function startIn(stream: Stream, text: string, parse: (text: string) => string): string {
+function parseStartId(stream: Stream, text: string, parse: (text: string) => string): string {
   return text === '$' ? stream.history().last : parse(text);
 }
 
 /** Reads [ENTRIESREAD n] in [i, end). Undefined if the option is absent or -1, which means unknown. Errors: ERR. */
-function entriesRead(request: Request, i: number, end: number): number | undefined {
+function parseEntriesRead(request: Request, i: number, end: number): number | undefined {
   if (i === end) return undefined;
   if (request.word(i) !== 'entriesread' || end !== i + 2) throw syntaxError();
   const read = request.integer(i + 1);
@@ -196,7 +210,8 @@ interface GroupRead extends ReadOptions {
 function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   if (request.word(1) !== 'group') throw syntaxError();
   const [group, consumer] = [request.name(2), request.name(3)];
-  const options = readOptions(request, 4, UNDELIVERED);
+  const firstOption = 4;
+  const options = readOptions(request, firstOption, UNDELIVERED);
   const { keys, timeoutMs } = options;
   if (options.ids.includes('$')) {
     const remedy =
@@ -221,7 +236,7 @@ function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
 }
 
-/** Errors: NOGROUP, WRONGTYPE. */
+/** Looks up a group for XREADGROUP, which has its own error text in Redis. Errors: NOGROUP, WRONGTYPE. */
 function groupForRead(context: Context, key: string, name: string): StreamGroup {
   const group = existingGroup(context, key, name);
   if (group !== undefined) return group;
@@ -253,14 +268,17 @@ function* readWithoutBlocking(context: Context, read: GroupRead): Steps<void> {
   const delivered = yield* deliverNew(context, read);
   // The reply has the order of the request, which may name a stream twice.
   const found: Found[] = [];
+  // `repeated` has an item for each explicit ID, whereas `delivered` omits the streams without new entries.
   let [nextRepeated, nextDelivered] = [0, 0];
   for (const [i, key] of keys.entries()) {
     if (ids[i] !== UNDELIVERED) found.push(repeated[nextRepeated++] as Found);
     else if (delivered[nextDelivered]?.key === key) found.push(delivered[nextDelivered++] as Found);
   }
   yield* writeFound(context, found);
-  // Once entries have been delivered, the client must get the reply even if this bookkeeping is refused.
-  yield* untilRefused(store, noteRead(context, read, repeated, delivered), delivered.length > 0);
+  // Once entries have been delivered, the client must get the reply. `untilRefused` therefore swallows errors such as
+  // OUT_OF_MEMORY in this bookkeeping if the command has written.
+  const hasWritten = delivered.length > 0;
+  yield* untilRefused(store, noteRead(context, read, repeated, delivered), hasWritten);
 }
 
 /** Delivers the new entries of the streams for which the request has `UNDELIVERED`. */
@@ -277,7 +295,8 @@ function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
     for (const [i, key] of read.keys.entries()) {
       if (read.ids[i] !== UNDELIVERED) continue;
       const group = groupForRead(context, key, read.group);
-      const entries = yield* group.readInSteps(read.consumer, read.limit, !read.needsNoAcknowledgement, reserve);
+      const needsAck = !read.needsNoAcknowledgement;
+      const entries = yield* group.readInSteps(read.consumer, read.limit, needsAck, reserve);
       if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
   }
@@ -297,7 +316,7 @@ function* noteRead(
   const noted = new Set(delivered.map(({ key }) => key));
   for (const key of keys) if (!noted.has(key)) groupForRead(context, key, group).noteConsumer(consumer);
   for (const { key, entries } of repeated)
-    yield* deliverAgain(context.store.stream(key).group(group), consumer, entries);
+    yield* countRedeliveries(context.store.stream(key).group(group), consumer, entries);
 }
 
 /** The pending entries of a consumer after an ID. */
@@ -308,6 +327,7 @@ function* ownPendingEntries(
   after: string,
   limit: number,
 ): Steps<StreamEntry[]> {
+  // `pendingInSteps` includes the entry `after` itself, so filter it out.
   const isWanted = ({ id, consumer: owner }: PendingEntry): boolean => owner === consumer && id !== after;
   const pending = yield* firstPending(group.pendingInSteps(after), isWanted, limit);
   const entries: StreamEntry[] = [];
@@ -322,7 +342,7 @@ function* ownPendingEntries(
  * Counts a repeated read of pending entries as a delivery, so that programs can find an entry that crashes its consumer
  * each time, and so that others do not claim the entries as idle.
  */
-function deliverAgain(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): Steps<void> {
+function countRedeliveries(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): Steps<void> {
   return forEachInSteps(entries, ({ id, value }) => {
     // An entry without a value was removed from the stream, and does not count as delivered.
     const entry = value === undefined ? undefined : group.pendingEntry(id);
@@ -343,10 +363,11 @@ export function* firstPending(
   limit: number,
 ): Steps<PendingEntry[]> {
   const found: PendingEntry[] = [];
-  for (const part of all) {
-    if (part !== LATER) found.push(...(part ?? []).filter(isWanted));
+  // Besides batches, `all` yields pauses: undefined, or LATER if it waits for other work. Pass these on.
+  for (const batch of all) {
+    if (batch !== LATER) found.push(...(batch ?? []).filter(isWanted));
     if (found.length >= limit) break;
-    yield part === LATER ? LATER : undefined;
+    yield batch === LATER ? LATER : undefined;
   }
   return found.slice(0, limit);
 }
@@ -386,7 +407,7 @@ function* xpending(context: Context, request: Request): Steps<void> {
 
 /** Replies with the number of pending entries, their first and last ID, and the number that each consumer has. */
 function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
-  // Read the first and last ID before counting pauses, so that they match the entries at the start of the count.
+  // Read the first and last ID now, because other clients can change them while the count pauses.
   const bounds = group.pendingBounds();
   const counts = yield* group.countPendingInSteps();
   let total = 0;
@@ -407,8 +428,8 @@ function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
 }
 
 /**
- * Milliseconds since the last delivery. If the delivery time is further in the future than clock skew can explain, it
- * came from a wrong clock, and the idle time is infinite. Otherwise the entry could not be claimed until that time.
+ * Milliseconds since the last delivery. A delivery time further in the future than the skew of two clocks can explain
+ * came from a wrong clock. It counts as infinitely idle, so that the entry can still be claimed.
  */
 export function idleTime({ deliveredAt }: PendingEntry, now: number): number {
   return deliveredAt > now + 2 * DEFAULT_MAX_SKEW_MS ? Number.POSITIVE_INFINITY : Math.max(0, now - deliveredAt);

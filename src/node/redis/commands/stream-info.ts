@@ -1,4 +1,10 @@
-/** XINFO: describes a stream, its consumer groups (stream-groups.ts) and their consumers. */
+/**
+ * XINFO: describes a stream, its consumer groups (stream-groups.ts) and their consumers.
+ *
+ * Replies can be long, so the commands are generators that pause at each `yield`, while other clients run.
+ * `writeInParts` and `replyInParts` collect a reply across these pauses. `reply.map(n)` announces n pairs of a name and
+ * a value, and the following calls must write exactly that many.
+ */
 import { forEachInSteps, listInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { Consumer, PendingEntry, Progress, StreamGroup } from '../../../store/handles/stream-group.js';
@@ -113,11 +119,12 @@ function* summarizeGroup(stream: Stream, group: StreamGroup): Steps<GroupSummary
   // The lag includes the entries after `last`, and undelivered earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
   const entriesAdded = stream.size() + stream.history().removed;
+  // `start` is the ID at which the group was created or last repositioned.
   const hasDelivered = last !== start;
   return {
     name: group.name,
     last,
-    // The stored `read` is only the initial value (ENTRIESREAD), so compute the number after the first delivery.
+    // The stored `read` is the initial value (ENTRIESREAD). Deliveries do not update it, so derive it from the lag.
     read: hasDelivered ? entriesAdded - lag : read,
     lag,
     consumerCount: group.countConsumers(),
@@ -190,7 +197,10 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   ] as const) {
     reply.bulk(name);
     if (entry === undefined) reply.null();
-    else yield* replyEntry(reply, entry.id, entry.value) ?? [];
+    else {
+      // `replyEntry` writes a short entry at once, and returns steps only for a long one.
+      yield* replyEntry(reply, entry.id, entry.value) ?? [];
+    }
   }
 }
 

@@ -4,6 +4,15 @@
  *
  * `stream.history()` returns metadata that outlives the entries: the largest ID so far (`last`), the largest deleted ID
  * (`deleted`), and the number of removed entries (`removed`).
+ *
+ * Each command in the table below is described by:
+ *
+ *   arity       the number of arguments, including the command name, which is argument 0
+ *   keys        which arguments are keys
+ *   effects     the permissions that the client needs for these keys
+ *   mergeNote   text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
+ *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
  */
 import { listInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID, isAfter, isNumber, LAST_ID, nextId } from '../../../crdt/stream-id.js';
@@ -39,7 +48,7 @@ import {
   writeEntries,
 } from '../stream-arguments.js';
 
-const REMOVAL = 'removes the entries that have arrived in this region; concurrent ones survive';
+const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';
 /**
  * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with
  * every new entry then costs little.
@@ -62,7 +71,7 @@ export const STREAMS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     splitting: { firstItem: 2, combine: 'sum', check: (_, request, first) => idsIn(request, first) },
     run({ store, reply }, request) {
       const stream = store.stream(request.key(1));
@@ -76,9 +85,9 @@ export const STREAMS: Commands = {
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: REMOVAL,
+    mergeNote: REMOVAL_NOTE,
     *run({ store, reply }, request) {
-      const { end, trimming } = writeOptionsIn(request);
+      const { end, trimming } = parseWriteOptions(request);
       if (trimming === undefined || end !== request.count) throw syntaxError();
       const stream = store.stream(request.key(1));
       const count = excessOf(stream, trimming);
@@ -110,7 +119,7 @@ interface Trimming {
 
 /** The options of XADD and XTRIM. */
 interface WriteOptions {
-  /** The position after the options. */
+  /** The position of the first argument after the options. In XADD, that argument is the ID. */
   readonly end: number;
   /** The option NOMKSTREAM. */
   readonly mustExist: boolean;
@@ -118,7 +127,7 @@ interface WriteOptions {
 }
 
 /** Reads [NOMKSTREAM] [MAXLEN|MINID …] after the key. Errors: ERR. */
-function writeOptionsIn(request: Request): WriteOptions {
+function parseWriteOptions(request: Request): WriteOptions {
   let trimming: Trimming | undefined;
   let mustExist = false;
   let end = 2;
@@ -127,13 +136,13 @@ function writeOptionsIn(request: Request): WriteOptions {
     if (word === 'nomkstream' && request.word(0) === 'xadd') {
       mustExist = true;
       end++;
-    } else if (word === 'maxlen' || word === 'minid') ({ trimming, end } = trimmingIn(request, end));
+    } else if (word === 'maxlen' || word === 'minid') ({ trimming, end } = parseTrimming(request, end));
     else return { end, mustExist, trimming };
   }
 }
 
 /** Reads MAXLEN|MINID [=|~] threshold [LIMIT n] at argument `from`. `end` is the position after it. Errors: ERR. */
-function trimmingIn(request: Request, from: number): { readonly trimming: Trimming; readonly end: number } {
+function parseTrimming(request: Request, from: number): { readonly trimming: Trimming; readonly end: number } {
   const sign = request.word(from + 1);
   const isInexact = sign === '~';
   const thresholdAt = isInexact || sign === '=' ? from + 2 : from + 1;
@@ -167,8 +176,9 @@ function excessOf(stream: Stream, { maxLength, minId, isInexact, limit }: Trimmi
 
 /** XADD KEY [NOMKSTREAM] [MAXLEN|MINID …] ID FIELD VALUE … */
 function xadd(context: Context, request: Request): Steps<void> | undefined {
+  // An entry cannot be split into short requests, so its number of fields is limited.
   checkArgumentCount(request);
-  const options = writeOptionsIn(request);
+  const options = parseWriteOptions(request);
   const { end } = options;
   // The ID is at `end`, and pairs of a field and a value follow.
   const pairs = (request.count - end - 1) / 2;
@@ -180,7 +190,8 @@ function xadd(context: Context, request: Request): Steps<void> | undefined {
 /** Like `addEntry`, for an entry with so many fields that they must be encoded in steps. */
 function* addLongEntry(context: Context, request: Request, options: WriteOptions): Steps<void> {
   const value = yield* encodedFieldsIn(request, options.end + 1);
-  yield* addEntry(context, request, options, value) ?? [];
+  const trimSteps = addEntry(context, request, options, value);
+  if (trimSteps !== undefined) yield* trimSteps;
 }
 
 /** Adds an entry, and replies with its ID. Returns the steps that trim the stream, if it is too long. */
@@ -193,7 +204,7 @@ function addEntry(
   const key = request.key(1);
   const stream = store.stream(key);
   const text = request.text(end);
-  const id = text === '*' ? undefined : chosenId(stream, text);
+  const id = text === '*' ? undefined : parseExplicitId(stream, text);
   if (mustExist && store.type(key) === undefined) {
     reply.null();
     return undefined;
@@ -209,16 +220,16 @@ function addEntry(
 }
 
 /** The ID that a client has given for a new entry. `5-*` stands for the next free ID with the time 5. Errors: ERR. */
-function chosenId(stream: Stream, text: string): string {
+function parseExplicitId(stream: Stream, text: string): string {
   const { last } = stream.history();
   const [ms = '', sequence] = text.split('-');
-  const hasTime = (id: string): boolean => id.startsWith(`${ms}-`);
+  const hasRequestedTime = (id: string): boolean => id.startsWith(`${ms}-`);
   let id: string | undefined;
-  if (sequence === '*' && isNumber(ms)) id = hasTime(last) ? nextId(last) : `${ms}-0`;
+  if (sequence === '*' && isNumber(ms)) id = hasRequestedTime(last) ? nextId(last) : `${ms}-0`;
   else id = parseId(text);
   if (id === FIRST_ID) throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
-  // If a time has no sequence numbers left, `nextId` moves on to the next time, which the client did not ask for.
-  if (id === undefined || !isAfter(id, last) || (sequence === '*' && !hasTime(id)))
+  // The last test covers `5-*` when the time 5 has no sequence numbers left: `nextId` then returns `6-0`.
+  if (id === undefined || !isAfter(id, last) || (sequence === '*' && !hasRequestedTime(id)))
     throw new RedisError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   return id;
 }
@@ -267,6 +278,7 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
       if (!hasCount && request.count !== 4) throw syntaxError();
       const limit = hasCount ? Math.max(0, request.clamped(5)) : Infinity;
       const stream = store.stream(request.key(1));
+      // Convert the IDs to the positions [from, to). Unlike `countBefore`, `countUpTo` includes the ID itself.
       const from = lower.isExcluded ? countUpTo(stream, lower.id) : countBefore(stream, lower.id);
       const afterUpper = upper.isExcluded ? countBefore(stream, upper.id) : countUpTo(stream, upper.id);
       const to = Math.max(from, afterUpper);
@@ -282,10 +294,13 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
 /** XREAD [COUNT n] [BLOCK ms] STREAMS KEY … ID … */
 function xread(context: Context, request: Request): Steps<void> | Blocked {
   const { store } = context;
-  const { keys, ids, limit, timeoutMs } = readOptions(request, 1, '$');
+  const firstOption = 1;
+  const newEntriesSign = '$';
+  const { keys, ids, limit, timeoutMs } = readOptions(request, firstOption, newEntriesSign);
   const starts = ids.map((id, i) => startOf(store.stream(keys[i] as string), id));
   const read = (): Steps<Found[]> => readStreams(context, keys, starts, limit);
   if (timeoutMs === undefined) return replyFound(context, read());
+  // With BLOCK, the read is retried when one of the keys changes, until it finds entries or times out.
   return blockOnKeys(context, 'stream', keys, timeoutMs, () => replyIfFound(context, read()));
 }
 
@@ -312,8 +327,8 @@ function startOf(stream: Stream, id: string): string {
  * while the client waits.
  *
  * An entry from another region can arrive late, with an ID that the client has already passed. To return such entries
- * too, `streamReaders` keeps the client's position between calls. `noteSent` commits that position once the reply is
- * complete.
+ * too, `streamReaders` remembers between calls which entries this client has received. `noteSent` updates that state,
+ * and is called once the reply is complete.
  */
 function* readStreams(
   { store, client: { streamReaders } }: Context,

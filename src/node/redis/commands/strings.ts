@@ -1,4 +1,14 @@
-/** Commands for strings. `../strings.ts` stores their values; `../command.ts` explains how to write a command. */
+/**
+ * Redis commands for strings. `context.strings` (../strings.ts) maps their values to the data types of the store.
+ *
+ * Each entry is a `Command` (../command.ts). Argument 0 is the name of the command. The less obvious fields are:
+ *
+ *   effects        the permissions that the client needs for each key. Setting an expiry counts as 'delete'
+ *   runQuickly     a fast path that works on the raw bytes of the request. If it returns false, `run` is called
+ *   handsOutData   marks a write that also replies with stored data; transactions need this when memory is short
+ *   splitting      how a very long request is cut into short ones, and how their replies are combined
+ *   mergeNote      text for docs/redis.md: the outcome if two regions ("both") run the command concurrently
+ */
 import { ANY_INTEGER, ANY_STRING } from '../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
@@ -25,13 +35,14 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['read'],
     runQuickly: getQuickly,
+    // `lazyValue` leaves a long value encoded, and `replyValue` converts it.
     run: ({ strings, reply }, request) => replyValue(reply, strings.lazyValue(request.key(1))),
   },
   set: {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    handsOutData: (request) => request.hasWord('get', 3),
+    handsOutData: (request) => request.hasWord('get', FIRST_SET_OPTION),
     mergeNote: LAST_WINS,
     runQuickly: setQuickly,
     run: set,
@@ -106,11 +117,12 @@ export const STRINGS: Commands = {
     keys: PAIRS,
     effects: ['write'],
     mergeNote: LAST_WINS,
-    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkPart },
+    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkMsetPart },
     run(context, request) {
       checkPairs(request);
       checkReplacements(context, request);
       const [keys, texts] = pairsIn(request);
+      // A key may hold a large set or hash. `replace` first empties such keys in steps, and then runs the callback.
       return context.strings.replace(keys, texts, () => {
         context.strings.setAll(keys, texts);
         context.reply.ok();
@@ -202,7 +214,10 @@ export const STRINGS: Commands = {
   setrange: { arity: 4, keys: ONE_KEY, effects: ['write'], mergeNote: LAST_WINS, run: setRange },
 };
 
-/** The fast path of GET: copies the stored bytes into the reply. */
+/**
+ * The fast path of GET: copies the stored bytes into the reply. All fast paths use `store.byteKeys`, which finds a key
+ * by its bytes. That works only for a *plain* key, which needs neither a database prefix nor escaping.
+ */
 function getQuickly({ store, reply }: Context, request: Request): boolean {
   if (!request.isPlainKey(1)) return false;
   const isThere = store.byteKeys.read(request.bytes, request.start(1), request.end(1), readValue);
@@ -239,16 +254,18 @@ function addQuickly(n: number) {
   };
 }
 
+/** The position of the first option in SET KEY VALUE …. */
+const FIRST_SET_OPTION = 3;
 const SET_FLAGS = ['nx', 'xx', 'get', 'keepttl'];
 
 /** Reads the options of SET. `flags` has those without an argument, in lower case. Errors: ERR. */
-function setOptions(
+function parseSetOptions(
   request: Request,
   store: Context['store'],
 ): { readonly flags: ReadonlySet<string>; readonly expiry: Expiry | undefined } {
   const flags = new Set<string>();
   let expiry: Expiry | undefined;
-  for (let i = 3; i < request.count; i++) {
+  for (let i = FIRST_SET_OPTION; i < request.count; i++) {
     const word = request.word(i);
     const unit = UNITS.get(word);
     if (unit === undefined) {
@@ -267,7 +284,7 @@ function setOptions(
 /** SET KEY VALUE [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 function set({ store, strings, reply, client: { permissions } }: Context, request: Request): Steps<void> | void {
   const key = request.key(1);
-  const { flags, expiry } = setOptions(request, store);
+  const { flags, expiry } = parseSetOptions(request, store);
   const returnsOldValue = flags.has('get');
   if (returnsOldValue) permissions.check('read', key);
   // An expiry will delete the key, so setting one needs the permission to delete.
@@ -282,6 +299,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
     else reply.ok();
   };
   if (isRefused) return finishReply();
+  // Overwriting a key of another type deletes that key, which also needs the permission to delete.
   strings.checkReplacement(permissions, key);
   const text = request.bytesAt(2);
   const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
@@ -347,10 +365,11 @@ function checkReplacements({ strings, client }: Context, request: Request): void
 }
 
 /** Validates one part of a split MSET. All parts are validated first, so an invalid pair leaves all keys unchanged. */
-function checkPart(context: Context, request: Request): void {
-  checkKeys(request, 2);
+function checkMsetPart(context: Context, request: Request): void {
+  checkKeys(request, PAIRS.step);
   checkReplacements(context, request);
-  checkValues(request, 2, 2);
+  const firstValueAt = PAIRS.first + 1;
+  checkValues(request, firstValueAt, PAIRS.step);
 }
 
 /** INCR and its variants. @param amount reads the number to add */

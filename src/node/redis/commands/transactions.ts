@@ -8,6 +8,8 @@
  * A request *lacks room* if it runs out of memory or exceeds the size limit of the reply. Later requests must then not
  * change its keys (`ProtectedKeys`). Otherwise a failed LRANGE followed by DEL would delete a list that no client has
  * received. One exception: EXPIRE may follow a failed write of a single key, or that key would never expire.
+ *
+ * Generators (`Steps`) pause by yielding. A plain `yield` only offers a pause; `yield LATER` must wait for other work.
  */
 import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
@@ -28,6 +30,10 @@ const PART_BYTES = 1 << 20;
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
 const EXPIRY_COMMANDS: ReadonlySet<string> = new Set(['expire', 'pexpire', 'expireat', 'pexpireat']);
 
+/**
+ * `isNeverQueued` makes a command run at once even after MULTI. `mayWriteAnyKey` makes it wait while a long command of
+ * another client has locked any key. `mergeNote` is text for docs/redis.md on concurrent use in two regions.
+ */
 export const TRANSACTIONS: Commands = {
   multi: {
     arity: 1,
@@ -84,6 +90,7 @@ export const TRANSACTIONS: Commands = {
   },
 };
 
+/** EXEC: checks whether the transaction may run, leaves the MULTI state in any case, and executes the queue. */
 function* exec(context: Context): Steps<void> {
   const { client, reply, server } = context;
   const { queue, queuedBytes, watched, hasQueueFailed } = client;
@@ -100,8 +107,9 @@ function* exec(context: Context): Steps<void> {
   }
   // From here on, the transaction runs to its end even if the client disconnects.
   client.mustFinishCommand = true;
-  // `endTransaction` has reset this count, but the requests stay in memory until they are executed.
+  // Charge the requests to the client's memory again. `endTransaction` has reset the count, but they are still held.
   client.queuedBytes = queuedBytes;
+  // A writing transaction may use the node's last reserve of memory, because a refusal would leave it half done.
   client.isInWritingTransaction = !queue.every((request) => onlyReads(request.word(0), context.commands));
   try {
     yield* executeAll(context, queue);
@@ -129,42 +137,48 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
 /**
  * Executes the queued requests, and replies with an array of their replies.
  *
- * All clients share one reply writer. So before each pause, the replies so far (from the offset `start` on) are moved
+ * All clients share one reply writer. So before each pause, the replies so far (from `repliesStart` on) are moved
  * to `parts`, and they are put back at the end. `reply.keptBytes` makes them count towards the size limit meanwhile.
+ *
+ * `call` starts a request, and returns its unfinished part:
+ *
+ *   undefined           the request is complete, and has written its reply
+ *   steps               a long command. Its optional pauses are skipped until the transaction has taken LONG_MS
+ *   a blocked command   such as BLPOP on an empty list. A transaction cannot block, so the command times out at once
  */
 function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   const { client, reply, commands, call } = context;
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
   const parts = new ReplyParts(reply);
-  let start = reply.size;
+  let repliesStart = reply.size;
   /** The reply to all further requests, once the transaction has exhausted the memory. */
-  let refusal: string | undefined;
-  /** Moves the replies so far to `parts`, or drops them if the client has gone. Sets `refusal` if memory is short. */
+  let memoryError: string | undefined;
+  /** Moves the replies so far to `parts`, or drops them if the client has gone. May set `memoryError`. */
   function keepReplies(): void {
-    const part = reply.cut(start);
+    const part = reply.cut(repliesStart);
     if (part.length > 0 && client.connection.isReachable) {
       parts.keep(part);
       client.queuedBytes += part.length;
     }
     reply.keptBytes = parts.bytes;
-    if (refusal !== undefined || !client.connection.isReachable) return;
+    if (memoryError !== undefined || !client.connection.isReachable) return;
     try {
       // Joining the parts at the end will copy them, so the same amount of memory is needed again.
       checkFreeMemory(context, parts.bytes, parts.bytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
-      refusal = textOfError(error);
+      memoryError = textOfError(error);
     }
   }
   /** Saves the replies, and lets other clients run. */
-  function* pause(step: typeof LATER | undefined): Steps<void> {
+  function* pause(step?: typeof LATER): Steps<void> {
     keepReplies();
     // The kept replies must not count towards the limits of other clients.
     reply.keptBytes = 0;
     yield step;
     reply.keptBytes = parts.bytes;
-    start = reply.size;
+    repliesStart = reply.size;
   }
   reply.array(queue.length);
   const protectedKeys = new ProtectedKeys(context);
@@ -174,35 +188,38 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     if (client.isOverBudget && hasOnlyRead) return;
     const isRead = onlyReads(request.word(0), commands);
     hasOnlyRead &&= isRead;
-    const canSkip = (): boolean => !client.connection.isReachable && isRead;
-    if (canSkip()) continue;
-    const error = refusal ?? (protectedKeys.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
-    // A request that is not executed protects its keys too. `call` sets the flag if the request itself lacks room.
+    const isUselessRead = (): boolean => !client.connection.isReachable && isRead;
+    if (isUselessRead()) continue;
+    const error = memoryError ?? (protectedKeys.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
+    // A request refused with NOT_EXECUTED protects its own keys too. For an executed request, `call` may set the flag.
     client.hasLackedRoom = error === NOT_EXECUTED;
     if (error !== undefined) reply.error(error);
-    const rest = error === undefined ? call(request) : undefined;
-    // Steps run without pauses while the transaction is short. A blocked command times out at once.
-    if (isSteps(rest)) {
-      for (const step of rest) {
+    const unfinished = error === undefined ? call(request) : undefined;
+    if (isSteps(unfinished)) {
+      for (const step of unfinished) {
         if (step === LATER || isLong()) yield* pause(step);
-        if (canSkip()) break;
+        if (isUselessRead()) break;
       }
-    } else rest?.replyTimeout();
+    } else unfinished?.replyTimeout();
     if (client.hasLackedRoom) protectedKeys.add(request);
-    if (isLong()) yield* pause(undefined);
-    else if (reply.size - start >= PART_BYTES) keepReplies();
+    if (isLong()) yield* pause();
+    else if (reply.size - repliesStart >= PART_BYTES) keepReplies();
   }
+  // If replies were moved to `parts`, add the remaining ones, and write them all back.
   if (parts.bytes === 0) return;
-  parts.keep(reply.cut(start));
+  parts.keep(reply.cut(repliesStart));
   reply.keptBytes = 0;
   yield* parts.endInSteps();
 }
 
+/** Which changes a protected key still accepts. */
+type Protection = 'expiry only' | 'no changes';
+
 /** The keys that the rest of a transaction must not change, because a request for them lacked room or was refused. */
 class ProtectedKeys {
   readonly #context: Context;
-  /** For each key, whether it may still get an expiry. Undefined until a request has lacked room. */
-  #keys: Map<string, boolean> | undefined;
+  /** The protected keys. Undefined until a request has lacked room. */
+  #keys: Map<string, Protection> | undefined;
   /** Whether all keys are protected, because the keys of a failed request are unknown. */
   #includesAll = false;
 
@@ -215,12 +232,18 @@ class ProtectedKeys {
     const keys = keysOf(this.#context, request);
     this.#keys ??= new Map();
     this.#includesAll ||= keys === undefined;
-    // Allow an expiry only after a plain write. After a failed read, pop or copy, it could delete the only copy.
+    // `handsOutData` marks writes that return stored data, such as LPOP.
     const { handsOutData } = this.#context.commands.get(request.word(0)) ?? {};
     const isHandingOut = handsOutData === true || handsOutData?.(request) === true;
-    const onlyWrites = mayWrite(this.#context, request, () => true) && !isHandingOut;
-    const mayExpire = onlyWrites && keys?.length === 1;
-    for (const key of keys ?? []) this.#keys.set(key, mayExpire && this.#keys.get(key) !== false);
+    const anyKey = (): boolean => true;
+    const isWrite = mayWrite(this.#context, request, anyKey);
+    // Allow an expiry only after a plain write of one key. After a failed read, pop or copy, an expiry could delete
+    // data that has never reached its destination.
+    const mayExpire = isWrite && !isHandingOut && keys?.length === 1;
+    for (const key of keys ?? []) {
+      // Never weaken the protection from an earlier request.
+      if (this.#keys.get(key) !== 'no changes') this.#keys.set(key, mayExpire ? 'expiry only' : 'no changes');
+    }
   }
 
   /** Whether the request may change a protected key, and so must be refused. */
@@ -228,7 +251,7 @@ class ProtectedKeys {
     const keys = this.#keys;
     if (keys === undefined) return false;
     const isExpiry = EXPIRY_COMMANDS.has(request.word(0));
-    const isProtected = (key: string): boolean => (isExpiry ? keys.get(key) === false : keys.has(key));
+    const isProtected = (key: string): boolean => (isExpiry ? keys.get(key) === 'no changes' : keys.has(key));
     return mayWrite(this.#context, request, (key) => this.#includesAll || isProtected(key));
   }
 }

@@ -20,7 +20,7 @@ const HEADER_BYTES = 16;
 const RANK_BITS = 6;
 const DENSE_BYTES = (REGISTERS * RANK_BITS) / 8;
 /** The bit prefixes 01 and 1 of the sparse form. */
-const [LONG_ZEROS, RANKS] = [0x40, 0x80];
+const [LONG_ZERO_RUN, RANK_RUN] = [0x40, 0x80];
 const MAX_SPARSE_RANK = 32;
 /** Keeps a sparse string within Redis' limit of 3,000 bytes. Each non-zero register takes up to three bytes. */
 const MAX_SPARSE_REGISTERS = 990;
@@ -53,18 +53,25 @@ function readSparse(body: Buffer): Registers | undefined {
   let [index, at] = [0, 0];
   while (at < body.length && index < REGISTERS) {
     const byte = body[at++] as number;
-    if (byte < LONG_ZEROS) index += byte + 1;
-    else if (byte < RANKS) index += (((byte - LONG_ZEROS) << 8) | (body[at++] ?? 0)) + 1;
-    else {
+    if (byte < LONG_ZERO_RUN) {
+      // 00nnnnnn
+      index += byte + 1;
+    } else if (byte < RANK_RUN) {
+      // 01nnnnnn nnnnnnnn
+      const lowByte = body[at++] ?? 0;
+      index += (((byte - LONG_ZERO_RUN) << 8) | lowByte) + 1;
+    } else {
+      // 1rrrrrnn
       const end = index + (byte & 3) + 1;
       if (end > REGISTERS) return undefined;
-      const rank = ((byte - RANKS) >>> 2) + 1;
+      const rank = ((byte - RANK_RUN) >>> 2) + 1;
       for (; index < end; index++) registers.raise(entryWith(index, rank));
     }
   }
   return index === REGISTERS && at === body.length ? registers : undefined;
 }
 
+/** Encodes the registers as a Redis string: in the sparse form if they fit into it, otherwise in the dense form. */
 export function stringOf(registers: Registers): Buffer {
   const entries: number[] = [];
   registers.forEach((entry) => entries.push(entry));
@@ -89,15 +96,16 @@ function writeDense(entries: readonly number[]): Buffer {
 /** Writes each non-zero register as a run of length 1, and each gap as a long run of zeros. */
 function writeSparse(entries: readonly number[]): Buffer {
   const bytes: number[] = [];
-  let next = 0;
+  let firstUnwritten = 0;
   const writeZerosBefore = (index: number): void => {
-    const n = index - next - 1;
-    if (n >= 0) bytes.push(LONG_ZEROS | (n >>> 8), n & 0xff);
-    next = index + 1;
+    // The format stores the length of a run minus 1, so `n` is −1 if there is no gap.
+    const n = index - firstUnwritten - 1;
+    if (n >= 0) bytes.push(LONG_ZERO_RUN | (n >>> 8), n & 0xff);
+    firstUnwritten = index + 1;
   };
   for (const entry of entries) {
     writeZerosBefore(indexOf(entry));
-    bytes.push(RANKS | ((rankOf(entry) - 1) << 2));
+    bytes.push(RANK_RUN | ((rankOf(entry) - 1) << 2));
   }
   writeZerosBefore(REGISTERS);
   return Buffer.from(bytes);

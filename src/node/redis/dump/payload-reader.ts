@@ -1,6 +1,9 @@
 /**
- * Reads the parts of a serialized value (payload.ts): lengths, strings, scores, and lists of them. A *length* is also
- * the encoding of counts and other unsigned integers. The two top bits of its first byte select the form:
+ * Reads the parts of a *payload*, the serialized value of Redis's DUMP and RESTORE: lengths, strings, scores, and lists
+ * of them. A *listpack* is a compact list that is stored within one string.
+ *
+ * The *length* encoding also serves for counts and other unsigned integers. The two top bits of its first byte select
+ * the form:
  *
  *   00   the other 6 bits are the number
  *   01   the other 6 bits and the next byte are the number
@@ -44,7 +47,8 @@ export type CountMemory = (bytes: number) => void;
 export function lengthBytes(length: number | bigint): Buffer {
   if (length <= SIX_BITS) return Buffer.of(Number(length));
   const isLarge = length > 0xffffffff;
-  const bytes = Buffer.alloc(isLarge ? 9 : 5, isLarge ? SIXTY_FOUR_BITS : THIRTY_TWO_BITS);
+  const bytes = Buffer.alloc(isLarge ? 9 : 5);
+  bytes[0] = isLarge ? SIXTY_FOUR_BITS : THIRTY_TWO_BITS;
   if (isLarge) bytes.writeBigUInt64BE(BigInt(length), 1);
   else bytes.writeUInt32BE(Number(length), 1);
   return bytes;
@@ -125,7 +129,7 @@ export class PayloadReader {
     if (form > COMPRESSED) throw new RangeError('unknown form of a text');
     if (form === COMPRESSED) {
       const [packedLength, unpackedLength] = [this.readLength(), this.readLength()];
-      const unpacked = unpack(this.take(packedLength), unpackedLength);
+      const unpacked = decompressLzf(this.take(packedLength), unpackedLength);
       this.#unpackedInStep += unpacked.length;
       this.#countMemory(unpacked.length);
       return unpacked;
@@ -174,7 +178,7 @@ export class PayloadReader {
  *   nnnddddd   n + 2 bytes are repeated from d + 1 bytes back. If n is 7, the next byte is added to it. One more byte
  *              has the low 8 bits of d
  */
-function unpack(packed: Buffer, length: number): Buffer {
+function decompressLzf(packed: Buffer, length: number): Buffer {
   if (length > MAX_RATIO * packed.length) throw new RangeError('a text is too long');
   if (length > MAX_UNPACKED)
     throw new RedisError(`ERR a compressed part of a payload can have at most ${MAX_UNPACKED} bytes`);
@@ -182,10 +186,12 @@ function unpack(packed: Buffer, length: number): Buffer {
   let end = 0;
   for (let at = 0; at < packed.length;) {
     const control = packed.readUInt8(at++);
-    if (control < 32) {
+    const isLiteral = control >>> 5 === 0;
+    if (isLiteral) {
       const literal = packed.subarray(at, at + control + 1);
       result.set(literal, end);
-      [at, end] = [at + control + 1, end + literal.length];
+      at += control + 1;
+      end += literal.length;
       continue;
     }
     let repeated = control >>> 5;

@@ -6,6 +6,12 @@
  * Each data type has several forms, such as a set as a list of strings or as an intset. This file reads all forms of
  * Redis 2.6 to 8. It writes only the plain ones, which every version since Redis 4 understands.
  *
+ * Intsets, ziplists and listpacks are Redis' ways of packing many small items into one string (packed-lists.ts). A
+ * quicklist is a list of such strings.
+ *
+ * Values can be large, so the generators (`Steps`) pause at each `yield` to let other clients run. The callback
+ * `countMemory` receives the bytes that decoding allocates, and throws if memory is short.
+ *
  * Sources: rdb.h and rdb.c in Valkey.
  */
 import { finish, type Steps } from '../../../base/steps.js';
@@ -79,6 +85,7 @@ const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
   [SORTED_LISTPACK, (reader) => collectZset(reader, scoresIn(listpackItems(reader.readString())))],
   [LIST_QUICKLIST, (reader) => collectItems(reader, 'list', reader.readQuicklist())],
   [SET_LISTPACK, (reader) => collectItems(reader, 'set', listpackItems(reader.readString()))],
+  // The second argument is the version of the stream format.
   [STREAM, (reader) => readStream(reader, 1)],
   [STREAM_2, (reader) => readStream(reader, 2)],
   [STREAM_3, (reader) => readStream(reader, 3)],
@@ -96,7 +103,7 @@ export function contentIn(payload: Buffer, countMemory: CountMemory): Steps<Cont
 }
 
 /**
- * Serializes a value. Returns the payload in pieces.
+ * Serializes a value. Joins its many small parts into one block per step, and returns the blocks.
  * @param checkSize receives the length so far, and throws if it is too large
  */
 export function* payloadOf(content: Content, checkSize: (bytes: number) => void): Steps<Buffer[]> {
@@ -119,7 +126,7 @@ export function* payloadOf(content: Content, checkSize: (bytes: number) => void)
   return [...blocks, withTrailer(parts, checksum)];
 }
 
-/** Like `crc64`, with pauses. */
+/** Like `crc64`, with pauses. @param before the checksum of the preceding bytes */
 function* checksumInSteps(bytes: Buffer, before: Buffer = Buffer.alloc(CHECKSUM_BYTES)): Steps<Buffer> {
   let checksum = before;
   for (let at = 0; at < bytes.length; at += CHECKED_PER_STEP) {
@@ -176,6 +183,7 @@ export function payloadOfLibraries(sources: readonly Buffer[]): Buffer {
  * @param before the checksum of the bytes that precede these parts
  */
 function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
+  // The version has two bytes, in little-endian order.
   const content = Buffer.concat([...parts, Buffer.of(WRITTEN_VERSION, 0)]);
   return Buffer.concat([content, crc64(content, before)]);
 }
@@ -206,6 +214,7 @@ function* readCompletely<T>(
     const result = yield* read(reader);
     if (reader.isAtEnd) return result;
   } catch (error) {
+    // The readers throw a `RangeError` for damaged content. It is reported below, like leftover bytes.
     if (!(error instanceof RangeError)) throw error;
   }
   throw new RedisError('ERR Bad data format');
@@ -231,8 +240,11 @@ function* itemsOfZiplists(ziplists: Iterable<Buffer>): Generator<Buffer, void> {
 function* pairsIn(items: Iterable<Buffer>): Generator<readonly [Buffer, Buffer], void> {
   let name: Buffer | undefined;
   for (const item of items) {
-    if (name !== undefined) yield [name, item];
-    name = name === undefined ? item : undefined;
+    if (name === undefined) name = item;
+    else {
+      yield [name, item];
+      name = undefined;
+    }
   }
   if (name !== undefined) throw new RangeError('a name without a value');
 }

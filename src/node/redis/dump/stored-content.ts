@@ -1,6 +1,13 @@
 /**
- * Converts a key of the store to a `Content`, the value as Redis knows it (payload.ts), for DUMP. For RESTORE, converts
- * a `Content` to the plain data that the store imports (store/export/key-format.ts).
+ * Converts between keys of the store and `Content`, a value as Redis knows it, which payload.ts serialises:
+ *
+ *   DUMP      `readContent`    key → `Content`
+ *   RESTORE   `plainPartsOf`   `Content` → `PlainKey`, the JSON that the store imports (store/export/key-format.ts)
+ *
+ * Example: the hash with the field `a` and the value `x` is imported as a map with `{ a: { register: 'x' } }`.
+ *
+ * Redis has bytes where the store has names and values: `redisName` and `redisValue` convert to bytes, `storedName` and
+ * `storedValueOf` back. A function that returns `Steps` pauses at each `yield`, so that other clients are served.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { toBase64url } from '../../../base/base64url.js';
@@ -56,15 +63,16 @@ export function* readContent(context: Context, key: string): Steps<Content | und
     return { type: 'hash', fields };
   }
   if (type === 'stream') return yield* readStream(store.stream(key));
-  // A HyperLogLog, which Redis stores as a string.
+  // A HyperLogLog, which Redis stores as a string. Export the key, and re-encode the HyperLogLog's registers.
   if (type === 'unique') {
-    const [estimate] = yield* contentOf(context, key);
-    return estimate && { type: 'string', value: stringOf(decodeRegisters(bytesIn(estimate.value))) };
+    const [exported] = yield* contentOf(context, key);
+    return exported && { type: 'string', value: stringOf(decodeRegisters(bytesIn(exported.value))) };
   }
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
   const members = yield* mapInSteps(
     sorted.rangeInSteps(0, sorted.size()),
+    // The store has no infinite scores, and uses its extreme scores instead. `withShownScore` converts them back.
     (scored) => [redisName(scored.member), withShownScore(scored).score] as const,
   );
   return { type: 'zset', members };
@@ -107,12 +115,15 @@ function* readGroup(group: StreamGroup): Steps<GroupContent> {
 
 /**
  * The elements of a stream, as an import expects them: entries, then history, groups, consumers and pending entries.
+ * The *history* is the highest ID ever added (`last`), the highest ID deleted (`deleted`), and the number of removed
+ * entries (`removed`).
  */
 function* streamElements(
   { entries, last, deleted, removed, groups }: StreamContent,
   counted: Counted,
 ): Generator<unknown, void> {
   for (const [id, texts] of entries) {
+    // `texts` alternates between the names and the values of the fields.
     const fields = Array.from({ length: texts.length / 2 }, (_, i) => {
       return [storedName(counted(texts[2 * i] as Buffer)), storedValueOf(counted(texts[2 * i + 1] as Buffer))] as const;
     });
@@ -148,11 +159,12 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Cou
 
 /**
  * Converts a value to the import format. A large value is split into parts, because the import writes each part without
- * a pause. All parts but the last have `more` set. Errors: VALUE_TOO_LARGE; any error of `count`.
+ * a pause. All parts but the last have `more` set. Errors: VALUE_TOO_LARGE; any error of `countMemory`.
  */
-export function* plainPartsOf(key: string, content: Content, count: CountMemory): Steps<PlainKey[]> {
+export function* plainPartsOf(key: string, content: Content, countMemory: CountMemory): Steps<PlainKey[]> {
   if (content.type === 'string') {
     checkSize(content.value.length);
+    // A string in the HyperLogLog format of Redis becomes the type `unique`.
     const registers = registersIn(content.value);
     if (registers !== undefined) return [{ key, type: 'unique', value: toBase64url(encodeRegisters(registers)) }];
     return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
@@ -163,7 +175,7 @@ export function* plainPartsOf(key: string, content: Content, count: CountMemory)
   let partBytes = 0;
   const counted: Counted = (bytes) => {
     checkSize(bytes.length);
-    count(bytes.length);
+    countMemory(bytes.length);
     partBytes += bytes.length;
     return bytes;
   };

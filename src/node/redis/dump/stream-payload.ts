@@ -1,7 +1,11 @@
 /**
- * Reads and writes streams in the format of DUMP and RESTORE (payload.ts). The format has three versions. Version 1 is
- * written, which every Redis since 5 understands; it lacks the number of removed entries. In this layout, (2) and (3)
- * mark fields that those versions added. A *node* is a block of consecutive entries, not a server:
+ * Reads and writes Redis streams in the format of DUMP and RESTORE. This file reads all three versions of the format.
+ * It writes version 1, which every Redis since 5 understands, although that version lacks the number of removed
+ * entries. The functions are generators, so that the caller can pause at each `yield` and serve other clients.
+ *
+ * A *node* here is a block of consecutive entries, not a server. A *listpack* is Redis's compact list of strings and
+ * integers (*items*). In this layout, `count` is the length of the next list, and (2) and (3) mark fields that those
+ * versions added:
  *
  *   stream     count, nodes, length, last ID, (2) first ID, (2) largest deleted ID, (2) entries added, count, groups
  *   node       base ID, listpack
@@ -25,10 +29,12 @@ import { lengthBytes, type PayloadReader } from './payload-reader.js';
 export const STREAM = 15;
 /** The maximum number of entries that DUMP puts into one node. */
 const ENTRIES_PER_NODE = 100;
-/** A node also ends after this many bytes, because it is written in one step. */
+/** A node also ends after this many bytes, because encoding a node blocks the event loop. */
 const BYTES_PER_NODE = 16 << 10;
-/** Flags of an entry. */
-const [IS_REMOVED, HAS_COMMON_NAMES] = [1, 2];
+/** Flag of an entry that was deleted, but still occupies its place in the node. */
+const IS_REMOVED = 1;
+/** Flag of an entry that stores only values, because it has the common field names of its node. */
+const HAS_COMMON_NAMES = 2;
 const NO_FLAGS = 0;
 const RAW_ID_BYTES = 16;
 
@@ -61,11 +67,12 @@ interface ConsumerContent {
   readonly name: Buffer;
   /** When the consumer last asked for entries, in milliseconds since 1970. */
   readonly seenAt: number;
-  /** When it last received some; absent if it never has. */
+  /** When the consumer last received entries; absent if it never has. */
   readonly activeAt?: number;
   readonly pending: readonly PendingContent[];
 }
 
+/** An entry that was delivered to a consumer, but not yet acknowledged with XACK. */
 interface PendingContent {
   readonly id: string;
   /** Milliseconds since 1970. */
@@ -139,6 +146,7 @@ function* readGroup(reader: PayloadReader, version: Version, entries: readonly E
   // Redis writes -1 if the number of read entries is unknown. As an unsigned number that is not a safe integer, so it
   // is dropped below. Version 1 lacks the field, so count the entries up to the group's position instead.
   const read = version >= 2 ? Number(reader.readUint64()) : countUpTo(entries, after);
+  // The group lists the details of all pending entries. Each consumer then refers to its entries by ID.
   const allPending = new Map<string, PendingContent>();
   for (let left = reader.readLength(); left > 0; left--) {
     const id = readRawId(reader);
@@ -209,6 +217,7 @@ function endOfNode(entries: readonly Entry[], from: number): number {
   let end = from;
   for (let bytes = 0; end < last && bytes < BYTES_PER_NODE; end++) {
     const [, fields] = entries[end] as Entry;
+    // Count one extra byte per field, so that empty fields also fill the node.
     bytes += fields.length + totalLength(fields);
   }
   return end;

@@ -20,7 +20,7 @@ import type { Scripts } from './scripts.js';
 const LIBRARIES = 'redis/libraries';
 /** Precedes the name of a library in its field, because a map refuses the field `__proto__`. */
 const FIELD_PREFIX = 'name=';
-/** A pseudo credential. Each credential has its own interpreter, so libraries load in one that no client uses. */
+/** The pseudo credential under which `#load` runs libraries, so that they run in an interpreter that no client uses. */
 const LOADER = 'loader of libraries';
 /** The first line of a library, such as `#!lua name=jobs`. Captures the engine and the options. */
 const FIRST_LINE = /^#!(\w+)((?:[ \t]+\w+=\S*)*)[ \t\r]*(?:\n|$)/;
@@ -40,6 +40,7 @@ export interface Library {
 
 export class Functions {
   readonly #store: Engine;
+  /** The script cache, which compiles Lua and runs it in a separate interpreter for each client credential. */
   readonly #scripts: Scripts;
   /** A cache of the parsed libraries, by name; undefined after the map has changed. */
   #libraries: ReadonlyMap<string, Library> | undefined;
@@ -81,10 +82,12 @@ export class Functions {
     { replaces, removesOthers }: { replaces: boolean; removesOthers: boolean },
   ): string[] {
     const libraries = new Map(removesOthers ? [] : this.libraries);
+    // Copy each source out of Node's buffer pool, because the cached library would keep the whole pool alive.
     const added = sources.map((source) => this.#load(unpooled(Buffer.from(source))));
     for (const library of added) {
       if (libraries.has(library.name) && !replaces)
         throw new RedisError(`ERR Library '${library.name}' already exists`);
+      // Remove the replaced library first, so that its function names do not count as taken.
       libraries.delete(library.name);
       const takenNames = new Set(
         [...libraries.values()].flatMap(({ functions }) => functions.map(({ name }) => name.toLowerCase())),
@@ -142,7 +145,7 @@ export class Functions {
   }
 }
 
-/** Converts the result of the prelude's `describe`: a list with [name, description, flags] for each function. */
+/** Converts the Lua value from `Scripts.functionsOf`: a list with [name, description, flags] for each function. */
 function functionsIn(described: Plain): LibraryFunction[] {
   return itemsOf(described).map((each) => {
     const [name, description, flags = []] = itemsOf(each);

@@ -5,6 +5,13 @@
  *
  * The *prelude* (prelude.ts) is Lua code that runs once per interpreter. It builds the sandbox from these functions.
  *
+ * The owner calls `run` or `compile` inside `until`, which sets the time limit, and calls `clean` afterwards.
+ *
+ * Values pass between JavaScript and Lua on a stack, as in Lua's C API. A function of the node finds its arguments at
+ * the indexes 1 to `stack.size`, pushes its results, and returns their number. `plainAt` copies a Lua value to
+ * JavaScript, and `pushPlain` copies one back. Lua's memory limit does not cover JavaScript values, so each call limits
+ * them with a `CopyBudget`.
+ *
  * After any error but a `RedisError`, the interpreter is in an undefined state and must not be used again.
  */
 import { createHash } from 'node:crypto';
@@ -26,7 +33,7 @@ import type { TimeLimit } from './time-limit.js';
 
 /** The cache of compiled scripts is cleared when their sources exceed this fraction of the memory limit. */
 const COMPILED_SHARE = 1 / 32;
-/** Memory for a script beside its text. */
+/** Estimated memory overhead of a script, in addition to its source. */
 export const SCRIPT_BYTES = 1024;
 /**
  * The indexes of two values that always stay on Lua's stack: the prelude's function that executes a script, and the
@@ -47,12 +54,13 @@ const LACK_OF_MEMORY = /not enough memory|pass less at once/;
 
 /** A script with its arguments. */
 export interface ScriptCall {
+  /** The SHA-1 of the source, under which the compiled script is cached. */
   readonly hash: string;
   /** The table KEYS of the script. */
   readonly keys: readonly Buffer[];
   /** The table ARGV. */
   readonly parameters: readonly Buffer[];
-  /** If the script is a library: the function to call, in lower case, or the empty name to list its functions. */
+  /** Set for a library (FUNCTION LOAD): the function to call, in lower case, or '' to list the library's functions. */
   readonly functionName?: string;
   /**
    * Executes a command for the script, and returns its reply in this version of the protocol.
@@ -69,6 +77,7 @@ export type ResultReader<T> = (stack: LuaStack, respVersion: RespVersion) => T;
 export class Interpreter {
   readonly #log: NodeLog;
   readonly #lua: Lua;
+  /** The estimated size of the cache of compiled scripts. */
   #compiledBytes = 0;
   /** The running script. Set by `run`, and cleared by `clean`. */
   #current: ScriptCall | undefined;
@@ -80,7 +89,7 @@ export class Interpreter {
   constructor(compiled: CompiledLua, log: NodeLog, maxBytes: number) {
     this.#log = log;
     this.#lua = new Lua(compiled, this.#functions(), maxBytes);
-    // The table at position `COMPILED`.
+    // The prelude has left its function at the index EXECUTE. Push the empty cache above it, at the index COMPILED.
     this.#lua.stack.pushTable();
   }
 
@@ -140,7 +149,7 @@ export class Interpreter {
 
   #forgetCompiled(): void {
     const { stack } = this.#lua;
-    // Drops the table at position `COMPILED`, and puts an empty one there.
+    // Truncate the stack to drop the table at the index COMPILED, and push an empty table in its place.
     stack.size = EXECUTE;
     stack.pushTable();
     this.#compiledBytes = 0;
@@ -196,6 +205,8 @@ export class Interpreter {
         stack.pushBytes(Buffer.concat(values));
         return 1;
       },
+      // Arguments: the bytes, and optionally the maximum number of values and the start offset. Results: the offset
+      // after the last value (-1 if no bytes are left), and then the values.
       decodeMessagePack: (stack) => {
         const count = stack.size >= 2 ? stack.number(2) : undefined;
         const start = stack.size >= 3 ? stack.number(3) : undefined;
@@ -204,7 +215,7 @@ export class Interpreter {
         for (const value of values) pushPlain(stack, value);
         return values.length + 1;
       },
-      ...Object.fromEntries(Object.entries(BIT_OPERATIONS).map(([name, work]) => [name, onNumbers(work)])),
+      ...Object.fromEntries(Object.entries(BIT_OPERATIONS).map(([name, work]) => [name, numericFunction(work)])),
     };
   }
 }
@@ -223,6 +234,7 @@ function jsonFunctions(settings: JsonSettings): Readonly<Record<string, LuaFunct
   return {
     encodeJson(stack) {
       const value = plainAt(stack, 1, { refusedDepth: settings.encodeDepth, budget: new CopyBudget(stack) });
+      // Lua strings are bytes. 'latin1' maps each byte to one character and back, so the bytes pass unchanged.
       stack.pushBytes(Buffer.from(encodeJson(value, new CopyBudget(stack), settings), 'latin1'));
       return 1;
     },
@@ -242,7 +254,10 @@ function jsonFunctions(settings: JsonSettings): Readonly<Record<string, LuaFunct
   };
 }
 
-/** Reads the argument of `cjson.encode_invalid_numbers`. Errors: ERR. */
+/**
+ * Reads the argument of `cjson.encode_invalid_numbers`, which chooses how NaN and infinity are encoded: as text, as
+ * null, or not at all ('error'). Errors: ERR.
+ */
 function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
   if (stack.type(1) === BOOLEAN) return stack.boolean(1) ? 'text' : 'error';
   const word = stack.type(1) === STRING ? stack.bytes(1).toString() : '';
@@ -252,7 +267,7 @@ function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
 }
 
 /** Makes a function of numbers callable from Lua. */
-function onNumbers(work: (...values: number[]) => number | string): LuaFunction {
+function numericFunction(work: (...values: number[]) => number | string): LuaFunction {
   return (stack) => {
     const result = work(...Array.from({ length: stack.size }, (_, i) => stack.checkedNumber(i + 1)));
     if (typeof result === 'string') stack.pushText(result);
@@ -293,7 +308,7 @@ function textOfNumber(n: number): string {
   return Number.isInteger(n) && Math.abs(n) < 2 ** 63 ? `${BigInt(n)}` : textOfFloat(n);
 }
 
-/** The request for a command that a script calls. */
+/** Builds a request from the arguments of `redis.call`: one buffer, with the start and end of each argument in it. */
 function requestIn(stack: LuaStack): Request {
   if (stack.size === 0) throw new RedisError('Please specify at least one argument for this redis.call()');
   const budget = new CopyBudget(stack);

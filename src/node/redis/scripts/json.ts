@@ -1,6 +1,12 @@
 /**
  * Implements `cjson.encode` and `cjson.decode` for scripts, on top of `JSON.stringify` and `JSON.parse`. Lua strings
- * are bytes, so each character of a string here is one byte (Latin-1). A `CopyBudget` limits memory and time.
+ * are bytes, so each character of a string here is one byte (Latin-1).
+ *
+ * A `Plain` is a Lua value in JavaScript: a table is an array if it is a dense list, and otherwise a Map.
+ *
+ * Lua's own limits do not apply while this code runs, so it reports its work to a `CopyBudget`. `countValue` charges
+ * the memory of one value plus the given bytes. `countStep` only checks the script's time limit: now and then, or at
+ * once if it is given a large length. Both throw when a limit is exceeded.
  */
 import { RedisError } from '../redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
@@ -51,7 +57,7 @@ const LONG_NAME_BYTES = 1 << 20;
 
 /** Errors: ERR; `ScriptTimeout`. */
 export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: JsonSettings = JSON_DEFAULTS): Plain {
-  countValues(text, budget, decodeDepth);
+  chargeBeforeParsing(text, budget, decodeDepth);
   const revive = (_key: string, value: unknown): unknown => {
     budget.countStep();
     const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -59,7 +65,7 @@ export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: Js
   };
   const unescape = (escape: string, code?: string, low?: string): string => {
     budget.countStep();
-    return inUtf8(escape, code, low);
+    return escapeToUtf8(escape, code, low);
   };
   try {
     return JSON.parse(text.replaceAll(ESCAPES, unescape), revive) as Plain;
@@ -73,9 +79,10 @@ export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: Js
  * Charges the values and escape sequences of a JSON text to the budget, and checks its nesting depth. This is a
  * separate pass before `JSON.parse`, which cannot be interrupted.
  */
-function countValues(text: string, budget: CopyBudget, maxDepth: number): void {
+function chargeBeforeParsing(text: string, budget: CopyBudget, maxDepth: number): void {
   let depth = 0;
   let isInString = false;
+  // The position of the comma or opening bracket before the current item.
   let valueStart = 0;
   for (let i = 0; i < text.length; i++) {
     const character = text[i];
@@ -84,10 +91,13 @@ function countValues(text: string, budget: CopyBudget, maxDepth: number): void {
     if (character === '"') isInString = !isInString;
     else if (character === '\\') {
       budget.countValue();
+      // Skip the escaped character, which may be a quote.
       i++;
     } else if (isInString) continue;
-    else if (character === ':' && i - valueStart > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
-    else if (character === ']' || character === '}') depth--;
+    else if (character === ':') {
+      const keyLength = i - valueStart;
+      if (keyLength > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
+    } else if (character === ']' || character === '}') depth--;
     else if (character === ',' || character === '[' || character === '{') {
       if (character !== ',') {
         depth++;
@@ -100,7 +110,7 @@ function countValues(text: string, budget: CopyBudget, maxDepth: number): void {
 }
 
 /** Replaces an escaped character beyond ASCII by its bytes in UTF-8. Other escapes are left to `JSON.parse`. */
-function inUtf8(escape: string, code?: string, low = ''): string {
+function escapeToUtf8(escape: string, code?: string, low = ''): string {
   if (code === undefined || Number.parseInt(code, 16) < 0x80) return escape;
   const units = [code, low].filter((unit) => unit !== '').map((unit) => Number.parseInt(unit, 16));
   return Buffer.from(String.fromCharCode(...units)).toString('latin1');
@@ -119,7 +129,7 @@ export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSetti
   return settings.invalidNumbers === 'text' ? escaped.replaceAll(UNQUOTED_TEXTS, '$1') : escaped;
 }
 
-/** The most bytes that a text with control characters or slashes takes in JSON; 0 for other values. */
+/** The bytes to charge for escaping: the worst case for a string that matches COSTLY_ESCAPE, otherwise 0. */
 function escapedBytes(item: unknown): number {
   return typeof item === 'string' && COSTLY_ESCAPE.test(item) ? ESCAPE_BYTES * item.length : 0;
 }
@@ -134,12 +144,12 @@ function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number
 /** Converts a table that is not a dense list. Positive integer keys with few gaps give an array, others an object. */
 function objectOrArray(fields: ReadonlyMap<string | number, Plain>): object {
   const keys = [...fields.keys()];
-  const last = keys.every(isPosition) ? Math.max(...keys) : Number.POSITIVE_INFINITY;
-  if (fields.size > 0 && last <= 2 * fields.size + MAX_GAPS)
-    return Array.from({ length: last }, (_, i) => fields.get(i + 1) ?? null);
+  const last = keys.every(isArrayIndex) ? Math.max(...keys) : Number.POSITIVE_INFINITY;
+  const isNearlyDense = fields.size > 0 && last <= 2 * fields.size + MAX_GAPS;
+  if (isNearlyDense) return Array.from({ length: last }, (_, i) => fields.get(i + 1) ?? null);
   return Object.fromEntries(fields);
 }
 
-function isPosition(key: string | number): key is number {
+function isArrayIndex(key: string | number): key is number {
   return Number.isInteger(key) && (key as number) > 0;
 }

@@ -6,6 +6,9 @@
  * write anywhere in this memory. So an instance receives no functions for files, the environment or other programs. The
  * JavaScript of the package would provide them, and is therefore not used.
  *
+ * WebAssembly cannot be interrupted from outside. So the code is *metered* when it is loaded: `meterLoops` rewrites all
+ * loops to call an imported function regularly, which throws once the script's time is up.
+ *
  * Cost: the first instance takes about 40 ms, each further one 3 ms and 1 MB.
  */
 import { readFile } from 'node:fs/promises';
@@ -97,9 +100,9 @@ const JUMP = new Error('longjmp');
 export async function compileLua(): Promise<CompiledLua> {
   const require = createRequire(join(PACKAGE_FOLDER, 'package.json'));
   const original = await readFile(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  // `meterLoops` makes all loops call an imported function regularly, so that an endless script can be interrupted.
-  // Adding an import would shift all function indexes. So reuse the import for the clock, which `#imports` extends with
-  // the time check. All imports are functions, so its position in this list is also its function index.
+  // Choose the import that metered loops call. A new import would shift all function indexes, so reuse the clock, to
+  // which `#imports` adds the time check. All imports are functions, so the clock's position among them is also its
+  // function index.
   const imports = WebAssembly.Module.imports(await WebAssembly.compile(original));
   const clock = imports.findIndex(({ name }) => name === 'emscripten_date_now');
   return WebAssembly.compile(meterLoops(original, clock));
@@ -156,6 +159,7 @@ export class LuaInstance {
         this.#bytes.copyWithin(to, from, from + count);
       },
       emscripten_resize_heap: (bytes: number) => this.#grow(bytes >>> 0),
+      // Emscripten routes a call through this import if it may end in `longjmp`. "vii" means void (int, int).
       invoke_vii: (index: number, first: number, second: number) => this.#catchJump(index, first, second),
       _emscripten_throw_longjmp() {
         throw JUMP;

@@ -16,15 +16,20 @@ import { PRELUDE } from './prelude.js';
 import type { TimeLimit } from './time-limit.js';
 
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
-const BUFFER_BYTES = 64 << 10;
-/** "lua_upvalueindex(1)": addresses the first upvalue. A host function keeps its index in `#functions` there. */
-const FUNCTION_NUMBER = -10_003;
+const SCRATCH_BYTES = 64 << 10;
+/**
+ * The pseudo-index "lua_upvalueindex(1)". It addresses the first *upvalue*, a value that the running closure has
+ * captured. The closure of a host function keeps its index in `#hostFunctions` there.
+ */
+const FIRST_UPVALUE = -10_003;
 /** The stack slots needed to read or write one level of nested tables. */
 const LEVEL_VALUES = 4;
 const NO_ERROR_HANDLER = 0;
 
 /** The index of the value at the top of the stack. */
 export const TOP = -1;
+const SECOND_FROM_TOP = -2;
+const THIRD_FROM_TOP = -3;
 
 /** Types of Lua values. */
 export const NIL = 0;
@@ -51,16 +56,17 @@ export class LuaStack {
   /** The memory limit of the interpreter. */
   readonly maxBytes: number;
   readonly #instance: LuaInstance;
+  /** A pointer to the "lua_State", which every function of the C interface takes. */
   readonly #state: number;
   /** A pointer to the scratch buffer. */
-  readonly #buffer: number;
+  readonly #scratch: number;
 
   constructor(instance: LuaInstance, state: number, buffer: number, lua: Lua) {
     this.checkTime = () => lua.checkTime();
     this.maxBytes = lua.maxBytes;
     this.#instance = instance;
     this.#state = state;
-    this.#buffer = buffer;
+    this.#scratch = buffer;
   }
 
   get size(): number {
@@ -72,7 +78,7 @@ export class LuaStack {
   }
 
   pop(): void {
-    this.#instance.functions.lua_settop(this.#state, -2);
+    this.#instance.functions.lua_settop(this.#state, SECOND_FROM_TOP);
   }
 
   /**
@@ -110,8 +116,8 @@ export class LuaStack {
   /** The bytes of a string or number, not copied. They are valid until Lua allocates memory. */
   view(index: number): Uint8Array {
     // Lua writes the length into the first word of the scratch buffer.
-    const start = this.#instance.functions.lua_tolstring(this.#state, index, this.#buffer);
-    const length = this.#instance.words[this.#buffer >> 2] as number;
+    const start = this.#instance.functions.lua_tolstring(this.#state, index, this.#scratch);
+    const length = this.#instance.words[this.#scratch >> 2] as number;
     return this.#instance.bytes.subarray(start, start + length);
   }
 
@@ -137,8 +143,8 @@ export class LuaStack {
 
   pushBytes(bytes: Uint8Array): void {
     const { functions } = this.#instance;
-    const isShort = bytes.length <= BUFFER_BYTES;
-    const start = isShort ? this.#buffer : functions.malloc(bytes.length);
+    const isShort = bytes.length <= SCRATCH_BYTES;
+    const start = isShort ? this.#scratch : functions.malloc(bytes.length);
     try {
       this.#instance.bytes.set(bytes, start);
       functions.lua_pushlstring(this.#state, start, bytes.length);
@@ -162,21 +168,21 @@ export class LuaStack {
 
   /**
    * Pushes a field of a table, by default of the table at the top.
-   * @param table the stack index of the table. The name is pushed first, so -2 means the top at the time of the call
+   * @param table the stack index of the table. A negative index must allow for the name, which is pushed first
    */
-  pushField(name: string, table = -2): void {
+  pushField(name: string, table: number = SECOND_FROM_TOP): void {
     this.pushText(name);
     this.#instance.functions.lua_rawget(this.#state, table);
   }
 
   /** Moves the value at the top into the table below it. */
   setItem(index: number): void {
-    this.#instance.functions.lua_rawseti(this.#state, -2, index);
+    this.#instance.functions.lua_rawseti(this.#state, SECOND_FROM_TOP, index);
   }
 
   /** Moves the key and the value at the top into the table below them. */
   setField(): void {
-    this.#instance.functions.lua_rawset(this.#state, -3);
+    this.#instance.functions.lua_rawset(this.#state, THIRD_FROM_TOP);
   }
 
   /**
@@ -184,7 +190,7 @@ export class LuaStack {
    * after the last key.
    */
   next(): boolean {
-    return this.#instance.functions.lua_next(this.#state, -2) !== 0;
+    return this.#instance.functions.lua_next(this.#state, SECOND_FROM_TOP) !== 0;
   }
 }
 
@@ -193,11 +199,12 @@ export class Lua {
   /** The most memory that scripts can use. */
   readonly maxBytes: number;
   readonly #instance: LuaInstance;
+  /** A pointer to the "lua_State", which every function of the C interface takes. */
   readonly #state: number;
-  readonly #buffer: number;
-  /** A C pointer to `#callFunction`, through which Lua calls all host functions. */
-  readonly #callback: number;
-  readonly #functions: LuaFunction[] = [];
+  readonly #scratch: number;
+  /** A C pointer to `#dispatchHostCall`, through which Lua calls all host functions. */
+  readonly #dispatchPointer: number;
+  readonly #hostFunctions: LuaFunction[] = [];
   #usedBytes = 0;
   #peakBytes = 0;
   /**
@@ -215,14 +222,14 @@ export class Lua {
     this.maxBytes = maxBytes;
     const instance = (this.#instance = new LuaInstance(compiled, () => this.checkTime()));
     const lua = instance.functions;
-    this.#buffer = lua.malloc(BUFFER_BYTES);
+    this.#scratch = lua.malloc(SCRATCH_BYTES);
     const allocate = instance.pointerTo((_, pointer, before, after) => this.#allocate(pointer, before, after), {
       parameters: 4,
       results: 1,
     });
-    this.#callback = instance.pointerTo((state) => this.#callFunction(state), { parameters: 1, results: 1 });
+    this.#dispatchPointer = instance.pointerTo((state) => this.#dispatchHostCall(state), { parameters: 1, results: 1 });
     this.#state = lua.lua_newstate(allocate, 0);
-    this.stack = new LuaStack(instance, this.#state, this.#buffer, this);
+    this.stack = new LuaStack(instance, this.#state, this.#scratch, this);
     lua.luaL_openlibs(this.#state);
     this.#runPrelude(functions);
   }
@@ -233,7 +240,7 @@ export class Lua {
     this.stack.pushTable();
     for (const [name, work] of Object.entries(functions)) {
       this.stack.pushText(name);
-      this.#pushFunction(work);
+      this.#pushHostFunction(work);
       this.stack.setField();
     }
     this.stack.pushNumber(randomInt(2 ** 31));
@@ -301,20 +308,23 @@ export class Lua {
     if (this.#timeLimit?.isOver() === true) throw new ScriptTimeout();
   }
 
-  /** Pushes a function that returns true and the results of `work`, or false and the text of an error. */
-  #pushFunction(work: LuaFunction): void {
-    this.stack.pushNumber(this.#functions.length);
-    this.#functions.push(work);
+  /**
+   * Pushes a Lua closure for `work`. Like `pcall`, the closure returns true and the results, or false and an error
+   * text.
+   */
+  #pushHostFunction(work: LuaFunction): void {
+    this.stack.pushNumber(this.#hostFunctions.length);
+    this.#hostFunctions.push(work);
     // The closure takes that number as its one upvalue.
-    this.#instance.functions.lua_pushcclosure(this.#state, this.#callback, 1);
+    this.#instance.functions.lua_pushcclosure(this.#state, this.#dispatchPointer, 1);
   }
 
   /** Lua calls this for every host function. Dispatches by the upvalue, and returns the number of results. */
-  #callFunction(state: number): number {
+  #dispatchHostCall(state: number): number {
     this.checkTime();
     // A coroutine has a stack of its own.
-    const stack = state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#buffer, this);
-    const work = this.#functions[stack.number(FUNCTION_NUMBER)] as LuaFunction;
+    const stack = state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#scratch, this);
+    const work = this.#hostFunctions[stack.number(FIRST_UPVALUE)] as LuaFunction;
     try {
       const count = work(stack);
       // Puts true before the results.

@@ -1,6 +1,9 @@
 /**
  * Implements the library `cmsgpack` for scripts. Lua strings are bytes, so each character of a string here is one byte
  * (Latin-1). The first byte of each encoded value names its format. Source: the specification at msgpack.org.
+ *
+ * The values are `Plain`: JavaScript copies of Lua values, in which a table is an array or a `Map`. A `CopyBudget`
+ * counts the work, and throws if the call takes too much memory or exceeds the script's time limit.
  */
 import { RedisError } from '../redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
@@ -9,6 +12,7 @@ import type { Plain } from './plain-values.js';
 const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
 /** The format bytes of 8-bit integers. Add 1, 2 or 3 for integers of 16, 32 or 64 bits. */
 const [UNSIGNED, SIGNED] = [0xcc, 0xd0];
+const INTEGER_SIZE_COUNT = 4;
 /** An integer from -32 to 127 is encoded as its own lowest byte. */
 const [MIN_SHORT_INTEGER, MAX_SHORT_INTEGER] = [-32, 127];
 
@@ -129,13 +133,14 @@ class Reader {
   value(depth: number): Plain {
     this.#budget.countValue();
     const first = this.#bytes.readUInt8(this.at++);
+    // Read the byte as signed. All format bytes (0x80 to 0xdf) then lie below MIN_SHORT_INTEGER.
     const shortInteger = first > MAX_SHORT_INTEGER ? first - 0x100 : first;
     if (shortInteger >= MIN_SHORT_INTEGER) return shortInteger;
     if (first === NIL) return undefined;
     if (first === FALSE || first === TRUE) return first === TRUE;
-    if (first === FLOAT_32) return this.#bytes.readFloatBE(this.#skip(4));
-    if (first === FLOAT_64) return this.#bytes.readDoubleBE(this.#skip(8));
-    if (first >= UNSIGNED && first < SIGNED + 4) return this.#integer(first);
+    if (first === FLOAT_32) return this.#bytes.readFloatBE(this.#consume(4));
+    if (first === FLOAT_64) return this.#bytes.readDoubleBE(this.#consume(8));
+    if (first >= UNSIGNED && first < SIGNED + INTEGER_SIZE_COUNT) return this.#integer(first);
     const textLength = this.#length(TEXT, first) ?? this.#length(BINARY, first);
     if (textLength !== undefined) return this.#text(textLength);
     if (depth > MAX_DEPTH) throw new RedisError('too many nested values');
@@ -149,8 +154,9 @@ class Reader {
   }
 
   #integer(first: number): number {
-    const size = 2 ** ((first - UNSIGNED) % 4);
-    const start = this.#skip(size);
+    const sizeIndex = (first - UNSIGNED) % INTEGER_SIZE_COUNT;
+    const size = 2 ** sizeIndex;
+    const start = this.#consume(size);
     if (size === 8)
       return Number(first >= SIGNED ? this.#bytes.readBigInt64BE(start) : this.#bytes.readBigUInt64BE(start));
     return first >= SIGNED ? this.#bytes.readIntBE(start, size) : this.#bytes.readUIntBE(start, size);
@@ -160,11 +166,11 @@ class Reader {
   #length({ short, shortLimit, long }: Lengths, first: number): number | undefined {
     if (first >= short && first < short + shortLimit) return first - short;
     const size = long.find(([byte]) => byte === first)?.[1];
-    return size === undefined ? undefined : this.#bytes.readUIntBE(this.#skip(size), size);
+    return size === undefined ? undefined : this.#bytes.readUIntBE(this.#consume(size), size);
   }
 
   #text(length: number): string {
-    const start = this.#skip(length);
+    const start = this.#consume(length);
     this.#budget.countStep(length);
     return this.#bytes.toString('latin1', start, this.at);
   }
@@ -176,8 +182,8 @@ class Reader {
     return items;
   }
 
-  /** Returns the position before the skipped bytes. */
-  #skip(bytes: number): number {
+  /** Advances by `bytes`, and returns the position at which the caller can read them. */
+  #consume(bytes: number): number {
     const start = this.at;
     this.at += bytes;
     if (this.at > this.#bytes.length) throw new RangeError('bytes are missing');

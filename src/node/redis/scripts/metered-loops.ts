@@ -2,9 +2,12 @@
  * Rewrites a WebAssembly module so that all its work can be interrupted. Each loop iteration and each function call
  * increments a new global counter. Every 2,048th increment calls an imported function, which may throw.
  *
- * Lua's debug hook is not enough, because it runs only between the instructions of a script. A single instruction or
- * library function can take seconds or hours: comparing long strings, a pattern that backtracks, or growing a table
- * with colliding keys.
+ * The module is the Lua interpreter for Redis scripts. Lua's debug hook is not enough, because it runs only between the
+ * instructions of a script. A single instruction or library function can take seconds or hours: comparing long strings,
+ * a pattern that backtracks, or growing a table with colliding keys.
+ *
+ * `Writer.bytes` writes bytes with a length prefix, and `Writer.rest` without one. `Reader.rest` reads all that is
+ * left.
  *
  * Cost: 10 ms for Lua, once. Source: the binary format of WebAssembly 1.0, with the instructions for sign extension.
  */
@@ -12,14 +15,16 @@ import { assert } from '../../../base/assert.js';
 import { Reader, Writer } from '../../../base/bytes.js';
 
 /** 2047 in signed LEB128, the integer encoding of WebAssembly. */
-const ROUNDS_MASK = [0xff, 0x0f];
+const CHECK_MASK = [0xff, 0x0f];
 /** The magic number and the version. */
 const HEADER_BYTES = 8;
 const [GLOBAL_SECTION, CODE_SECTION] = [6, 10];
+// Opcodes.
 const [BLOCK, LOOP, IF, END, BRANCH, BRANCH_IF, BRANCH_TABLE] = [0x02, 0x03, 0x04, 0x0b, 0x0c, 0x0d, 0x0e];
 const [CALL, CALL_INDIRECT, DROP, LOCAL_GET, GLOBAL_GET, GLOBAL_SET] = [0x10, 0x11, 0x1a, 0x20, 0x23, 0x24];
 const [FIRST_LOAD, LAST_STORE, I32_CONST, I64_CONST, F32_CONST, F64_CONST] = [0x28, 0x3e, 0x41, 0x42, 0x43, 0x44];
 const [I32_IS_ZERO, I32_ADD, I32_AND, LAST_INSTRUCTION] = [0x45, 0x6a, 0x71, 0xc4];
+// Codes within types.
 const [I32, NO_RESULT, MUTABLE] = [0x7f, 0x40, 1];
 
 /**
@@ -30,18 +35,24 @@ const [I32, NO_RESULT, MUTABLE] = [0x7f, 0x40, 1];
 export function meterLoops(module: Uint8Array, check: number): Uint8Array {
   const [r, w] = [new Reader(module), new Writer()];
   while (r.position < HEADER_BYTES) w.byte(r.byte());
+  // The index of the new global. It is set in time, because the global section precedes the code section.
   let counter: number | undefined;
   while (!r.done) {
     const id = r.byte();
-    // A section is its ID and length-prefixed content. `view` reads such content; its argument is only an upper bound.
-    const [section, rewritten] = [new Reader(r.view(r.left)), new Writer()];
+    const [section, rewritten] = [readLengthPrefixed(r), new Writer()];
     if (id === GLOBAL_SECTION) counter = addCounter(section, rewritten);
-    else if (id === CODE_SECTION) meterFunctions(section, rewritten, countRound(counter as number, check));
+    else if (id === CODE_SECTION) meterFunctions(section, rewritten, meteringCode(counter as number, check));
     else rewritten.rest(section.rest());
     w.byte(id);
     w.bytes(rewritten.finish());
   }
   return w.finish();
+}
+
+/** Consumes a length and that many bytes, such as a section or a function body. Returns a reader for these bytes. */
+function readLengthPrefixed(r: Reader): Reader {
+  const maxLength = r.left;
+  return new Reader(r.view(maxLength));
 }
 
 /** Copies the global variables, and adds one. Returns its index. */
@@ -53,11 +64,11 @@ function addCounter(r: Reader, w: Writer): number {
   return count;
 }
 
-/** The instructions for `if ((++counter & ROUNDS_MASK) === 0) check()`. */
-function countRound(counter: number, check: number): Uint8Array {
+/** The instructions for `if ((++counter & CHECK_MASK) === 0) check()`. */
+function meteringCode(counter: number, check: number): Uint8Array {
   assert(counter < 128 && check < 128, 'the indexes of the counter and of the check take one byte each');
   const increment = [GLOBAL_GET, counter, I32_CONST, 1, I32_ADD, GLOBAL_SET, counter];
-  const isDue = [GLOBAL_GET, counter, I32_CONST, ...ROUNDS_MASK, I32_AND, I32_IS_ZERO];
+  const isDue = [GLOBAL_GET, counter, I32_CONST, ...CHECK_MASK, I32_AND, I32_IS_ZERO];
   return Uint8Array.of(...increment, ...isDue, IF, NO_RESULT, CALL, check, DROP, END);
 }
 
@@ -66,7 +77,7 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
   const count = section.uint();
   w.uint(count);
   for (let i = 0; i < count; i++) {
-    const [r, body] = [new Reader(section.view(section.left)), new Writer()];
+    const [r, body] = [readLengthPrefixed(section), new Writer()];
     // Skip the declarations of local variables, which are pairs of a count and a type.
     skipNumbers(r, 2 * r.uint());
     let copied = 0;
@@ -91,6 +102,8 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
 function skipOperands(r: Reader, instruction: number): void {
   const isIn = (first: number, last: number): boolean => instruction >= first && instruction <= last;
   assert(instruction <= LAST_INSTRUCTION, 'the module has only instructions whose operands are known');
+  // A branch table has a count, that many labels, and a default label. An indirect call has a type and a table. Loads
+  // and stores have an alignment and an offset.
   if (instruction === BRANCH_TABLE) skipNumbers(r, r.uint() + 1);
   else if (instruction === CALL_INDIRECT || isIn(FIRST_LOAD, LAST_STORE)) skipNumbers(r, 2);
   else if (instruction === F32_CONST) r.position += 4;

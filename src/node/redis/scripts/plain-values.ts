@@ -4,6 +4,8 @@
  *   string   Lua's strings are bytes, so each byte is one character (Latin-1)
  *   table    an array if its keys are 1, 2, 3 …; otherwise a map, also if the table is empty
  *   nil      `undefined` is pushed as nil, and `null` as `cjson.null`. Both are read as `null`
+ *
+ * As in Lua's C API, values pass through a stack. `pushPlain` adds one value to it, and `plainAt` leaves it unchanged.
  */
 import { RedisError } from '../redis-error.js';
 import { CopyBudget } from './copy-budget.js';
@@ -26,12 +28,13 @@ interface Limits {
   readonly maxDepth?: number;
   /** A table at this nesting depth is an error, as `cjson` requires. */
   readonly refusedDepth?: number;
+  /** Limits the memory of the JavaScript copy, and checks the script's timeout. */
   readonly budget: CopyBudget;
 }
 
 /** Pushes a value. @param depth number of tables around it */
 export function pushPlain(stack: LuaStack, value: Plain, depth = 0): void {
-  checkDepth(stack, depth);
+  reserveLevel(stack, depth);
   if (typeof value === 'string') stack.pushBytes(Buffer.from(value, 'latin1'));
   else if (typeof value === 'number') stack.pushNumber(value);
   else if (typeof value === 'boolean') stack.pushBoolean(value);
@@ -44,6 +47,7 @@ export function pushPlain(stack: LuaStack, value: Plain, depth = 0): void {
       // Arrays of Lua count from 1.
       pushPlain(stack, isArray ? (key as number) + 1 : key);
       pushPlain(stack, item, depth + 1);
+      // Pop the key and the value into the table.
       stack.setField();
     }
   }
@@ -59,7 +63,7 @@ export function plainAt(
   limits: Limits = { budget: new CopyBudget(stack) },
   depth = 0,
 ): Plain {
-  checkDepth(stack, depth);
+  reserveLevel(stack, depth);
   const type = stack.type(index);
   limits.budget.countValue(type === STRING ? stack.view(index).length : 0);
   switch (type) {
@@ -76,15 +80,17 @@ export function plainAt(
       if (depth === limits.maxDepth) return null;
       if (depth === limits.refusedDepth) throw new RedisError('too many nested tables');
       stack.pushCopy(index);
-      return takeTable(stack, limits, depth);
+      return popTable(stack, limits, depth);
     default:
       throw new RedisError('a function or coroutine cannot be encoded');
   }
 }
 
 /** Removes the table at the top, and returns its content. */
-function takeTable(stack: LuaStack, limits: Limits, depth: number): Plain {
+function popTable(stack: LuaStack, limits: Limits, depth: number): Plain {
   const fields = new Map<string | number, Plain>();
+  // Iterate as with "lua_next": starting from nil, `next` replaces the key at the top with the next key and its value.
+  // The loop pops the value, and leaves the key for the next round.
   stack.pushNil();
   while (stack.next()) {
     const value = plainAt(stack, TOP, limits, depth + 1);
@@ -101,6 +107,6 @@ function takeTable(stack: LuaStack, limits: Limits, depth: number): Plain {
 }
 
 /** Checks the nesting depth, and reserves stack slots for one more level. */
-function checkDepth(stack: LuaStack, depth: number): void {
+function reserveLevel(stack: LuaStack, depth: number): void {
   if (depth > MAX_DEPTH || !stack.reserve()) throw new RedisError('too many nested tables');
 }

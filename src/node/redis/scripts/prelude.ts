@@ -5,7 +5,7 @@
  * 1. builds the libraries that scripts see, such as `redis` and `cjson`;
  * 2. replaces standard functions that differ in Redis, are slow, or could damage the interpreter or the libraries;
  * 3. makes the libraries read-only, because all scripts share them;
- * 4. defines how scripts and libraries of functions are executed.
+ * 4. defines how scripts (EVAL) and function libraries (FUNCTION LOAD, FCALL) are executed.
  *
  * A read-only table is an empty proxy (`protect`): its metatable forwards reads to the content, and refuses writes.
  * Functions such as `rawset`, `table.insert` and `pairs` bypass metatables, so they are wrapped to recognize proxies.
@@ -18,6 +18,37 @@ import { REDIS_VERSION } from '../redis-version.js';
 /** The version as scripts compare it: one byte for each of its numbers. */
 const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
 
+/**
+ * The Lua source. A guide to its less obvious parts, in order:
+ *
+ * Setup
+ * - `protected` maps each read-only proxy to its content. `__mode = 'k'` makes its keys weak.
+ * - Host functions report errors like Lua's `pcall`: their first result, `isDone`, means success. The loop over `host`
+ *   wraps each function with `results`, which strips that flag and raises the error. `call` keeps the unwrapped
+ *   function that executes a Redis command, because `redis.pcall` must return errors instead of raising them.
+ *
+ * Section 1
+ * - `libraries` collects all globals that scripts see. So `libraries.pcall` is the `pcall` of scripts, while a bare
+ *   `pcall` in the prelude is Lua's original.
+ * - `host.decodeMessagePack` returns the next offset, followed by the values. `cmsgpack.unpack` drops the offset.
+ *
+ * Section 2
+ * - In `string.rep`, `rep(text, 1)` converts a number to a string, and `most` is the number of repetitions per piece.
+ * - `string.format` first looks for a *long* argument: a number outside the range from 0 to 2^31 − 1. If there is one,
+ *   the host formats each long integer, and `%s` replaces its specifier. Example: `('%d', 2^40)` becomes
+ *   `('%s', '1099511627776')`.
+ * - `tonumber` with a base other than 10 saturates at 2^32 − 1. The replacement then parses the digits itself. It
+ *   returns 2^64 if they exceed 64 bits or have a minus sign.
+ *
+ * Section 3
+ * - `pairs` iterates over a copy of a proxy's content, because it returns the iterated table to the script.
+ *
+ * Section 4
+ * - A global name is looked up in `current` (an empty proxy), then in the script's `globals` (such as KEYS), and then
+ *   in `libraries`, which raises an error for an unknown name.
+ * - Here, `library` is a user's function library. Each FCALL runs its code again to register its functions, and then
+ *   calls one of them.
+ */
 export const PRELUDE: string = String.raw`
 local host, seed = ...
 -- The global variables of the script that is executed.

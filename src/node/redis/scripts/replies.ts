@@ -18,6 +18,9 @@
  *   set         table with the field `set`, whose keys are the members
  *
  * No command replies with a big number or a verbatim string. In a result, both become strings.
+ *
+ * Values pass through a stack, as in Lua's C API. `TOP` is the index of the topmost value. `setField` pops a key and a
+ * value into the table below them, and `setItem` pops an array item. `reserve` makes room on the stack.
  */
 import { LongReplyError, RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
@@ -27,11 +30,12 @@ import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.j
 const LINE_END = '\r\n';
 /** The maximum nesting depth of a result. Each level takes a stack slot, so the stack size serves as the depth. */
 const MAX_DEPTH = 1000;
+/** An error or status line from a script is truncated to this length. */
 const MAX_LINE_BYTES = 64 << 10;
 /** The replies that become a table with one field, by their first byte. */
 const FIELDS: Readonly<Record<string, string>> = { '+': 'ok', '-': 'err', ',': 'double', '%': 'map', '~': 'set' };
 /** The stack slots to reserve for a wrapper such as `{ map = { … } }`, including one key and value of the map. */
-const WRAPPED_VALUES = 8;
+const WRAPPER_SLOTS = 8;
 
 /**
  * Pushes the reply that begins at `at`, and returns the position after it. The first byte of a reply is `+` for a
@@ -46,8 +50,9 @@ export function pushReply(stack: LuaStack, reply: Buffer, at = 0): number {
   const text = line.toString('latin1');
   const field = FIELDS[kind];
   if (field !== undefined) {
+    // Build the wrapper `{ [field] = value }`.
     let next = end;
-    stack.reserve(WRAPPED_VALUES);
+    stack.reserve(WRAPPER_SLOTS);
     stack.pushTable();
     stack.pushText(field);
     if (kind === '%' || kind === '~') next = pushPairs(stack, reply, end, Number(text), kind === '%');
@@ -96,9 +101,9 @@ function pushPairs(stack: LuaStack, reply: Buffer, start: number, count: number,
 
 /**
  * Writes the value at the top as a reply, and removes it. Errors: ERR for a table that contains itself or is too large.
- * @param hasBooleans whether the script has chosen RESP 3
+ * @param isResp3 whether the script has chosen RESP 3
  */
-export function writeResult(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
+export function writeResult(reply: ReplyWriter, stack: LuaStack, isResp3: boolean): void {
   // A small table can refer to the same string many times, and so produce a huge reply. The general size limit for
   // replies is too high for a node with little memory, so apply the interpreter's memory limit too.
   if (reply.size > stack.maxBytes)
@@ -106,61 +111,64 @@ export function writeResult(reply: ReplyWriter, stack: LuaStack, hasBooleans: bo
   const type = stack.type(TOP);
   if (type === STRING) reply.bulk(stack.bytes(TOP));
   else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));
-  else if (type === BOOLEAN && hasBooleans) reply.boolean(stack.boolean(TOP));
+  else if (type === BOOLEAN && isResp3) reply.boolean(stack.boolean(TOP));
   else if (type === BOOLEAN && stack.boolean(TOP)) reply.oneOrZero(true);
-  else if (type === TABLE) writeTable(reply, stack, hasBooleans);
+  else if (type === TABLE) writeTable(reply, stack, isResp3);
   else reply.null();
   stack.pop();
 }
 
-function writeTable(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
-  if (stack.size > MAX_DEPTH || !stack.reserve(WRAPPED_VALUES)) throw new RedisError('ERR reached lua stack limit');
+/** Writes the table at the top: as the reply type that it wraps (see the file header), or else as an array. */
+function writeTable(reply: ReplyWriter, stack: LuaStack, isResp3: boolean): void {
+  if (stack.size > MAX_DEPTH || !stack.reserve(WRAPPER_SLOTS)) throw new RedisError('ERR reached lua stack limit');
   const error = textField(stack, 'err');
   if (error !== undefined) return reply.error(error.replace(/^-/, ''));
   const status = textField(stack, 'ok');
   if (status !== undefined) return reply.status(status.replaceAll(/[\r\n]+/g, ' '));
-  if (useField(stack, 'double', NUMBER, () => reply.double(stack.number(TOP)))) return undefined;
+  if (tryWriteField(stack, 'double', NUMBER, () => reply.double(stack.number(TOP)))) return undefined;
   const count = countItems(stack);
-  if (count === 0 && writeWrapped(reply, stack, hasBooleans)) return undefined;
+  if (count === 0 && tryWriteWrapped(reply, stack, isResp3)) return undefined;
   reply.array(count);
   for (let i = 1; i <= count; i++) {
     stack.pushItem(TOP, i);
-    writeResult(reply, stack, hasBooleans);
+    writeResult(reply, stack, isResp3);
   }
   return undefined;
 }
 
 /** Writes the table at the top if it wraps a map, set, big number or verbatim string. Otherwise returns false. */
-function writeWrapped(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): boolean {
+function tryWriteWrapped(reply: ReplyWriter, stack: LuaStack, isResp3: boolean): boolean {
   const writeText = (): void => reply.bulk(stack.bytes(TOP));
   const writePairs = (kind: 'map' | 'set'): void => {
+    // Iterate twice, because the reply begins with the count. Starting from `nil`, `next` replaces the key at the top
+    // with the next key and its value. The value must be popped before the next call.
     let count = 0;
     for (stack.pushNil(); stack.next(); stack.pop()) count++;
     reply[kind](count);
     for (stack.pushNil(); stack.next();) {
       // Write a copy of the key, because `writeResult` pops its value, and `next` needs the key to continue.
       stack.pushCopy(TOP - 1);
-      writeResult(reply, stack, hasBooleans);
-      if (kind === 'map') writeResult(reply, stack, hasBooleans);
+      writeResult(reply, stack, isResp3);
+      if (kind === 'map') writeResult(reply, stack, isResp3);
       else stack.pop();
     }
   };
   const writeVerbatim = (): void => {
-    if (!useField(stack, 'string', STRING, writeText)) reply.array(0);
+    if (!tryWriteField(stack, 'string', STRING, writeText)) reply.array(0);
   };
   return (
-    useField(stack, 'map', TABLE, () => writePairs('map')) ||
-    useField(stack, 'set', TABLE, () => writePairs('set')) ||
-    useField(stack, 'big_number', STRING, writeText) ||
-    useField(stack, 'verbatim_string', TABLE, writeVerbatim)
+    tryWriteField(stack, 'map', TABLE, () => writePairs('map')) ||
+    tryWriteField(stack, 'set', TABLE, () => writePairs('set')) ||
+    tryWriteField(stack, 'big_number', STRING, writeText) ||
+    tryWriteField(stack, 'verbatim_string', TABLE, writeVerbatim)
   );
 }
 
-/** If the table at the top has a field of this type, calls `use` with that field at the top, and returns true. */
-function useField(stack: LuaStack, name: string, type: number, use: () => void): boolean {
+/** If the table at the top has a field of this type, calls `write` with that field at the top, and returns true. */
+function tryWriteField(stack: LuaStack, name: string, type: number, write: () => void): boolean {
   stack.pushField(name);
   const isThere = stack.type(TOP) === type;
-  if (isThere) use();
+  if (isThere) write();
   stack.pop();
   return isThere;
 }

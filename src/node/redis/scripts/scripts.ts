@@ -7,6 +7,8 @@
  *
  * A script can damage its interpreter (lua-module.ts), and so change what later scripts do. Clients therefore share an
  * interpreter only if they have the same credential. The texts of scripts are shared by all clients.
+ *
+ * Call order: a command waits until `isReady`, and then calls `add`, `run` or `functionsOf` inside `withinLimit`.
  */
 import type { NodeLog } from '../../log.js';
 import { unpooled } from '../../unpooled.js';
@@ -25,7 +27,7 @@ const MAX_INTERPRETERS = 64;
 /** The minimum memory that each idle interpreter counts towards `#maxBytes`. */
 const INTERPRETER_BYTES = 1 << 20;
 /** The script cache may use this fraction of `#maxBytes`. Clients resend an evicted script after NOSCRIPT. */
-const KEPT_SHARE = 1 / 8;
+const CACHE_SHARE = 1 / 8;
 
 /** A command that uses Lua. */
 export interface ScriptRun extends BusyReplies {
@@ -41,14 +43,14 @@ export class Scripts {
   #lua: CompiledLua | undefined;
   #isLoading = false;
   #loadingError: Error | undefined;
-  /** By credential, the most recently used one last. */
+  /** The pool of idle interpreters, by credential, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
   /** The script cache: sources by SHA-1, the most recently used one last. */
   readonly #sources = new Map<string, Buffer>();
-  /** The memory of `#sources`. */
-  #keptBytes = 0;
+  /** The memory of `#sources`: the length of each source, plus an overhead of SCRIPT_BYTES. */
+  #sourceBytes = 0;
   /** The running command and its time limit. Both are set only during `withinLimit`. */
-  #run: ScriptRun | undefined;
+  #currentCommand: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
 
   constructor(log: NodeLog, maxBytes: number) {
@@ -80,30 +82,30 @@ export class Scripts {
     this.#isLoading = false;
   }
 
-  /** Runs a command. All its work with Lua shares one limit for the time. */
+  /** Runs a command under one time limit, which covers both compiling and running its script. */
   withinLimit(run: ScriptRun, command: () => void): void {
-    this.#run = run;
+    this.#currentCommand = run;
     this.#timeLimit = new TimeLimit(run);
     try {
       command();
     } finally {
-      this.#run = this.#timeLimit = undefined;
+      this.#currentCommand = this.#timeLimit = undefined;
     }
   }
 
   /** Whether a script is running, and has changed data. */
   get hasWritten(): boolean {
-    return this.#run?.hasWritten() === true;
+    return this.#currentCommand?.hasWritten() === true;
   }
 
   /**
-   * SCRIPT KILL: makes the running script stop at its next time check. A long script serves other clients from within
+   * SCRIPT KILL: makes the running script stop at its next time check. A long script answers other clients from within
    * these checks, which is how this call can happen. Errors: NOTBUSY, UNKILLABLE; NOT_ALLOWED if the script has another
    * credential and the caller is not an administrator.
    */
   kill({ credential, permissions }: Client): void {
     if (this.#timeLimit === undefined) throw new RedisError('NOTBUSY No scripts in execution right now.');
-    if (credential !== this.#run?.credential) permissions.checkAdmin();
+    if (credential !== this.#currentCommand?.credential) permissions.checkAdmin();
     if (this.hasWritten) throw new RedisError(`UNKILLABLE the script has changed data; it ends within ${MAX_MS} ms`);
     this.#timeLimit.isKilled = true;
   }
@@ -134,27 +136,28 @@ export class Scripts {
     const hash = sha1(source);
     if (this.#sources.has(hash)) return hash;
     try {
-      this.#use(credential, (interpreter) => interpreter.compile(hash, source));
+      this.#withInterpreter(credential, (interpreter) => interpreter.compile(hash, source));
     } catch (error) {
       if (!(error instanceof ScriptTimeout)) throw error;
       throw new RedisError(`ERR compiling the script was interrupted after ${MAX_MS} ms; send a shorter one`);
     }
+    // Copy the source into an allocation of its own, so that the cache does not keep a larger buffer in memory.
     this.#sources.set(hash, unpooled(Buffer.from(source)));
-    this.#keptBytes += source.length + SCRIPT_BYTES;
+    this.#sourceBytes += source.length + SCRIPT_BYTES;
     for (const oldest of this.#sources.keys()) {
-      if (this.#keptBytes <= KEPT_SHARE * this.#maxBytes || oldest === hash) break;
-      this.#remove(oldest);
+      if (this.#sourceBytes <= CACHE_SHARE * this.#maxBytes || oldest === hash) break;
+      this.#evictSource(oldest);
     }
     return hash;
   }
 
   clear(): void {
     this.#sources.clear();
-    this.#keptBytes = 0;
+    this.#sourceBytes = 0;
   }
 
-  #remove(hash: string): void {
-    this.#keptBytes -= (this.#sources.get(hash) as Buffer).length + SCRIPT_BYTES;
+  #evictSource(hash: string): void {
+    this.#sourceBytes -= (this.#sources.get(hash) as Buffer).length + SCRIPT_BYTES;
     this.#sources.delete(hash);
   }
 
@@ -169,16 +172,18 @@ export class Scripts {
     }
   }
 
-  /** The names, descriptions and flags of the functions that a library registers. Errors: ERR. */
+  /** Lists the names, descriptions and flags of the functions in a library of FUNCTION LOAD. Errors: ERR. */
   functionsOf(credential: string, hash: string): Plain {
     const execute: ScriptCall['execute'] = () => {
       throw new RedisError('ERR commands cannot be used while a library is loaded');
     };
-    // For the empty name, the prelude describes the functions instead of calling one.
+    // The empty `functionName` requests a description of the functions instead of a call. `plainAt` converts that
+    // description from the top of the Lua stack to a JavaScript value.
     const script = { hash, keys: [], parameters: [], functionName: '', execute };
     return this.#execute(credential, script, (stack) => plainAt(stack, TOP));
   }
 
+  /** Runs a cached script, and turns a timeout, kill or stack overflow into an error for the client. */
   #execute<T>(credential: string, script: ScriptCall, readResult: ResultReader<T>): T {
     const { hash } = script;
     const source = this.textOf(hash);
@@ -186,7 +191,7 @@ export class Scripts {
     this.#sources.delete(hash);
     this.#sources.set(hash, source);
     try {
-      return this.#use(credential, (interpreter) => interpreter.run(script, source, readResult));
+      return this.#withInterpreter(credential, (interpreter) => interpreter.run(script, source, readResult));
     } catch (error) {
       const isStackOverflow = error instanceof RangeError;
       if (!isStackOverflow && !(error instanceof ScriptTimeout)) throw error;
@@ -200,18 +205,19 @@ export class Scripts {
    * Calls `work` with the interpreter of a credential. The interpreter is taken out of the map, and put back after
    * success or a `RedisError`. Any other error leaves it in an undefined state, so it is dropped.
    */
-  #use<T>(credential: string, work: (interpreter: Interpreter) => T): T {
+  #withInterpreter<T>(credential: string, work: (interpreter: Interpreter) => T): T {
     const interpreter =
       this.#interpreters.get(credential) ?? new Interpreter(this.#lua as CompiledLua, this.#log, this.#maxBytes);
     this.#interpreters.delete(credential);
     let result: T;
     try {
+      // `until` makes Lua code throw `ScriptTimeout` when the time is up.
       result = interpreter.until(this.#timeLimit ?? new TimeLimit(), () => work(interpreter));
     } catch (error) {
-      if (error instanceof RedisError) this.#keep(credential, interpreter);
+      if (error instanceof RedisError) this.#returnToPool(credential, interpreter);
       throw error;
     }
-    this.#keep(credential, interpreter);
+    this.#returnToPool(credential, interpreter);
     return result;
   }
 
@@ -219,9 +225,10 @@ export class Scripts {
    * Puts an interpreter back. Drops the least recently used ones while there are too many, or they take too much
    * memory.
    */
-  #keep(credential: string, interpreter: Interpreter): void {
+  #returnToPool(credential: string, interpreter: Interpreter): void {
     // Drop an interpreter that is more than half full, because its garbage could make the next script fail.
     if (interpreter.isCrowded) return;
+    // Drop the values that the script has left on the Lua stack.
     interpreter.clean();
     this.#interpreters.set(credential, interpreter);
     let usedBytes = 0;

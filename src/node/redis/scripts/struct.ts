@@ -5,11 +5,17 @@
  *
  *   < >       little-endian (the default), big-endian
  *   !n        pads before each number, so that it begins at a multiple of its size or of n (default 8)
- *   b h i l   a signed integer of 1, 2, 4 and 8 bytes; in capitals, an unsigned one. `in` has n bytes; `T` is `L`
+ *   b h i l   a signed integer of 1, 2, 4 and 8 bytes; in capitals, an unsigned one. `T` is the same as `L`
+ *   in In     an integer of n bytes, such as "i3"
  *   f d       a float of 4 and 8 bytes
  *   x         a byte of padding
  *   s         a string that ends with a zero byte
  *   cn        a string of n bytes. `c0` packs a whole string, and unpacks as many bytes as the number before it says
+ *
+ * Example: `struct.pack('>Hs', 258, 'a')` returns the bytes 01 02 61 00.
+ *
+ * As in Lua's C API, each function finds its arguments on the stack, counted from 1. It pushes its results, and returns
+ * their number. A `CopyBudget` aborts a call that takes too much JavaScript memory or time.
  */
 import { RedisError } from '../redis-error.js';
 import { CopyBudget } from './copy-budget.js';
@@ -43,6 +49,7 @@ function pack(stack: LuaStack): number {
   const budget = new CopyBudget(stack);
   const parts: Buffer[] = [];
   let length = 0;
+  // The stack index of the next value to pack. The values follow the format.
   let index = 2;
   for (const field of fieldsIn(stack, budget)) {
     const padding = Buffer.alloc(paddingAt(length, field));
@@ -67,6 +74,7 @@ function packField(stack: LuaStack, index: number, { option, size, isBigEndian }
   if (option === 'f') bytes.writeFloatLE(n);
   else if (option === 'd') bytes.writeDoubleLE(n);
   else {
+    // Write the integer in two's complement, lowest byte first.
     let rest = Number.isFinite(n) ? BigInt(Math.trunc(n)) : 0n;
     for (let i = 0; i < size; i++, rest >>= 8n) bytes[i] = Number(rest & 0xffn);
   }

@@ -7,7 +7,7 @@
 
 /** The limit for one command. It includes compiling the script, and converting its arguments and result. */
 export const MAX_MS = 1000;
-/** The CPU time is first read after this delay, which is assumed to have been all CPU time. */
+/** To spare short scripts the system call, this first part of the elapsed time simply counts as CPU time. */
 const UNMEASURED_MS = 10;
 /** Other clients are answered every `ANSWER_MS`, or less often if that would take over a tenth of the time. */
 const ANSWER_MS = 5;
@@ -52,6 +52,7 @@ export class TimeLimit {
     const cpuMs = (user + system) / 1000;
     this.#cpuDeadlineMs ??= cpuMs + MAX_MS - UNMEASURED_MS;
     const leftMs = this.#cpuDeadlineMs - cpuMs;
+    // The script cannot use up its remaining CPU time in less elapsed time, so no reading is needed before then.
     this.#checkAt = now + leftMs;
     return leftMs <= 0;
   }
