@@ -5,6 +5,9 @@
  *
  * The listener passes on only the requests of administrators. At a node without a secret, every sender is an
  * administrator, so `sameOrigin` keeps foreign web pages from sending requests through an operator's browser (CSRF).
+ *
+ * `withFields` validates the JSON body of a route; `?` marks an optional field. Errors are answered as JSON problem
+ * documents: `problem` builds one, and `answerWithProblems` converts a thrown error into one.
  */
 import type { HttpBindings } from '@hono/node-server';
 import { Hono, type MiddlewareHandler } from 'hono';
@@ -30,13 +33,16 @@ export interface AdminSource extends InvitationSource {
   verify(repair: boolean): Promise<readonly Verification[]>;
   /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */
   bootstrap(): void;
-  /** Errors: NOT_FOUND, BAD_ARGUMENT, MEMBER_ALIVE. */
+  /** Removes a member; with `force`, even if it seems to run. Errors: NOT_FOUND, BAD_ARGUMENT, MEMBER_ALIVE. */
   evict(node: string, force: boolean): MemberStatus;
   /** Carries out an eviction that an operator has ordered at another node. Returns whether it changed anything. */
   carryOutEviction(order: EvictOrder): boolean;
   /** The evictions that this node has carried out. */
   evictionOrders(): EvictionOrders;
-  /** Resolves once the node has left, just before it closes. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
+  /**
+   * Resolves once the node has left, just before it closes. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * @param force leaves even if no other member can take the data
+   */
   leave(force: boolean): Promise<void>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
@@ -79,8 +85,9 @@ export function adminApp(source: AdminSource): Hono {
     source.bootstrap();
     return c.json({ complete: true });
   });
-  // An operator sends `node` and `force`. A node that forwards the order identifies the process to evict with `node`,
-  // `incarnation` and `key`, and itself with `by`.
+  // This route accepts two kinds of requests:
+  // - an operator's order: `node` and `force`;
+  // - an order forwarded by the node `by`: `node`, `incarnation` and the public `key` of the process to evict.
   const evictFields = withFields({
     node: 'string',
     force: 'boolean?',
@@ -99,6 +106,7 @@ export function adminApp(source: AdminSource): Hono {
     if (!source.carryOutEviction({ node, incarnation, key, by })) omitFromAudit(c);
     return c.json({ node, incarnation });
   });
+  // The answer is signed with the cluster's secret. The signature covers the Authorization header to prevent replays.
   app.get('/evictions', withFields({}), (c) =>
     ordersAnswer(source.evictionOrders(), c.req.header('authorization') ?? '', source.access.secret),
   );
@@ -153,12 +161,16 @@ function checkCredentialsWithBody({ access }: AdminSource): MiddlewareHandler {
   };
 }
 
-/** Refuses a request that is meant for another node, or that another program has relayed (access/recipient.ts). */
+/**
+ * Refuses a request that is meant for another node. All nodes accept the same credentials, so a hostile program could
+ * relay a request to the wrong node. The optional field `recipient` therefore names the intended node and, on the same
+ * machine, the address that the sender has connected to. That address is compared with the socket's.
+ */
 function checkRecipient(source: AdminSource): MiddlewareHandler {
   return async (c, next) => {
     const { recipient } = await readJsonBody(c);
     if (recipient === undefined) return next();
-    // A node without a secret accepts relayed requests, because the relaying program could send its own anyway.
+    // Without a secret, skip the address check, because a relaying program could send requests of its own anyway.
     const socket = source.access.secret === undefined ? undefined : (c.env as HttpBindings).incoming.socket;
     const refusal = recipientRefusal(Object(recipient) as Recipient, source.status(), socket);
     return refusal === undefined ? next() : problem('BAD_ARGUMENT', 400, refusal);

@@ -19,12 +19,16 @@ export interface BackupSource {
   /** The reason why the node does not have all data of its cluster yet; undefined once it has all data. */
   readonly joining: () => string | undefined;
   backup(): AsyncIterable<Uint8Array>;
-  /** Resolves when the data is on disk, if the node has one. Errors: BAD_BACKUP, DISK_FAILED, and those of writes. */
+  /**
+   * Resolves when the data is on disk, if the node has a data folder. Errors: BAD_BACKUP, DISK_FAILED, and those of
+   * writes.
+   */
   restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;
   /** The keys that begin with the prefix, as JSON lines. */
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
   /**
-   * Resolves when the keys are on disk, if the node has one. Errors: BAD_ARGUMENT, DISK_FAILED, and those of writes.
+   * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
+   * writes.
    */
   importKeys(lines: AsyncIterable<Uint8Array>, options: ImportOptions): Promise<ImportSummary>;
 }
@@ -39,7 +43,10 @@ const UNAVAILABLE: ReadonlySet<string> = new Set([
   'EVICTED',
 ]);
 
-/** @param sameOrigin refuses web pages of other origins */
+/**
+ * Creates the routes. `refuseOtherParameters` lists the query parameters of each route, and answers 400 to any other.
+ * @param sameOrigin refuses web pages of other origins
+ */
 export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): Hono {
   const app = new Hono();
   const requireAllData: MiddlewareHandler = async (_c, next) => {
@@ -58,6 +65,7 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
       return answerRefusal(error);
     }
   });
+  // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
   app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
     answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
   );

@@ -16,7 +16,10 @@ import { type ListenAddress, urlHost, WILDCARD_HOSTS } from '../config.js';
 import { isLoopback } from '../reachability.js';
 
 export interface HostRules {
-  /** Names under which the node may be addressed besides its own ones; `*` allows all names. */
+  /**
+   * Further names under which the node may be addressed. `*` allows all names; create-node.ts adds it if the node
+   * requires credentials.
+   */
   readonly allowHosts?: readonly string[] | undefined;
   /** URLs at which other nodes reach this one. */
   readonly advertise?: readonly string[] | undefined;
@@ -29,7 +32,7 @@ const HOST = /^(?:\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d+)?$/i;
 
 /** Validates an entry of `allowHosts`, and normalises it as browsers do. Errors: BAD_CONFIG. */
 export function allowedHost(text: string): string {
-  // Tolerate an empty string, which comes from a variable without a value.
+  // Tolerate an empty string, which comes from an environment variable without a value.
   if (text === '*' || text === '') return text;
   if (isIP(text) === 6) return hostName(`[${text}]`) ?? text;
   if (HOST.test(text) && !/[*,]/.test(text)) return hostName(text) ?? text;
@@ -42,11 +45,12 @@ export function allowedHost(text: string): string {
 export class Hosts {
   /** Whether the node listens on a loopback address only, so that other machines cannot reach it. */
   readonly #isLocal: boolean;
+  /** The configured names of this node: its listen address, its advertised hosts, and `allowHosts`. */
   readonly #allowed: ReadonlySet<string>;
   /** Caches the last accepted `Host` header, because most requests send the same one. */
   #lastAccepted: string | undefined;
   /** Caches the last argument and result of `subdomain`. */
-  #lastOfS3: { readonly host?: string | undefined; readonly subdomain?: string | undefined } = {};
+  #lastSubdomain: { readonly host?: string | undefined; readonly subdomain?: string | undefined } = {};
 
   constructor(listening: ListenAddress, { allowHosts = [], advertise = [] }: HostRules) {
     this.#isLocal = isLoopback(listening.host);
@@ -67,7 +71,7 @@ export class Hosts {
       const message = 'the header Host is invalid; send a name or an IP address, with or without a port';
       return new MerganserError('HOST_REFUSED', message);
     }
-    if (this.#allowed.has('*') || this.#allowed.has(name) || this.#isOwn(name)) {
+    if (this.#allowed.has('*') || this.#allowed.has(name) || this.#isSafeByDefault(name)) {
       this.#lastAccepted = host;
       return undefined;
     }
@@ -83,12 +87,14 @@ export class Hosts {
    * of this node. Undefined if the host itself is a name of the node, or does not end with such a name.
    */
   subdomain(host: string | undefined): string | undefined {
-    if (host !== this.#lastOfS3.host) this.#lastOfS3 = { host, subdomain: this.#subdomainOf(hostName(host ?? '')) };
-    return this.#lastOfS3.subdomain;
+    if (host !== this.#lastSubdomain.host)
+      this.#lastSubdomain = { host, subdomain: this.#subdomainOf(hostName(host ?? '')) };
+    return this.#lastSubdomain.subdomain;
   }
 
+  /** Finds the first dot that is followed by a name of this node, and returns the text before that dot. */
   #subdomainOf(name: string | undefined): string | undefined {
-    if (name === undefined || this.#allowed.has(name) || this.#isOwn(name)) return undefined;
+    if (name === undefined || this.#allowed.has(name) || this.#isSafeByDefault(name)) return undefined;
 
     const dots = [...name.matchAll(/\./g)].map(({ index }) => index);
     const dot = dots.find((index) => {
@@ -104,7 +110,7 @@ export class Hosts {
    * Whether a name is safe without configuration, because an attacker cannot register it as a domain. Loopback names
    * are always safe. If other machines can reach the node, so are IP addresses and names without a dot.
    */
-  #isOwn(name: string): boolean {
+  #isSafeByDefault(name: string): boolean {
     if (isLoopback(name)) return true;
     const isIpAddress = isIP(unbracketed(name)) !== 0;
     return !this.#isLocal && (isIpAddress || !name.includes('.'));

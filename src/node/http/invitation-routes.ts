@@ -34,6 +34,7 @@ export function invitationApp(source: InvitationSource): Hono {
       c.header('cache-control', 'no-store');
       return c.json({
         address: address?.replace(/^ws/, 'http').replace(/\/peer$/, ''),
+        // `invite` needs the HTTP request, because the code is valid only as long as the administrator's credentials.
         code: source.access.invite((c.env as HttpBindings).incoming, ttl),
       });
     });
@@ -51,11 +52,13 @@ export function acceptanceApp(source: InvitationSource & { readonly log: NodeLog
     const from = (c.env as HttpBindings).incoming.socket.remoteAddress ?? '';
     const { access, log } = source;
     let delayMs = 0;
+    // `answerWithProblems` turns a thrown `MerganserError` into an error response.
     const response = answerWithProblems(() => {
       const status = source.status();
       const secrets = access.secret?.texts ?? [];
       const content = { cluster: status.cluster, secrets, join: seedAddresses(status) };
       try {
+        // `accept` verifies the proof, and encrypts `content` so that only the new machine can read it.
         const answer = access.invitations.accept(c.req.param('request'), content);
         log.info({ audit: 'join', from }, 'an invitation was used: a new machine receives the secret of the cluster');
         return c.json({ answer });

@@ -18,16 +18,16 @@ type FieldTypes = Readonly<Record<string, `${'string' | 'number' | 'boolean' | '
  * yields an empty object and sets `isMalformed` in the context, so that `withFields` refuses the request.
  */
 export async function readJsonBody(c: Context): Promise<Fields> {
-  const known = c.get('body') as Fields | undefined;
-  if (known !== undefined) return known;
+  const cached = c.get('body') as Fields | undefined;
+  if (cached !== undefined) return cached;
   const text = await c.req.raw.text().catch(() => '');
-  const fields = text === '' ? {} : objectIn(text);
+  const fields = text === '' ? {} : parseObject(text);
   c.set('isMalformed', fields === undefined);
   c.set('body', fields ?? {});
   return fields ?? {};
 }
 
-function objectIn(text: string): Fields | undefined {
+function parseObject(text: string): Fields | undefined {
   try {
     const value: unknown = JSON.parse(text);
     return isPlainObject(value) ? value : undefined;
@@ -46,12 +46,15 @@ export function withFields(types: FieldTypes): MiddlewareHandler {
     const { recipient: _, ...fields } = await readJsonBody(c);
     try {
       if (c.get('isMalformed') === true) throw new MerganserError('BAD_ARGUMENT', 'the body must be a JSON object');
+      // `checkKnown` throws for any name that its second argument lacks, so `{}` refuses every query parameter.
       checkKnown<object>({ ...c.req.query() }, {}, 'parameter');
       checkKnown(fields, types, 'field');
       for (const [name, type] of Object.entries(types)) {
         const value = fields[name];
-        const isValid = value === undefined ? type.endsWith('?') : type.startsWith(typeof value);
-        if (!isValid) throw wrongArgument(`the field ${name} must have the type ${type.replace('?', '')}`, value);
+        const isOptional = type.endsWith('?');
+        const expected = type.replace('?', '');
+        const isValid = value === undefined ? isOptional : typeof value === expected;
+        if (!isValid) throw wrongArgument(`the field ${name} must have the type ${expected}`, value);
       }
     } catch (error) {
       return problem('BAD_ARGUMENT', 400, (error as MerganserError).message);

@@ -2,8 +2,16 @@
  * The listener of a node: one port for HTTP, WebSockets (websockets.ts), Redis clients (../redis) and S3 clients
  * (../s3).
  *
- * It opens before the node serves, so that health checks are answered while the node reads its data folder. Once
- * `serve` is called, the credentials of a request decide which endpoints it reaches:
+ * It opens before the node serves, so that health checks are answered while the node reads its data folder:
+ *
+ *   after             HTTP requests
+ *   `open`            get 503
+ *   `answerJoining`   get 503, except `/livez`; `/readyz` reports why the node is not ready
+ *   `serve`           are routed to the endpoints
+ *   `retire`          get 503, and no new connections are accepted
+ *   `close`           are impossible, because the connections are destroyed
+ *
+ * While the node serves, the credentials of a request decide which endpoints it reaches:
  *
  *   data (data/requests.ts)             everyone with the permission for the key
  *   status, history and metrics         the permission `monitor`
@@ -78,7 +86,7 @@ export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
 }
 
 /** The timeout for answers of public endpoints, so that unauthenticated clients cannot hold connections open. */
-const STRANGER_LIMIT_MS = 60_000;
+const PUBLIC_TIMEOUT_MS = 60_000;
 /**
  * The length of the TCP accept queue, set to the default maximum of Linux. With Node's default of 511, the kernel
  * resets connections if many clients connect to a busy node at once.
@@ -99,10 +107,12 @@ export class Listener {
   readonly #hosts: Hosts;
   readonly #origins: Origins;
   readonly #webSockets: WebSocketEndpoints;
+  /** Logs refused requests and connections, without repetitions. */
   readonly #refusals = new RefusalLog(
     (error) => this.#handlers?.refused(error),
     () => performance.now(),
   );
+  /** Detects a lack of file descriptors. */
   readonly #openFiles: OpenFiles;
   /** Set by `serve`, and cleared by `retire`. */
   #handlers: ListenerHandlers | undefined;
@@ -122,6 +132,7 @@ export class Listener {
     this.#newConnections = newConnections;
     this.#openFiles = new OpenFiles(server, (error) => this.#refusals.note(error));
     if (rules.places !== undefined) {
+      // `Strangers` closes old unauthenticated connections when there are too many, to leave room for clients.
       const strangers = new Strangers(rules.places, (error) => this.#refusals.note(error));
       server.on('connection', (socket: Socket) => strangers.add(socket));
     }
@@ -149,18 +160,21 @@ export class Listener {
       if (!this.#isS3(request)) response.writeContinue();
       receive(request, response);
     });
-    server.on('upgrade', (request, socket, head) => {
-      socket.on('error', () => socket.destroy());
-      this.#upgraded.add(socket);
-      socket.once('close', () => this.#upgraded.delete(socket));
-      // Stop counting the socket's memory here, because the WebSocket endpoint counts it from now on.
-      this.#countedSockets.get(request.socket)?.();
-      if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
-      // A distinct status lets a dialling peer tell a starting node from a stopping node or a proxy, which answer 503.
-      else if (!this.#hasServed && request.url === '/peer')
-        refuse(socket, STARTING_STATUS, 'NOT_READY', 'the node is starting');
-      else refuse(socket, 503, 'NOT_READY', 'the node is starting or stopping');
-    });
+    server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
+  }
+
+  /** Hands a request for a WebSocket to its endpoint, or refuses it while the node does not serve. */
+  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    socket.on('error', () => socket.destroy());
+    this.#upgraded.add(socket);
+    socket.once('close', () => this.#upgraded.delete(socket));
+    // Stop counting the socket's memory here, because the WebSocket endpoint counts it from now on.
+    this.#countedSockets.get(request.socket)?.();
+    if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
+    // A distinct status lets a dialling peer tell a starting node from a stopping node or a proxy, which answer 503.
+    else if (!this.#hasServed && request.url === '/peer')
+      refuse(socket, STARTING_STATUS, 'NOT_READY', 'the node is starting');
+    else refuse(socket, 503, 'NOT_READY', 'the node is starting or stopping');
   }
 
   /**
@@ -169,6 +183,7 @@ export class Listener {
    */
   static async open(address: ListenAddress, rules: ListenerRules = {}): Promise<Listener> {
     const newConnections = new NewConnections();
+    // The server detects the protocol of each connection. These callbacks run only after `listener` is assigned below.
     const server = createHttpServer(rules.credentials, newConnections, {
       refused: (error) => listener.#refusals.note(error),
       handshake: (socket) => listener.#handlers?.handshake(socket),
@@ -179,6 +194,7 @@ export class Listener {
     const listener = new Listener(server, newConnections, address.host, rules);
     const { redisPort, s3Port } = rules;
     newConnections.redisPort = redisPort;
+    // Tell the node when a dialling node claims, in its TLS handshake, that this node is a member of its cluster.
     newConnections.memberDialled = (from) => listener.#handlers?.memberDialled(from);
     if (redisPort !== undefined) await listener.#openPort({ ...address, port: redisPort }, '--redis-port');
     if (s3Port !== undefined) await listener.#openPort({ ...address, port: s3Port }, '--s3-port');
@@ -207,6 +223,7 @@ export class Listener {
     // An `error` event without a listener would crash the process.
     response.on('error', destroyResponse);
     this.#countSocket(request.socket);
+    // Guard against clients that hold a connection open by sending the body very slowly.
     requireMinimumRate(request);
     // Reduce an absolute URL, as clients send it to proxies, to its path and query (RFC 9112, section 3.2.2).
     if (request.url?.startsWith('/') === false) request.url = request.url.replace(/^https?:\/\/[^/?]*/i, '');
@@ -244,7 +261,7 @@ export class Listener {
     this.#handlers = handlers;
     this.#hasServed = true;
     const answerOperator = responder(httpApp(handlers));
-    const answerStranger = responder(publicApp(handlers));
+    const answerPublic = responder(publicApp(handlers));
     this.#answer = (request, response) => {
       const { socket } = request;
       if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#originRefusal(request));
@@ -257,10 +274,11 @@ export class Listener {
         if (isSliceRequest(request)) void answerSlice(handlers, request, response);
         else answerOperator(request, response);
       } else if (isPublicRequest(request, refusal)) {
-        const cancel = handlers.access.timers.after(STRANGER_LIMIT_MS, () => response.destroy());
+        const cancel = handlers.access.timers.after(PUBLIC_TIMEOUT_MS, () => response.destroy());
         response.once('close', cancel);
+        // Also shorten the keep-alive timeout of the connection.
         closeWhenIdle(response);
-        answerStranger(request, response);
+        answerPublic(request, response);
       } else refuseCredentials(request, response, refusal, handlers, handlers.unavailable());
     };
   }
@@ -304,6 +322,7 @@ export class Listener {
   async close(): Promise<void> {
     this.retire();
     this.#newConnections.destroy();
+    // Short answers are batched until the end of the event loop's round. Flush them before their sockets are destroyed.
     sendHeldAnswers();
     this.#server.closeAllConnections();
     for (const socket of this.#upgraded) socket.destroy();

@@ -21,9 +21,12 @@ const MEMBER_OFFER = MEMBER_PROTOCOLS.map((name) => String.fromCharCode(name.len
 const REDIS_ARRAY = 0x2a;
 
 export class NewConnections {
-  /** The port for Redis clients only, if there is one. */
+  /** The port for Redis clients only, if there is one. The listener sets this field and `memberDialled`. */
   redisPort: number | undefined;
-  /** Called with the IP address of a node that treats this one as a member: its handshake contains MEMBER_OFFER. */
+  /**
+   * Called with the IP address of a dialling node whose ClientHello contains MEMBER_OFFER. This node thus learns that a
+   * cluster counts it as a member, even if the TLS handshake then fails. The claim is not authenticated.
+   */
   memberDialled: ((from: string) => void) | undefined;
   /** Connections that have not sent a byte yet. */
   readonly #silent = new Set<Socket>();

@@ -1,6 +1,8 @@
 /**
- * Sends HTTP requests to nodes, for the command line and for other nodes. The credentials and the body are made only
- * once the connection is open, because an administrator's proof of the secret is bound to the keys of that connection.
+ * Sends HTTP requests to nodes, for the command line and for other nodes. An administrator never sends the cluster's
+ * secret, only a proof that is bound to the TLS keys of one connection. So the credentials and the body are created
+ * only once the connection is open.
+ *
  * `fetch` cannot be used: it hides these keys, and with TLS it accepts only certificates of public authorities.
  *
  * The server is not trusted, because an attacker may have taken over the address of a node. No answer may crash this
@@ -14,7 +16,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { channelId } from '../access/channel.js';
 
 /** TCP keep-alive starts after this idle time. Without it, a download from a vanished machine would hang forever. */
-const PROBE_AFTER_MS = 15_000;
+const KEEP_ALIVE_AFTER_MS = 15_000;
 /** The status of an answer without a body. */
 const NO_CONTENT = 204;
 
@@ -26,7 +28,7 @@ export interface NodeRequest {
   /** The content, or a function that returns it for the connection of the request. */
   readonly body?: RequestBody | readonly Uint8Array[] | ((socket: Socket) => string);
   readonly signal?: AbortSignal;
-  /** Keeps connections for further requests. Without it, each request has its own. */
+  /** A connection pool. Without it, each request opens its own connection. */
   readonly agent?: Agent;
   /** Finds the IP addresses of the name in the URL. */
   readonly lookup?: LookupFunction;
@@ -34,7 +36,11 @@ export interface NodeRequest {
   readonly onSocket?: (socket: Socket) => void;
   /** Called for each interim answer, such as `102 Processing`. */
   readonly onInterim?: () => void;
-  /** Returns the `Authorization` header for a body and a connection, which `channel` identifies (access/channel.ts). */
+  /**
+   * Returns the `Authorization` header, or undefined to send none.
+   * @param channel identifies the open connection (access/channel.ts)
+   * @param body the content of the request; undefined if there is none, or if it is an array of pieces
+   */
   readonly authorise: (channel: string, body: RequestBody) => string | undefined;
 }
 
@@ -79,7 +85,8 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
       else reject(error);
     });
     if (onInterim !== undefined) request.on('information', onInterim);
-    request.setSocketKeepAlive(true, PROBE_AFTER_MS);
+    request.setSocketKeepAlive(true, KEEP_ALIVE_AFTER_MS);
+    /** Sends the credentials and the body. Called once the connection is open. */
     const send = (socket: Socket): void => {
       const content = typeof body === 'function' ? body(socket) : body;
       const authorization = authorise(channelId(socket), isInPieces(content) ? undefined : content);

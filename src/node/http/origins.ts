@@ -2,8 +2,9 @@
  * Decides which web pages may connect. A browser sends the origin of the page with each WebSocket; other programs send
  * none. Without this check, any web page could access a node on its visitor's machine.
  *
- * If the origin of a page equals the `Host` of its request, the page comes from this node, because hosts.ts refuses
- * requests to other names.
+ * A page counts as served by this node if its origin matches the `Host` header of the request. A foreign site could
+ * achieve that match by pointing its own domain at the node (DNS rebinding). hosts.ts therefore refuses foreign
+ * domains, unless the node requires credentials.
  */
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
@@ -19,7 +20,8 @@ export function allowedOrigin(text: string): string {
   if (['*', 'null', ''].includes(text)) return text;
   // Matches `scheme://host[:port]` and an optional slash, without a path, credentials or wildcards.
   const [, origin] = /^([a-z][a-z\d+.-]*:\/\/[^\s/\\?#@*,]*)\/?$/i.exec(text) ?? [];
-  // Apps and browser extensions have schemes of their own, such as `capacitor:`.
+  // Apps and browser extensions have schemes of their own, such as `capacitor:`. Keep their origins as they are,
+  // because `URL` would turn them into 'null'.
   if (origin !== undefined && !/^https?:/i.test(origin)) return origin;
   if (origin !== undefined && URL.canParse(origin)) return new URL(origin).origin;
   throw new MerganserError(
@@ -76,7 +78,7 @@ const PERMITTED_HEADERS =
 /** The response headers that a cross-origin page may read, besides the CORS-safelisted ones. */
 const EXPOSED_HEADERS = 'accept-ranges, allow, content-range, etag, link, location, merganser-unreachable, retry-after';
 /** How long browsers cache the answer to a preflight request, in seconds. */
-const PERMITTED_S = 7200;
+const PREFLIGHT_CACHE_SECONDS = 7200;
 
 /**
  * Sets the CORS headers that permit a page to send a request and to read the answer.
@@ -89,5 +91,5 @@ export function allowPage(response: ServerResponse, origin: string, headers: str
   if (response.req.method !== 'OPTIONS') return;
   response.setHeader('access-control-allow-methods', 'GET, HEAD, PUT, POST, PATCH, DELETE');
   response.setHeader('access-control-allow-headers', headers);
-  response.setHeader('access-control-max-age', PERMITTED_S);
+  response.setHeader('access-control-max-age', PREFLIGHT_CACHE_SECONDS);
 }

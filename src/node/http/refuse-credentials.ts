@@ -22,8 +22,10 @@ export function refuseCredentials(
 ): void {
   // The name of the request in the audit log; undefined unless it is an administrative request.
   const action = administrativeAction(request.method, request.url);
+  // Shorten the timeouts of the connection, so that a refused client cannot keep it open for long.
   closeWhenIdle(response);
   const hasToken = bearerOf(request.headers.authorization) !== undefined;
+  // `noteFailure` counts the failed attempt for the client's address, and returns the delay for the answer.
   if (code === 'NOT_AUTHENTICATED' && hasToken && unavailable !== undefined) {
     const delayMs = access.failures.noteFailure(request.socket.remoteAddress ?? '', unavailable.code, action);
     access.timers.after(delayMs, () => sendError(response, unavailable));
@@ -33,6 +35,7 @@ export function refuseCredentials(
     const hasCredentials = request.headers.authorization !== undefined;
     access.timers.after(hasCredentials ? delayMs : 0, () => sendProblem(response, code, 401, message));
   } else {
+    // The credentials are valid, but lack a permission.
     if (action !== undefined) auditRefusal(access, log, request, action);
     sendProblem(response, code, 403, message);
   }

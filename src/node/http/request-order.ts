@@ -32,7 +32,7 @@ const REQUEST_BYTES = 3000;
 const OTHER_PROTOCOL = 2;
 
 /** The waiting requests of each connection, with the memory for their URLs and headers. */
-const waitingAt = new WeakMap<Socket, Map<IncomingMessage, number>>();
+const waitingBySocket = new WeakMap<Socket, Map<IncomingMessage, number>>();
 
 /**
  * Returns a listener that calls `execute` for each request once the earlier answers of its connection were sent.
@@ -42,14 +42,14 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
   const runSoon = turnLimiter();
   return (request, response) => {
     noteProgress(request.socket);
-    // Node.js assigns the socket to a response once all earlier responses are sent. If it has, there is no need to
-    // wait.
+    // Node.js assigns the socket to a response once all earlier responses are sent. So a response that already has its
+    // socket need not wait. Any other response waits for its `socket` event, below.
     if (response.socket !== null) return execute(request, response);
     // Flush the short answers that are held back for batching, because this request may be waiting behind one of them.
     sendHeldAnswers();
     const { socket } = request;
-    const waiting = waitingAt.get(socket) ?? new Map<IncomingMessage, number>();
-    waitingAt.set(socket, waiting.set(request, headBytes(request)));
+    const waiting = waitingBySocket.get(socket) ?? new Map<IncomingMessage, number>();
+    waitingBySocket.set(socket, waiting.set(request, headBytes(request)));
     if (isOverLimit(waiting)) {
       refused(tooMany(socket));
       stopParser(socket);
@@ -59,7 +59,7 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
       runSoon(() => {
         waiting.delete(request);
         if (socket.destroyed) return;
-        // Removes the short idle timeout that `closeWhenIdle` has set if the earlier request was refused.
+        // If the previous request was refused, server.ts has given the socket a short idle timeout. Turn it off.
         socket.setTimeout(0);
         execute(request, response);
         sendHeldAnswers();
@@ -93,9 +93,11 @@ function isOverLimit(waiting: ReadonlyMap<IncomingMessage, number>): boolean {
  * answered (Node.js keeps its response in `_httpMessage`), and those that wait.
  */
 export function requestBytes(socket: Socket & { readonly _httpMessage?: ServerResponse | null }): number {
-  const present = socket._httpMessage?.req;
-  let bytes = unfinishedHeadBytes(socket) + (present === undefined ? 0 : headBytes(present) + unreadBytes(present));
-  for (const [request, head] of waitingAt.get(socket) ?? []) bytes += REQUEST_BYTES + head + unreadBytes(request);
+  const beingAnswered = socket._httpMessage?.req;
+  let bytes =
+    unfinishedHeadBytes(socket) +
+    (beingAnswered === undefined ? 0 : headBytes(beingAnswered) + unreadBytes(beingAnswered));
+  for (const [request, head] of waitingBySocket.get(socket) ?? []) bytes += REQUEST_BYTES + head + unreadBytes(request);
   return bytes;
 }
 

@@ -2,8 +2,12 @@
  * The HTTP endpoints of a node, for administrators and for requests without credentials. Errors are problem documents
  * (RFC 9457) with a code.
  *
- * A peer that is down does not affect readiness, because the node serves its region alone. It does affect health, and
- * `/healthz` names it.
+ * listener.ts checks the credentials first. It passes authorised requests to `httpApp`, and requests for the public
+ * endpoints without sufficient credentials to `publicApp`.
+ *
+ * A node is *ready* if it serves clients, and *healthy* if it has no problems to report. A peer that is down affects
+ * only health, because the node can serve its region alone. The status codes of both `/readyz` and `/healthz` depend
+ * only on readiness; `/healthz` reports health in its body.
  */
 import { Hono } from 'hono';
 import type { MerganserError } from '../../base/error.js';
@@ -30,6 +34,7 @@ export interface HttpSource extends AdminSource, BackupSource {
   reportError(error: unknown): MerganserError;
   /** The version vector: for each writer, the number of its last write that this node has. */
   vv(): Readonly<Record<string, number>>;
+  /** The memory use, lag and traffic of all nodes during the last hour. */
   history(): HistoryReport;
   metrics(): Promise<Metrics>;
   /** A checksum of all data. Takes several seconds for large stores. Errors: SHUTTING_DOWN. */
@@ -54,6 +59,7 @@ export function httpApp(source: HttpSource): Hono {
     const reasons = { joining, refused, stopping };
     if (c.req.query('verbose') !== undefined) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
     if (ready) return c.text('ok\n');
+    // The state is `joining`, `refused` or `stopping`: the name of the reason that applies.
     const state = unreadyState(reasons);
     return c.text(`${state}: ${reasons[state]}\n`, 503);
   });
@@ -74,7 +80,7 @@ export function httpApp(source: HttpSource): Hono {
   app.route('/v1/join', acceptanceApp(source));
   app.route('/v1', backupApp(source, sameOrigin));
   app.route('/', webPages);
-  app.onError((error) => failure(source.reportError(error)));
+  app.onError((error) => errorResponse(source.reportError(error)));
   app.notFound((c) => problem('NOT_FOUND', 404, `${c.req.method} ${c.req.path} does not exist`));
   return app;
 }
@@ -97,7 +103,7 @@ export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'a
     return c.json({ ready, healthy }, ready ? 200 : 503);
   });
   app.route('/', webPages);
-  app.onError((error) => failure(source.reportError(error)));
+  app.onError((error) => errorResponse(source.reportError(error)));
   app.notFound((c) => {
     c.header('www-authenticate', 'Bearer');
     return problem('NOT_AUTHENTICATED', 401, `${c.req.method} ${c.req.path} requires an access token`);
@@ -105,7 +111,7 @@ export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'a
   return app;
 }
 
-function failure({ code, message }: MerganserError): Response {
+function errorResponse({ code, message }: MerganserError): Response {
   if (code === 'BAD_ARGUMENT') return problem(code, 400, message);
   return problem(code, code === 'INTERNAL_ERROR' ? 500 : 503, message);
 }

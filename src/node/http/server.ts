@@ -2,6 +2,15 @@
  * The HTTP server of a node, whose port also serves Redis clients (new-connections.ts). With a certificate it uses
  * TLS. It then accepts unencrypted connections only from this machine, so that commands and health checks there need no
  * certificate, and refuses them from the network with TLS_REQUIRED.
+ *
+ * A new connection passes two stages. Each replaces a built-in listener of the Node.js server, and peeks at one byte:
+ *
+ *   1. `routeByEncryption`   only with a certificate: begins the TLS handshake, skips it, or refuses the connection
+ *   2. `routeByProtocol`     passes the (decrypted) connection to the Redis server or to the HTTP parser
+ *
+ * Peeking (`awaitFirstByte`) leaves the socket paused, so the socket is resumed once its next reader is attached.
+ *
+ * The rest of the file reports TLS failures, and sends refusals on raw sockets.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
@@ -29,7 +38,7 @@ const REFUSAL_MS = 2_000;
  */
 const IDLE_MS = 620_000;
 /** The idle timeout after a refused request. It is short, so that unauthenticated clients cannot hoard connections. */
-const STRANGER_IDLE_MS = 5_000;
+const IDLE_AFTER_REFUSAL_MS = 5_000;
 
 /** The texts of HTTP status codes. */
 const REASONS: Readonly<Record<number, string>> = {
@@ -56,6 +65,7 @@ const REMEDY_OF_ERROR: Readonly<Record<string, string>> = {
 };
 
 const OPTIONS = {
+  // This subclass coalesces the small chunks of a request body.
   IncomingMessage: JoiningRequest as typeof IncomingMessage,
   maxHeaderSize: MAX_HEADER_BYTES,
   requestTimeout: REQUEST_TIMEOUT_MS,
@@ -74,7 +84,7 @@ type EncryptedSocket = Socket & { readonly _parent?: Socket };
 export interface ServerEvents {
   /** Receives the reason for each connection that fails because of TLS. */
   refused(this: void, error: MerganserError): void;
-  /** Receives each connection before its TLS handshake. Returns a function to call when that has succeeded. */
+  /** Receives each connection before its TLS handshake. Returns a callback for a successful handshake. */
   handshake?(this: void, socket: Socket): (() => void) | undefined;
   /** Receives each connection of the HTTP server, before its first request is read. */
   http?(this: void, socket: Socket): void;
@@ -89,51 +99,47 @@ export function createHttpServer(
 ): Server {
   const certificates = credentials?.certificates;
   if (credentials === undefined || certificates === undefined)
-    return explainErrors(separateRedis(createServer(OPTIONS), 'connection', connections, events));
+    return answerParserErrors(routeByProtocol(createServer(OPTIONS), 'connection', connections, events));
   const server = createTlsServer({
     ...certificates.context,
     ...OPTIONS,
     handshakeTimeout: HEADERS_MS,
-    // Requested, but not required: clients need no certificate, and the endpoint for nodes checks it.
+    // Request a client certificate, but do not require it. Only other nodes need one, and their endpoint checks it.
     requestCert: certificates.isMutual,
     rejectUnauthorized: false,
   });
   // Called again whenever the certificates are renewed.
-  const useContexts = (): void => {
+  const installCertificates = (): void => {
     server.setSecureContext(certificates.context);
     // The command line on this machine connects with the server name NODE_NAME, which has a certificate of its own.
     const { commandContext } = certificates;
     if (commandContext !== undefined) server.addContext(NODE_NAME, commandContext);
   };
-  useContexts();
-  credentials.renewed = useContexts;
-  separateRedis(server, 'secureConnection', connections, events);
-  separateUnencrypted(server, connections, events);
+  installCertificates();
+  credentials.renewed = installCertificates;
+  routeByProtocol(server, 'secureConnection', connections, events);
+  routeByEncryption(server, connections, events);
   reportTlsFailures(server, events);
-  return explainErrors(server);
+  return answerParserErrors(server);
 }
 
 /**
  * Lets a TLS server look at the first byte of each connection before it begins a handshake. An unencrypted connection
  * from this machine skips the handshake, and one from the network is refused.
  */
-function separateUnencrypted(
-  server: TlsServer,
-  connections: NewConnections,
-  { refused, handshake }: ServerEvents,
-): void {
+function routeByEncryption(server: TlsServer, connections: NewConnections, { refused, handshake }: ServerEvents): void {
   // Take over the server's built-in listener, in order to call it only for TLS connections.
   const [beginHandshake] = server.listeners('connection') as [(socket: Socket) => void];
   /** By TCP connection: the function to call when its handshake has succeeded. */
-  const handshakeEnds = new WeakMap<Socket, (() => void) | undefined>();
+  const handshakeCallbacks = new WeakMap<Socket, (() => void) | undefined>();
   server.on('secureConnection', ({ _parent: tcp }: EncryptedSocket) => {
-    if (tcp) handshakeEnds.get(tcp)?.();
+    if (tcp) handshakeCallbacks.get(tcp)?.();
   });
   server.removeAllListeners('connection');
   server.on('connection', (socket: Socket) => {
     connections.awaitFirstByte(socket, (first) => {
       if (first === TLS_HANDSHAKE) {
-        handshakeEnds.set(socket, handshake?.(socket));
+        handshakeCallbacks.set(socket, handshake?.(socket));
         beginHandshake.call(server, socket);
       } else if (isWithinMachine(socket)) {
         // Skips the handshake: this event passes a connection on to the HTTP server.
@@ -149,17 +155,17 @@ function separateUnencrypted(
 }
 
 function reportTlsFailures(server: TlsServer, { refused }: ServerEvents): void {
-  const explain = (error: Error, socket: EncryptedSocket): void => {
+  const report = (error: Error, socket: EncryptedSocket): void => {
     const failure = tlsFailure(error, socket.remoteAddress ?? socket._parent?.remoteAddress);
     if (failure !== undefined) refused(failure);
   };
   server.on('tlsClientError', (error, socket: EncryptedSocket) => {
-    if (!hasLeftAfterCertificate(error, socket)) return explain(error, socket);
+    if (!hasLeftAfterCertificate(error, socket)) return report(error, socket);
     const cause = `a client at ${socket._parent?.remoteAddress} disconnected when it had received the certificate of this node`;
     refused(new MerganserError('BAD_CERTIFICATE', `${cause}; if that repeats, check its authority (ca) and its clock`));
   });
   // Keep listening after the handshake, because a client's rejection of the certificate can arrive that late.
-  server.on('secureConnection', (socket) => socket.on('error', (error) => explain(error, socket)));
+  server.on('secureConnection', (socket) => socket.on('error', (error) => report(error, socket)));
 }
 
 /**
@@ -173,7 +179,7 @@ function hasLeftAfterCertificate({ code, syscall }: NodeJS.ErrnoException, socke
 }
 
 /** Answers requests that are not valid HTTP with the reason. */
-function explainErrors<S extends Server>(server: S): S {
+function answerParserErrors<S extends Server>(server: S): S {
   return server.on('clientError', (error: Error & { code?: string; reason?: string }, socket: Socket) => {
     const { code = '', reason = error.message } = error;
     if (!socket.writable || code === 'ECONNRESET') socket.destroy();
@@ -183,9 +189,9 @@ function explainErrors<S extends Server>(server: S): S {
 
 /**
  * Passes connections of Redis clients on to `redis`, and all others to the server's own listener, which speaks HTTP.
- * @param event the event with which the server receives connections that it can read
+ * @param event the event that delivers plaintext sockets: 'secureConnection' for a TLS server, else 'connection'
  */
-function separateRedis<S extends Server>(
+function routeByProtocol<S extends Server>(
   server: S,
   event: 'connection' | 'secureConnection',
   connections: NewConnections,
@@ -202,7 +208,8 @@ function separateRedis<S extends Server>(
       }
       process.nextTick(() => socket.resume());
     };
-    // At the Redis port, skip the wait for the first byte and its timeout: a pooled connection may stay idle for long.
+    // A node can also have a port for Redis only. There, skip the wait for the first byte and its timeout, because a
+    // pooled connection may stay idle for long.
     if (connections.isAtRedisPort(socket)) serve(true);
     else connections.awaitFirstByte(socket, (first) => serve(connections.isRedis(socket, first)));
   });
@@ -231,12 +238,12 @@ export function closeWhenIdle(response: ServerResponse): void {
   const { req: request } = response;
   const { socket } = request;
   response.once('close', () => {
-    socket.setTimeout(STRANGER_IDLE_MS);
+    socket.setTimeout(IDLE_AFTER_REFUSAL_MS);
     if (!request.complete) setTimeout(() => request.complete || socket.destroy(), REFUSAL_MS).unref();
   });
 }
 
-/** Answers a request with a problem document, and closes the connection. */
+/** Writes an HTTP error response with a JSON body to a raw socket, and closes the connection. */
 export function refuse(
   socket: Duplex,
   status: number,
@@ -262,5 +269,6 @@ export function endWith(socket: Duplex, refusal: string): void {
   // Destroys the socket if the other side does not close its half of the connection.
   const timer = setTimeout(() => socket.destroy(), REFUSAL_MS);
   socket.once('close', () => clearTimeout(timer));
+  // Discard further input. A paused socket would not notice that the other side has closed.
   socket.resume();
 }

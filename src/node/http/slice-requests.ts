@@ -2,6 +2,9 @@
  * Answers the requests with which nodes exchange slices: pieces of objects of up to 4 MB. A slice travels "sealed" with
  * its checksum, and encrypted if the cluster has a secret. node/slice-exchange.ts sends the requests.
  *
+ * While the secret is being rotated, a node has two secrets. Answers are encrypted with one that the sender has too
+ * (`sharedFingerprint`).
+ *
  * These requests bypass the Hono router, because creating its `Request` and `Response` would slow down object writes.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -79,8 +82,9 @@ async function read(
 }
 
 /**
- * Stores the slice in the body of a PUT. Returns a receipt, which is encrypted like a slice and bound to this node and
- * this body. Errors: MESSAGE_TOO_LARGE, BAD_ARGUMENT, and those of `keepSlice`.
+ * Stores the slice in the body of a PUT. Returns a receipt, which proves to the sender that this node has the slice:
+ * only a node with the secret can encrypt it, and its label names this node and this body, so it cannot be replayed.
+ * Errors: MESSAGE_TOO_LARGE, BAD_ARGUMENT, and those of `keepSlice`.
  */
 async function keep(
   { node, objects, access }: SlicesSource,
@@ -98,14 +102,10 @@ async function keep(
   const content = decryptSlice(access.secret, name, encrypted);
   if (content === undefined)
     throw new MerganserError('BAD_ARGUMENT', 'the slice is damaged, or encrypted with a secret that this node lacks');
+  // The receipt for a slice has no content. The special name KEPT_NAMES marks a body that is a list of slice names.
   const receipt: Buffer[] = [];
-  if (name === KEPT_NAMES) {
-    // Under this special name, a node that is shutting down sends a list of slice names. This node keeps the listed
-    // slices that it already has, and names them in the receipt.
-    const kept = await objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE));
-    await objects.syncKept(kept);
-    receipt.push(Buffer.from(kept.join()));
-  } else await objects.keepSlice(name, content);
+  if (name === KEPT_NAMES) receipt.push(await keepListedSlices(objects, content.toString()));
+  else await objects.keepSlice(name, content);
   return encryptSlice(
     access.secret,
     receiptLabel(name, node, encrypted),
@@ -115,8 +115,20 @@ async function keep(
 }
 
 /**
- * Returns a callback for the progress of a body, which sends `102 Processing` at most every few seconds. The sender
- * cannot observe progress on a slow link by itself, because its operating system buffers megabytes.
+ * Answers a node that is shutting down and hands over its slices. Protects the listed slices that this node already has
+ * from eviction, and returns their names. Both lists are separated by commas.
+ */
+async function keepListedSlices(objects: SlicesSource['objects'], names: string): Promise<Buffer> {
+  const kept = await objects.keepOwnSlices(names.split(',', NAMES_AT_ONCE));
+  // Flush the slices to disk before confirming them, if the fsync policy requires it.
+  await objects.syncKept(kept);
+  return Buffer.from(kept.join());
+}
+
+/**
+ * Returns a callback for the progress of a body. The sender times out after SILENCE_MS without progress, so the
+ * callback sends `102 Processing` at half that interval. The sender cannot observe progress on a slow link by itself,
+ * because its operating system buffers megabytes.
  */
 function progressReporter(response: ServerResponse): () => void {
   let reportedAt = performance.now();

@@ -1,4 +1,10 @@
-/** Access tokens over HTTP, for administrators: list, create, rotate and revoke them. */
+/**
+ * The routes below /v1/admin/tokens, which list, create, rotate and revoke access tokens. They check no credentials,
+ * because the listener passes on only the requests of administrators.
+ *
+ * `withFields` validates the JSON body of a route; `?` marks an optional field. `answerWithProblems` converts a thrown
+ * error into a JSON error response.
+ */
 import { type Context, Hono } from 'hono';
 import { MerganserError } from '../../base/error.js';
 import type { AccessControl } from '../access/access-control.js';
@@ -12,6 +18,7 @@ const MAX_MS = 1000 * 365 * 86_400_000;
 
 export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
   const app = new Hono();
+  /** Errors: BAD_ARGUMENT if the node is *open*: it has no secret, and so accepts every client. */
   const tokens = (): Tokens => {
     if (!access.isOpen) return access.tokens;
     const message = 'this node has no secret, so it requires no tokens; start all nodes with --secret-file';

@@ -4,7 +4,10 @@
  * belong to earlier requests.
  *
  * The estimate can include the head of the last complete request, because one read of the socket can contain both the
- * end of that one and the beginning of the next.
+ * end of that request and the beginning of the next.
+ *
+ * Example: two requests without bodies arrive in two reads of 100 bytes, followed by 30 bytes of a third request. The
+ * first 100 bytes are known to be finished, so the estimate counts 130 bytes.
  */
 import type { Socket } from 'node:net';
 
@@ -49,5 +52,6 @@ export function unfinishedHeadBytes(
   socket: Socket & { readonly parser?: { readonly _headers?: readonly string[] } | null },
 ): number {
   const received = Math.max(0, socket.bytesRead - (progressOf.get(socket)?.finished ?? 0));
+  // "parser._headers" is internal to Node.js: a flat list of header names and values.
   return Math.min(received, MAX_HEADER_BYTES) + TEXT_BYTES * (socket.parser?._headers?.length ?? 0);
 }

@@ -4,6 +4,9 @@
  * The sender chooses the pieces in which a body arrives. Node.js allocates a buffer for each piece, and applies
  * backpressure only after some kilobytes of content. With chunks of one byte, these buffers take megabytes before the
  * request is even authenticated. So short pieces are joined into one buffer.
+ *
+ * `JoiningRequest` replaces the request class of the HTTP server. It therefore also has a second, unrelated job: it
+ * decides which `Upgrade` headers take effect.
  */
 import { IncomingMessage } from 'node:http';
 import { unpooled } from '../unpooled.js';
@@ -15,22 +18,20 @@ export const PIECE_BYTES = 300;
 const SHORT_BYTES = 1024;
 /** The most pieces that wait to be joined. */
 const MAX_JOINED = 256;
-/** The shortest framing of a chunk: one digit and two line breaks. */
+/** The minimum overhead of a chunk in chunked transfer encoding: one digit for its length, and two CRLFs. */
 const FRAMING_BYTES = 5;
 
 /** A request that joins the short pieces of its body which arrive in the same turn of the event loop. */
 export class JoiningRequest extends IncomingMessage {
-  /**
-   * The short pieces that wait to be joined. Undefined before the first piece, which is passed on at once, because most
-   * bodies have no other.
-   */
+  /** The short pieces that wait to be joined. Undefined until the first piece of the body has arrived. */
   #pending: Buffer[] | undefined;
   /** Backs `upgrade`. It cannot be a #private field: the base constructor sets `upgrade` before such fields exist. */
   declare private offersUpgrade: boolean | null;
 
   /**
-   * Node.js reads this to choose between the events `upgrade` and `request`. The node accepts only WebSockets, and
-   * ignores other offers, such as that of HTTP/2 by Java's client and `curl --http2` (RFC 9110, section 7.8).
+   * Node.js reads this to choose between the events `upgrade` and `request`. Merganser upgrades only to WebSocket. A
+   * request that offers another protocol, as Java's client and `curl --http2` offer HTTP/2, is served as a normal
+   * request (RFC 9110, section 7.8).
    */
   get upgrade(): boolean {
     return this.offersUpgrade === true && (this.method === 'CONNECT' || /websocket/i.test(this.headers.upgrade ?? ''));
@@ -42,25 +43,31 @@ export class JoiningRequest extends IncomingMessage {
 
   /** The parser calls this with each piece, and with null at the end. Returns whether there is room for more. */
   override push(piece: Buffer | null): boolean {
-    const short = this.#pending;
-    if (piece !== null) noteProgress(this.socket, piece.length + FRAMING_BYTES);
-    // The end, the first piece and long pieces are passed on at once, after the pieces that wait.
-    if (piece === null || short === undefined || piece.length >= SHORT_BYTES) {
-      if (piece !== null) this.#pending ??= [];
+    if (piece === null) {
+      this.#flush();
+      return super.push(null);
+    }
+    // Report the piece as body. Unreported bytes of the socket count as memory for the headers of the next request.
+    noteProgress(this.socket, piece.length + FRAMING_BYTES);
+    // Do not delay the first piece, because most bodies consist of only one.
+    const isFirst = this.#pending === undefined;
+    this.#pending ??= [];
+    if (isFirst || piece.length >= SHORT_BYTES) {
       this.#flush();
       return super.push(piece);
     }
-    if (short.length === 0) setImmediate(() => this.#flush());
-    short.push(piece);
-    if (short.length >= MAX_JOINED) return this.#flush();
+    if (this.#pending.length === 0) setImmediate(() => this.#flush());
+    this.#pending.push(piece);
+    if (this.#pending.length >= MAX_JOINED) return this.#flush();
     return this.readableLength < this.readableHighWaterMark;
   }
 
   /** Passes on the waiting pieces. Returns whether there is room for more. */
   #flush(): boolean {
-    const short = this.#pending;
-    if (short === undefined || short.length === 0) return true;
-    return super.push(unpooled(Buffer.concat(short.splice(0))));
+    const pending = this.#pending;
+    if (pending === undefined || pending.length === 0) return true;
+    // Copy the result out of Node's shared buffer pool, because one small buffer would keep the whole pool in memory.
+    return super.push(unpooled(Buffer.concat(pending.splice(0))));
   }
 }
 

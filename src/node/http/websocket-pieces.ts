@@ -5,6 +5,16 @@
  * chooses both sizes. ws keeps a buffer for each fragment and piece, which takes up to 200 bytes of the heap even for
  * one byte of content. The limits of ws do not help, because they are fixed counts that must allow for the longest
  * message.
+ *
+ * The defences are independent of each other:
+ *
+ *   `receiveInFragments`   spreads the work for a long message over the time of its arrival
+ *   `LongMessagePace`      limits the bytes of long messages per turn of the event loop
+ *   `freePiecesOnClose`    frees an unfinished message after the socket has closed
+ *   `dropLongMessage`      frees it earlier, while the socket is still closing
+ *   `limitPieces`          terminates a sender of too many tiny pieces
+ *
+ * Their `data` listeners are added after the listener of ws, so they see its state after each TCP read.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -46,8 +56,8 @@ const LONG_BYTES = 1 << 15;
 const TURN_BYTES = 1 << 19;
 
 /**
- * Lets a server's WebSocket unmask a long message while it arrives, and deliver it as a list of fragments, even if it
- * is a text. The library would copy, unmask and check all of it after the last byte, for 3 ms per megabyte.
+ * Makes a server's WebSocket unmask a long message while it arrives, and deliver it as a list of fragments. Otherwise
+ * ws would copy, unmask and check the whole message after its last byte, which blocks for 3 ms per megabyte.
  * @param tcp its TCP connection
  */
 export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {
@@ -58,6 +68,7 @@ export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Re
     // Relabel text as binary, so that ws neither concatenates the fragments nor validates them as UTF-8.
     if (receiver._opcode === TEXT) receiver._opcode = BINARY;
     if (receiver._fragmented === TEXT) receiver._fragmented = BINARY;
+    // Act only if a large part of the current fragment has arrived, but not all: ws handles a complete fragment itself.
     const { _mask: mask, _bufferedBytes: buffered } = receiver;
     if (mask === undefined || buffered < UNMASK_BATCH_BYTES || buffered >= receiver._payloadLength) return;
     // Split the buffered bytes off as a complete fragment. Take a multiple of four, so that the rest stays aligned with

@@ -4,6 +4,16 @@
  * Clients and editors connect from web pages, so their host name and origin are checked (hosts.ts, origins.ts). They
  * show their credentials later, in the first message or as a subprotocol. Another node is accepted once it has proved
  * that it has the secret of the cluster; no web page can connect as one.
+ *
+ * The admission of a peer (`#upgradePeer`):
+ *
+ *   1. With mutual TLS, this node checks the peer's certificate.
+ *   2. The upgrade request has a nonce and the fingerprints of the peer's secrets. `answerPeer` computes this node's
+ *      proof, an HMAC, or throws if the two nodes share no secret.
+ *   3. The WebSocket opens. This node's proof travels in a header of the upgrade response.
+ *   4. The peer sends its own proof as the first message. If it is valid, replication receives the socket.
+ *
+ * A cluster without a secret skips both proofs.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -53,7 +63,9 @@ export interface WebSocketHandlers {
 }
 
 export interface WebSocketRules {
+  /** The allowed values of the `Host` header. */
   readonly hosts: Hosts;
+  /** The web pages that may connect. */
   readonly origins: Origins;
   readonly refusals: RefusalLog;
 }
@@ -65,7 +77,10 @@ export class WebSocketEndpoints {
   // an error code; a larger one ends the connection.
   readonly #clients = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: 2 * MAX_CLIENT_MESSAGE_BYTES });
   readonly #peers = new WebSocketServer({ ...SERVER_OPTIONS, ...PEER_SOCKET, maxPayload: 2 * MAX_PEER_MESSAGE_BYTES });
-  readonly #pace = new LongMessagePace();
+  /**
+   * Limits how many bytes of long messages are read per turn of the event loop, so that other clients do not starve.
+   */
+  readonly #longMessagePace = new LongMessagePace();
   readonly #editors = new WebSocketServer({
     ...SERVER_OPTIONS,
     maxPayload: MAX_EDITOR_MESSAGE_BYTES,
@@ -108,14 +123,15 @@ export class WebSocketEndpoints {
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore
     // opened, and closed with the reason.
     if (path === '/client')
-      accept(this.#clients, request, head, (client) => {
-        this.#pace.add(client, request.socket);
+      completeUpgrade(this.#clients, request, head, (client) => {
+        this.#longMessagePace.add(client, request.socket);
         handlers.client(client, refusal, request.socket);
       });
     else if (key !== undefined)
-      accept(this.#editors, request, head, (editor) => {
+      completeUpgrade(this.#editors, request, head, (editor) => {
+        // Deliver a long message as a list of fragments, because joining them at once would block the node.
         receiveInFragments(editor, request.socket);
-        this.#pace.add(editor, request.socket);
+        this.#longMessagePace.add(editor, request.socket);
         handlers.doc(editor, refusal, request.socket, key, editorToken(request));
       });
     else if (path === '/peer') {
@@ -127,7 +143,7 @@ export class WebSocketEndpoints {
     }
   }
 
-  /** Connects another node once it has proved that it belongs to the cluster. */
+  /** Admits or refuses another node, in the steps that the header lists. */
   #upgradePeer(request: IncomingMessage, socket: Duplex, head: Buffer, handlers: WebSocketHandlers): void {
     const { secret, failures, timers, credentials } = handlers.access;
     const from = request.socket.remoteAddress ?? '?';
@@ -143,9 +159,9 @@ export class WebSocketEndpoints {
       failures.noteFailure(from, 'BAD_CERTIFICATE');
       return this.#refuseCertificate(request.socket, from, error as MerganserError);
     }
-    /** Completes the handshake of the WebSocket. The peer is admitted only afterwards. */
-    const open = (opened: (peer: WebSocket) => void): void =>
-      accept(this.#peers, request, head, (peer) => {
+    /** Opens the WebSocket and counts its memory. This does not admit the peer yet. */
+    const openPeerSocket = (opened: (peer: WebSocket) => void): void =>
+      completeUpgrade(this.#peers, request, head, (peer) => {
         handlers.peerConnected(peer, request.socket);
         opened(peer);
       });
@@ -157,17 +173,18 @@ export class WebSocketEndpoints {
       handlers.peer(peer, from, certifiedNodes);
     };
     if (secret === undefined) {
-      open(admit);
+      openPeerSocket(admit);
       return;
     }
     try {
+      // Step 2.
       const proof = answerPeer(secret, request);
       if (handlers.access.requiresPeerTls && isPlain)
         return refuse(socket, TLS_REQUIRED_STATUS, 'TLS_REQUIRED', 'nodes with a secret link with wss://');
       this.#proofs.set(request, proof);
       const refused = ({ code }: MerganserError): void => void failures.noteFailure(from, code);
-      // The peer sends its own proof over the open WebSocket.
-      open((peer) => proof.await(peer, () => admit(peer), refused));
+      // Steps 3 and 4: `proof.await` verifies the peer's first message, and calls one of the two callbacks.
+      openPeerSocket((peer) => proof.await(peer, () => admit(peer), refused));
     } catch (error) {
       const { code, message } = error as MerganserError;
       // The refusal is delayed, because the sender may be guessing the secret.
@@ -187,13 +204,15 @@ export class WebSocketEndpoints {
 }
 
 /** Completes the handshake of a WebSocket. */
-function accept(
+function completeUpgrade(
   server: WebSocketServer,
   request: IncomingMessage,
   head: Buffer,
   opened: (socket: WebSocket) => void,
 ): void {
   server.handleUpgrade(request, request.socket, head, (socket) => {
+    // Protect the memory: terminate a socket that sends a message in very many tiny pieces, and free an unfinished
+    // message when the socket closes.
     limitPieces(socket, request.socket);
     freePiecesOnClose(socket);
     opened(socket);

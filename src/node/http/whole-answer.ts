@@ -1,4 +1,8 @@
-/** Sends a response with a body that is completely in memory, in the way that costs Node.js the least time. */
+/**
+ * Sends a response with a body that is completely in memory, in the way that costs Node.js the least time. Node.js
+ * passes a response to the socket as a list of chunks, and a single chunk is cheapest. So a short body is sent in the
+ * same chunk as the headers.
+ */
 import type { ServerResponse } from 'node:http';
 import { endNow, endSoon } from './held-answers.js';
 
@@ -8,12 +12,12 @@ import { endNow, endSoon } from './held-answers.js';
  */
 export type HeaderList = string[];
 
-/** Up to this size, copying bytes behind the headers costs less than writing both as separate pieces. */
+/** Up to this size, copying bytes behind the headers costs less than writing both as separate chunks. */
 const MAX_COPIED_BYTES = 4096;
 
 /**
  * Converts a short body into Latin-1 text, which has one character for each byte; undefined for a long body. Node.js
- * joins a text with the headers into one piece, but writes bytes as a second piece.
+ * joins a text with the headers into one chunk, but writes bytes as a second chunk.
  */
 export function shortText(bytes: Uint8Array): string | undefined {
   if (bytes.length > MAX_COPIED_BYTES) return undefined;
@@ -33,8 +37,8 @@ export function sendWhole(
   body: string | Uint8Array,
   text: string | undefined = typeof body === 'string' ? undefined : shortText(body),
 ): undefined {
-  // Use `cork` and `write` instead of `end(body)`, which would append an empty piece. Node.js allocates extra memory
-  // for a write of several pieces.
+  // Use `cork` and `write` instead of `end(body)`, which would append an empty chunk. Node.js allocates extra memory
+  // for a write of several chunks. `endSoon` and `endNow` uncork the response.
   response.writeHead(status, headers).cork();
   if (text === undefined) response.write(body);
   else response.write(text, 'latin1');

@@ -41,6 +41,7 @@ export async function answerBacking(
   function* encode(result: unknown): Steps<Uint8Array | undefined> {
     return result === undefined ? undefined : yield* joinInSteps(yield* encodeJson(memory, result));
   }
+  // Wait for the backing store, and encode the result as JSON. The signal aborts if the client disconnects.
   const body = await waits.useBacking(backingRequest, connectionSignal(response), encode);
   if (backingRequest.method === 'save') return void response.writeHead(204).end();
   if (body === undefined)
@@ -56,6 +57,7 @@ function requestIn({ method: verb, url = '' }: IncomingMessage): BackingRequest 
   // 'false', so the request matches no form and is refused.
   const methods = [...parameters.keys()].map((method) => takeSwitch(parameters, method) && method);
   const form = [verb, id === undefined ? 'all' : 'one', ...methods].join(' ');
+  // The method 'fresh' loads one document, unless it has an unsaved change, and returns it.
   if (form === 'GET one') return { method: 'fresh', name, id };
   if (form === 'POST one save' || form === 'POST all save') return { method: 'save', name, id };
   if (form === 'POST all load') return { method: 'load', name };

@@ -44,8 +44,10 @@ export async function answerBlob(
   permissions: Permissions,
 ): Promise<void> {
   const { method = '', url = '' } = request;
+  // `element` is any further part of the path after the ID.
   const { key: id, element, parameters } = addressIn(url);
   if (element !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/blobs or /v1/blobs/ID');
+  // The only parameter is `?checksum=ALGORITHM`, for a POST.
   checkKnown(Object.fromEntries(parameters), id === undefined ? { checksum: true } : {}, 'parameter');
   if (id === undefined) {
     if (method !== 'POST') throw new MethodRefused(method, ['POST'], 'send the bytes with POST');
@@ -59,14 +61,18 @@ export async function answerBlob(
   }
   if (method !== 'GET' && method !== 'HEAD')
     throw new MethodRefused(method, ['GET', 'DELETE'], 'blobs never change; store another one with POST');
+  // Permissions are granted on keys, so each object has a key name for permission checks.
   const key = permissionKey(BUCKET, id);
   permissions.check('read', key);
   // The bucket exists only after the first POST.
   const hasBucket = (await store.buckets.find(BUCKET)) !== undefined;
-  const reader = hasBucket ? await store.open(BUCKET, id, method === 'HEAD' ? 'describe' : 'send') : undefined;
+  // 'describe' loads only the metadata. 'send' also provides the bytes, without copying them.
+  const purpose = method === 'HEAD' ? 'describe' : 'send';
+  const reader = hasBucket ? await store.open(BUCKET, id, purpose) : undefined;
   if (reader === undefined) throw new MerganserError('NOT_FOUND', `there is no blob ${id}`);
   const { info } = reader;
   const headers = safeHeaders({ 'content-type': info.headers['content-type'] ?? DEFAULT_TYPE });
+  // Cache a small blob by its URL, so that the next request need not open it and build its headers again.
   const isSmall = info.size <= CHUNK_BYTES;
   if (isSmall) recent.remember(url, { reader, key, headers: objectHeaders(info, headers, info.size) });
   return sendObject(response, reader, headers);
@@ -84,6 +90,7 @@ async function storeBlob(
   permissions.checkAll('write', permissionKey(BUCKET, ''));
   if (!ALGORITHMS.has(algorithm))
     throw new MerganserError('BAD_ARGUMENT', `checksum is one of ${[...ALGORITHMS].join(', ')}`);
+  // Refuse headers that cannot be obeyed: an expiry in `Cache-Control`, and a compressed or partial body.
   refuseTtl(request, 'a blob');
   const refusal = bodyRefusal(request);
   if (refusal !== undefined) throw refusal;

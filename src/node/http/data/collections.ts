@@ -7,6 +7,13 @@
  *
  *   GET /v1/collections/calls?state=queued&at:gte=5&limit=10
  *   find({ where: { state: 'queued', at: { gte: 5 } }, limit: 10 })
+ *
+ * This file only translates. Its input is an `Address`, the parsed URL, in which `key` is NAME and `element` is ID. Its
+ * output is a `Command`, which the caller executes: an operation and its target key. If the command has a function
+ * `read`, that runs instead, and the operation serves only for the permission check and the metrics.
+ *
+ * Parsing consumes `parameters`: each recognised parameter is removed. The remaining ones become conditions, or
+ * `refuseParameters` throws for them. The list that is passed to `refuseParameters` is only for its error message.
  */
 import { describeValue, isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { joinBytes } from '../../../base/byte-array.js';
@@ -40,7 +47,7 @@ const READS: Readonly<Record<string, number>> = {
   policy: Op.store.policy,
 };
 /** The parameters that can accompany `?keys`, which lists ids. */
-const PAGE_PARAMETERS = { after: true, before: true, match: true, limit: true };
+const ID_LIST_PARAMETERS = { after: true, before: true, match: true, limit: true };
 /** The fields in the body of `PUT ?policy`. */
 const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
@@ -71,10 +78,9 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
   if (parameters.get('take') === '')
     throw new MethodRefused('GET', ['POST'], 'take changes a document, so send it with POST');
   const prefix = consumeParameter(parameters, 'keys');
-  if (prefix !== undefined) return collectionCommand(Op.store.ids, { name, prefix, options: pageIn(parameters) });
-  const [read, otherRead] = Object.keys(READS).filter((candidate) => consumeMethod(parameters, candidate));
-  if (otherRead !== undefined)
-    throw new MerganserError('BAD_ARGUMENT', `a request has ${read} or ${otherRead}, not both`);
+  if (prefix !== undefined)
+    return collectionCommand(Op.store.ids, { name, prefix, options: idListOptionsIn(parameters) });
+  const read = consumeReadName(parameters);
   if (read === 'policy') refuseParameters(parameters, []);
   const query = queryIn(parameters);
   const operand = { name, query: toSentQuery(query) };
@@ -82,11 +88,20 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
     return { ...collectionCommand(Op.store.findUnique, operand), read: (store) => findUnique(store, name, query) };
   if (read !== undefined) return collectionCommand(READS[read] as number, operand);
   const { order, limit, after } = query as Partial<PageOptions> & { readonly after?: unknown };
+  // With `page`, the answer gets a `Link` header with the URL of the next page (pages.ts).
   const hasPages = after !== undefined && order !== undefined && limit !== undefined;
   return { ...collectionCommand(Op.store.find, operand), ...(hasPages && { page: { order, limit } }) };
 }
 
-/** Errors: NOT_FOUND, and those of `Collection.findUnique`. */
+/** Removes the parameter that selects one of READS, and returns its name. Errors: BAD_ARGUMENT if there are several. */
+function consumeReadName(parameters: Parameters): string | undefined {
+  const [read, otherRead] = Object.keys(READS).filter((candidate) => consumeMethod(parameters, candidate));
+  if (otherRead !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', `a request has ${read} or ${otherRead}, not both`);
+  return read;
+}
+
+/** Like `Collection.findUnique`, but a missing document is an error. Errors: NOT_FOUND, and those of that method. */
 function* findUnique(store: Engine, name: string, query: object): Steps<object> {
   const entry = yield* store.collection(name).findUniqueInSteps(query);
   if (entry === undefined) throw new MerganserError('NOT_FOUND', `no document of ${name} has these values`);
@@ -99,6 +114,7 @@ function readDocument(name: string, id: string, parameters: Parameters): Command
   // Open the collection only once: the command is cached, and reused for further GETs of this URL (recent-reads.ts).
   let collection: Collection | undefined;
   const open = (store: Engine): Collection => (collection ??= store.collection(name));
+  // The stamp is a number that changes with the document. While it stays the same, the previous answer is reused.
   return { target, operation, read: (store) => open(store).getInSteps(id), stamp: (store) => open(store).stampOf(id) };
 }
 
@@ -139,6 +155,7 @@ function writeDocument(verb: Verb, name: string, id: string, parameters: Paramet
     return documentCommand(Op.store.delete, name, id, []);
   }
   if (verb === 'PUT') {
+    // `objectIn` also validates a long, encoded body, which is then passed on as it is.
     const fields = objectIn(body);
     return documentCommand(Op.store.setDocument, name, id, [EncodedValue.is(body) ? body : fields], expiry);
   }
@@ -282,8 +299,8 @@ function isExactNumber(text: string): boolean {
 }
 
 /** The paging options of `?keys`. Errors: BAD_ARGUMENT for any other parameter. */
-function pageIn(parameters: Parameters): object {
-  const { limit, ...rest } = checkKnown(Object.fromEntries(parameters), PAGE_PARAMETERS, 'parameter') as Record<
+function idListOptionsIn(parameters: Parameters): object {
+  const { limit, ...rest } = checkKnown(Object.fromEntries(parameters), ID_LIST_PARAMETERS, 'parameter') as Record<
     string,
     string
   >;

@@ -8,9 +8,16 @@
  *
  * The operands of a method come from three places, in this order:
  *
- *   1. the element in the path, if there is one
+ *   1. the *element* in the path, if there is one: the part after the key, such as `ann` above
  *   2. one unnamed operand: the body of a PUT, or the value beside the method's name, as the 1 in {"increment": 1}
  *   3. all further operands, as parameters or fields with the names that the documentation of the type uses
+ *
+ * A `Method` names its signature in `takes`. For each signature, `KINDS` lists the kinds of the operands ('text',
+ * 'number' and so on), which determine how they are parsed.
+ *
+ * Translation *consumes* the query parameters: each stage deletes the ones that it uses from `address.parameters`. The
+ * method's name goes first, then its operands, then the expiry. The rest must be *settings* of the key, such as the
+ * `scale` of a counter.
  */
 import { isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { isBytes } from '../../../base/byte-array.js';
@@ -66,7 +73,7 @@ interface RequestOperands {
   readonly element: string | undefined;
   /** The operand after the element; undefined if it is omitted, or is among the named ones. */
   readonly unnamed: unknown;
-  /** Operands by name. Those that are used are removed. */
+  /** Operands by name. `operandsOf` deletes each entry that it uses, so that the caller can check the rest. */
   readonly named: Map<string, unknown>;
   /** Turns the text of a parameter, or a value in the body, into an operand. */
   readonly convert: (value: unknown, kind: Kind) => unknown;
@@ -77,8 +84,8 @@ export function readCommand(address: Address): Command {
   const type = typeAt(address.resource);
   const { parameters, element } = address;
   const reads = type.methods.reads ?? {};
-  const namedRead = (): string | undefined => [...parameters.keys()].find((name) => Object.hasOwn(reads, name));
-  const name = namedRead() ?? verbsOf(type, element).GET;
+  const findReadName = (): string | undefined => [...parameters.keys()].find((name) => Object.hasOwn(reads, name));
+  const name = findReadName() ?? verbsOf(type, element).GET;
   if (name === undefined)
     throw new MethodRefused('GET', verbsAt(type, element), `name a read: ?${Object.keys(reads).join(', ?')}`);
   const unnamed = parameters.get(name);
@@ -86,9 +93,9 @@ export function readCommand(address: Address): Command {
   const method = reads[name] as Method;
   // `?METHOD` and `?METHOD=` both parse as '', which normally means that the operand is omitted. But the name of an
   // element can be empty: `?has=` tests whether a set contains ''.
-  const takesName = element === undefined && (method.takes === 'element' || method.takes === 'names');
-  const isEmptyName = unnamed === '' && takesName && hasEmptyName(address, name, method);
-  const isOmitted = unnamed === '' && !isEmptyName;
+  const takesElementInQuery = element === undefined && (method.takes === 'element' || method.takes === 'names');
+  const isEmptyElement = unnamed === '' && takesElementInQuery && passesEmptyElement(address, name, method);
+  const isOmitted = unnamed === '' && !isEmptyElement;
   const operands = operandsOf(method, {
     element,
     unnamed: isOmitted ? undefined : unnamed,
@@ -96,7 +103,7 @@ export function readCommand(address: Address): Command {
     convert: (text, kind) => parameterOf(text as string, kind),
   });
   // The method and its operands have been removed from `parameters`, so any remaining read is a second one.
-  const otherRead = namedRead();
+  const otherRead = findReadName();
   if (otherRead !== undefined)
     throw new MerganserError('BAD_ARGUMENT', `a request has ${name} or ${otherRead}, not both`);
   const defaults = DEFAULT_OPERANDS[`${type.type} ${name}`] ?? [];
@@ -104,8 +111,8 @@ export function readCommand(address: Address): Command {
   return commandOf(type, address, method, withDefaults);
 }
 
-/** Whether the query has `METHOD=`, and does not give the first operand under its own name. */
-function hasEmptyName({ query, parameters }: Address, name: string, method: Method): boolean {
+/** Whether the raw query has `?METHOD=` rather than `?METHOD`, and no named parameter supplies the first operand. */
+function passesEmptyElement({ query, parameters }: Address, name: string, method: Method): boolean {
   return query.split('&').includes(`${name}=`) && !parameters.has(namesOf(method)[0] as string);
 }
 
@@ -116,24 +123,23 @@ function hasEmptyName({ query, parameters }: Address, name: string, method: Meth
 export function writeCommand(verb: Verb, address: Address, body: unknown): Command {
   const type = typeAt(address.resource);
   const { element } = address;
-  if (verb === 'POST' && !isBytes(body)) return namedWrite(type, address, body);
+  if (verb === 'POST' && !isBytes(body)) return namedWriteCommand(type, address, body);
   const name = writeNameFor(verb, type, element);
   if (name === undefined)
     throw new MethodRefused(
       verb,
       verbsAt(type, element),
-      `send POST {"METHOD": OPERAND}, with one of ${writesOf(type)}`,
+      `send POST {"METHOD": OPERAND}, with one of ${listWriteNames(type)}`,
     );
-  // PUT normally enables a flag. With the body `false` it disables the flag, so that a client can write back a GET
-  // result.
-  const isOff = name === 'enable' && body === false;
-  const method = type.methods.writes?.[isOff ? 'disable' : name] as Method;
-  const unnamed = isOff ? undefined : body;
+  // PUT normally enables a flag. The body `false` disables it, so that a client can write back the result of a GET.
+  const disablesFlag = name === 'enable' && body === false;
+  const method = type.methods.writes?.[disablesFlag ? 'disable' : name] as Method;
+  const unnamed = disablesFlag ? undefined : body;
   const operandsInPath = element === undefined ? 0 : 1;
   const needsBody = KINDS[method.takes ?? 'none'].length > operandsInPath && method.defaultOperand === undefined;
   if (needsBody && unnamed === undefined)
     throw new MerganserError('BAD_ARGUMENT', `${verb} needs a body with the new value`);
-  const operands = operandsOf(method, { element, unnamed, named: new Map(), convert: valueOf });
+  const operands = operandsOf(method, { element, unnamed, named: new Map(), convert: operandFromBody });
   return commandOf(type, address, method, operands);
 }
 
@@ -145,18 +151,19 @@ function writeNameFor(verb: Verb, type: TypeResource, element: string | undefine
 }
 
 /** Translates `{"METHOD": OPERAND, "NAME": OPERAND}`. */
-function namedWrite(type: TypeResource, address: Address, body: unknown): Command {
+function namedWriteCommand(type: TypeResource, address: Address, body: unknown): Command {
   const { writes = {} } = type.methods;
+  // A long body is still in the store's binary encoding. Decode only its top level, to get at the fields.
   const operandsByName = openValue(body);
   const named = new Map(isPlainObject(operandsByName) ? Object.entries(operandsByName) : []);
   const name = [...named.keys()].find((field) => Object.hasOwn(writes, field));
   if (name === undefined)
-    throw wrongArgument(`the body must be {"METHOD": OPERAND}, with one of ${writesOf(type)}`, body);
+    throw wrongArgument(`the body must be {"METHOD": OPERAND}, with one of ${listWriteNames(type)}`, body);
   const unnamed = named.get(name);
   named.delete(name);
   const method = writes[name] as Method;
-  const operands = operandsOf(method, { element: address.element, unnamed, named, convert: valueOf });
-  // Refuses unknown fields. The first operand is never given by its name.
+  const operands = operandsOf(method, { element: address.element, unnamed, named, convert: operandFromBody });
+  // Refuse unknown fields that are left in `named`. The first operand has no field of its own, so skip its name.
   const validNames = namesOf(method).slice(1);
   checkKnown(Object.fromEntries(named), Object.fromEntries(validNames.map((valid) => [valid, true])), 'operand');
   return commandOf(type, address, method, operands);
@@ -217,12 +224,13 @@ function settingsIn(
   const settings = Object.fromEntries([...parameters].map(([name, text]) => [name, parameterOf(text, 'number')]));
   // A type that the application has registered checks its settings itself.
   if (!isBuiltIn(type)) return settings;
-  const { settings: names = [] } = resource;
-  // Refuse every parameter that is not a setting. `others` only supplies valid names for the error message.
-  const others = isWrite(method.code)
+  const { settings: settingNames = [] } = resource;
+  // Refuse every parameter that is not a setting. `otherValidNames` serves only for the error message.
+  const otherValidNames = isWrite(method.code)
     ? WRITE_PARAMETERS
     : [...Object.keys(methods.reads ?? {}), ...namesOf(method).slice(1), ...READ_PARAMETERS];
-  refuseParameters(new Map([...parameters].filter(([name]) => !names.includes(name))), [...others, ...names]);
+  const unknown = new Map([...parameters].filter(([name]) => !settingNames.includes(name)));
+  refuseParameters(unknown, [...otherValidNames, ...settingNames]);
   return settings;
 }
 
@@ -240,7 +248,7 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
   return options;
 }
 
-function writesOf({ methods }: TypeResource): string {
+function listWriteNames({ methods }: TypeResource): string {
   return Object.keys(methods.writes ?? {}).join(', ');
 }
 
@@ -264,8 +272,13 @@ export function parameterOf(text: string, kind: Kind): unknown {
 /** A decimal number, or `Infinity` and `-Infinity` for open-ended ranges. */
 const NUMBER = /^-?(?:\d+(?:\.\d+)?(?:e[+-]?\d+)?|Infinity)$/i;
 
-/** Reads an operand from a body: bytes, parsed JSON, or long JSON as an `EncodedValue`. Errors: BAD_ARGUMENT. */
-function valueOf(value: unknown, kind: Kind): unknown {
+/**
+ * Converts a value in a request body to an operand. Errors: BAD_ARGUMENT.
+ * @param value bytes, parsed JSON, or an `EncodedValue`: long JSON that was parsed into the store's binary encoding
+ */
+function operandFromBody(value: unknown, kind: Kind): unknown {
+  // Methods accept values and objects in encoded form. Decode all other kinds, up to a limit on their item count.
   if (EncodedValue.is(value)) return kind === 'value' || kind === 'object' ? value : decodeLimited(value);
+  // `fromJson` resolves the notation for bytes within JSON: {"$bytes": "AQI"}.
   return isBytes(value) || kind === 'text' || kind === 'number' ? value : fromJson(value);
 }

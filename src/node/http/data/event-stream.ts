@@ -52,7 +52,8 @@ const HEADERS = {
 export class EventStream {
   readonly #host: StreamHost;
   readonly #response: ServerResponse;
-  readonly #turns: RequestTurns;
+  /** Runs the work of this connection, and pauses it every few milliseconds so that other clients are served. */
+  readonly #timeSlicer: RequestTurns;
   readonly #source: LiveSource;
   /** Whether the source must be read again. Initially true, so that the stream begins with the current value. */
   #hasChanged = true;
@@ -66,12 +67,12 @@ export class EventStream {
   constructor(
     host: StreamHost,
     response: ServerResponse,
-    turns: RequestTurns,
+    timeSlicer: RequestTurns,
     open: (changed: () => void) => LiveSource,
   ) {
     this.#host = host;
     this.#response = response;
-    this.#turns = turns;
+    this.#timeSlicer = timeSlicer;
     this.#source = open(() => this.#noteChange());
     response.on('drain', () => this.#schedule());
     response.once('close', () => this.#source.end());
@@ -84,7 +85,7 @@ export class EventStream {
     return this.#source.usedBytes?.() ?? 0;
   }
 
-  /** Sends a comment, so that proxies keep the connection, and a broken one is noticed. */
+  /** Called periodically. Sends an SSE comment, which keeps proxies from timing out and reveals a broken connection. */
   sendHeartbeat(): void {
     if (!this.#response.writableNeedDrain) this.#write(':\n\n');
   }
@@ -107,17 +108,17 @@ export class EventStream {
     const { writableNeedDrain, writableEnded, closed } = this.#response;
     if (writableNeedDrain || writableEnded || closed) return;
     this.#isSending = true;
-    // Defer to a later turn, so that one event coalesces several changes. `#turns` pauses a long send for other
-    // clients.
-    this.#host.turnQueue.add(() => this.#turns.execute(() => this.#send()));
+    // Defer to a later turn of the event loop, so that one event coalesces several changes.
+    this.#host.turnQueue.add(() => this.#timeSlicer.execute(() => this.#send()));
   }
 
   *#send(): Steps<void> {
     this.#hasChanged = false;
     try {
       const event = yield* this.#source.next();
-      // An error clears the client's `Last-Event-ID` with an empty id. Otherwise, if the previous value returned, a
-      // reconnecting client would seem to have it already, and would keep showing the error.
+      // Send an error with an empty id, which clears the client's `Last-Event-ID`. Suppose a client has received the
+      // value A and then an error, and reconnects when the value is A again. With the id of A, it would seem up to
+      // date, and would keep showing the error.
       if (event instanceof MerganserError) this.#write(`id: \n${problemEvent(event.code, event.message)}`);
       else if (event !== undefined) {
         this.#write(`id: ${event.id}\ndata: `);

@@ -2,6 +2,9 @@
  * Encodes the results of reads as JSON. Large results are encoded in steps, between which the node serves other
  * clients, and returned in pieces, so that they are never copied into a single text. The pieces, and the value
  * from which they are made, count towards the memory budget of connections meanwhile.
+ *
+ * JSON has no byte arrays, so they are written as `{"$bytes": …}`. A user's object that looks like such a special form
+ * is *ambiguous*, and is escaped as `{"$object": …}`.
  */
 import { isBytes } from '../../../base/byte-array.js';
 import { Writer } from '../../../base/bytes.js';
@@ -21,6 +24,8 @@ const STEP_CHARACTERS = 16 << 10;
 const ITEM_CHARACTERS = 32;
 /** The encoder flushes its buffered text and pauses once the text has this length. */
 const FLUSHED_CHARACTERS = 1 << 10;
+/** A negative result of `roomAfter`: the value must be encoded in steps. */
+const NO_ROOM = -1;
 
 /** The JSON of a short result; undefined if it must be encoded in steps. */
 export function shortJson(value: unknown): string | undefined {
@@ -37,8 +42,9 @@ function roomAfter(value: unknown, room: number): number {
   let left = room - ITEM_CHARACTERS;
   if (typeof value === 'string' || isBytes(value)) return left - value.length;
   if (typeof value !== 'object' || value === null) return left;
-  if (isSteps(value) || EncodedValue.is(value)) return -1;
-  if (!Array.isArray(value) && namesOf(value).length * ITEM_CHARACTERS > left) return -1;
+  // The JSON length of a generator or an encoded value is unknown until it has been converted.
+  if (isSteps(value) || EncodedValue.is(value)) return NO_ROOM;
+  if (!Array.isArray(value) && namesOf(value).length * ITEM_CHARACTERS > left) return NO_ROOM;
   for (const item of Array.isArray(value) ? value : Object.values(value)) {
     if (left < 0) break;
     left = roomAfter(item, left);
@@ -58,14 +64,15 @@ export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = fal
 /** Like `encodeJson`, but also reports the size so far, with which `ReadPace` applies backpressure to long answers. */
 export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = false): Attempt<Pieces> {
   const encoder = new JsonEncoder();
-  const known = knownBytes(value);
+  const lowerBoundBytes = knownBytes(value);
   const steps = isMap ? encoder.encodeFields(value as never) : encoder.encode(value);
   return {
     steps: memory.countSteps('an HTTP answer', () => encoder.size, steps),
-    bytes: () => Math.max(known, encoder.size),
+    bytes: () => Math.max(lowerBoundBytes, encoder.size),
   };
 }
 
+/** Encodes one result. JSON accumulates in `#text`, and `#flush` moves it to `#pieces` as UTF-8 bytes. */
 class JsonEncoder {
   readonly #pieces = new PieceWriter();
   /** The JSON that was not added to the pieces yet. */
@@ -84,37 +91,38 @@ class JsonEncoder {
 
   /** Encodes names and values as one object. Errors: as `encode`. */
   *encodeFields(fields: Batches<readonly [string, unknown]>): Steps<Pieces> {
-    let separator = '{';
-    // An object with `$bytes` or `$object` as its only field looks like a special JSON form, and must be escaped. So a
-    // first field with such a name is held back until it is known whether a second field follows.
+    let isFirst = true;
+    // An object is ambiguous if `$bytes` or `$object` is its only field. So hold back a first field with such a name.
+    // If a second field follows, both are written normally. Otherwise `#writeObject` escapes the object at the end.
     let heldBack: readonly [string, unknown] | undefined;
     try {
       for (const part of fields) {
         // `fields` yields arrays of fields, and other values to request a pause.
         for (const field of Array.isArray(part) ? part : []) {
           if (heldBack !== undefined) yield* this.#writeField('{', heldBack);
-          heldBack = separator === '{' && isAmbiguous([field[0]]) ? field : undefined;
-          if (heldBack === undefined) yield* this.#writeField(separator, field);
-          separator = ',';
+          heldBack = isFirst && isAmbiguous([field[0]]) ? field : undefined;
+          if (heldBack === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
+          isFirst = false;
         }
+        // Pause after each part. Pass LATER on, which tells the scheduler that `fields` is waiting for other work.
         yield part === LATER ? LATER : undefined;
       }
     } finally {
       fields.return();
     }
     if (heldBack !== undefined) yield* this.#writeObject(Object.fromEntries([heldBack]));
-    else this.#add(separator === '{' ? '{}' : '}');
+    else this.#addText(isFirst ? '{}' : '}');
     return this.#finish();
   }
 
   *#writeField(separator: string, [name, value]: readonly [string, unknown]): Steps<void> {
-    this.#add(`${separator}${JSON.stringify(name)}:`);
+    this.#addText(`${separator}${JSON.stringify(name)}:`);
     yield* this.#writeValue(value);
   }
 
   /** Ends the text with a line break, for terminals. */
   #finish(): Pieces {
-    this.#add('\n');
+    this.#addText('\n');
     this.#flush();
     return this.#pieces.take();
   }
@@ -126,7 +134,7 @@ class JsonEncoder {
 
   *#writeValue(value: unknown): Steps<void> {
     const short = shortJson(value);
-    if (short !== undefined) this.#add(short);
+    if (short !== undefined) this.#addText(short);
     else if (isSteps(value)) yield* this.#writeGenerated(value);
     else if (EncodedValue.is(value)) yield* this.#writeEncoded(value);
     else if (typeof value === 'string' || isBytes(value)) {
@@ -136,9 +144,9 @@ class JsonEncoder {
       w.any(value);
       yield* this.#writeEncoded(new EncodedValue(w.buffer));
     } else if (Array.isArray(value)) {
-      this.#add('[');
-      yield* this.#writeItems(value, true);
-      this.#add(']');
+      this.#addText('[');
+      yield* this.#writeItems(value, /* isFirst */ true);
+      this.#addText(']');
     } else yield* this.#writeObject(value as Readonly<Record<string, unknown>>);
     if (this.#text.length < FLUSHED_CHARACTERS) return;
     this.#flush();
@@ -159,21 +167,21 @@ class JsonEncoder {
     const names = namesOf(fields);
     // Escape an object that looks like a special form, such as `{"$bytes": …}`, by wrapping it in `{"$object": …}`.
     const isWrapped = isAmbiguous(names);
-    if (isWrapped) this.#add(`{"${OBJECT}":`);
-    this.#add('{');
+    if (isWrapped) this.#addText(`{"${OBJECT}":`);
+    this.#addText('{');
     let separator = '';
     for (const name of names) {
       if (fields[name] === undefined) continue;
       yield* this.#writeField(separator, [name, fields[name]]);
       separator = ',';
     }
-    this.#add(isWrapped ? '}}' : '}');
+    this.#addText(isWrapped ? '}}' : '}');
   }
 
   /** Encodes the items of a list, or of a part of it. @param isFirst whether the list has no items before these */
   *#writeItems(items: readonly unknown[], isFirst: boolean): Steps<void> {
     for (const [i, item] of items.entries()) {
-      if (i > 0 || !isFirst) this.#add(',');
+      if (i > 0 || !isFirst) this.#addText(',');
       yield* this.#writeValue(item);
     }
   }
@@ -188,9 +196,9 @@ class JsonEncoder {
     try {
       for (;;) {
         const { done, value } = steps.next();
-        if (done === true) return isList ? this.#add(']') : yield* this.#writeValue(value);
+        if (done === true) return isList ? this.#addText(']') : yield* this.#writeValue(value);
         if (Array.isArray(value)) {
-          if (!isList) this.#add('[');
+          if (!isList) this.#addText('[');
           isList = true;
           yield* this.#writeItems(value, isEmpty);
           isEmpty &&= value.length === 0;
@@ -203,7 +211,7 @@ class JsonEncoder {
     }
   }
 
-  #add(text: string): void {
+  #addText(text: string): void {
     this.#text += text;
   }
 

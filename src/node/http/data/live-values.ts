@@ -1,5 +1,6 @@
 /**
- * The sources of the events in event streams (event-stream.ts).
+ * The sources of server-sent events. A source calls its callback `changed` when its data may have changed. Its stream
+ * (event-stream.ts) then calls `next` to get the event, and calls `end` when the stream has ended.
  *
  * `LiveValue` sends the result of a read after each change. All clients that watch the same read share a topic
  * (clients/topics.ts), which reads and encodes the value once. Its JSON is also made once for all streams.
@@ -27,20 +28,23 @@ import type { LiveEvent, LiveSource } from './event-stream.js';
 import type { Command } from './command.js';
 import { encodeJson } from './json-answer.js';
 
-/** The event for each encoded value, which all streams of the value share. */
+/** Caches the event for each encoded value (`Pieces`, a list of byte arrays), so that its streams share one event. */
 const EVENTS = new WeakMap<Pieces, LiveEvent>();
 const ID_CHARACTERS = 16;
+/** An empty list is encoded as one byte for its tag and one for its length. */
+const EMPTY_LIST_BYTES = 2;
 const NOT_FOUND = new MerganserError('NOT_FOUND', 'nothing exists at this address');
 
 /** The encoded value that a topic has returned, and the event that its streams send for this value. */
 type ValueAndEvent = readonly [value: Pieces | MerganserError, event: LiveEvent | MerganserError];
 
-/** The value of any read. The constructor throws the errors of the key and its options. */
+/** Streams the result of any read. The constructor throws if the key or its options are invalid. */
 export class LiveValue implements LiveSource {
   readonly #topics: Topics;
   readonly #memory: ConnectionMemory;
   readonly #topic: Topic;
   readonly #subscriber: { readonly changed: () => void };
+  /** Whether the read returns the `[name, value]` pairs of a map, which the event must show as one JSON object. */
   readonly #isMap: boolean;
   /** A document is watched as a map. Unlike a map, it is missing if it has no fields. */
   readonly #isDocument: boolean;
@@ -52,7 +56,7 @@ export class LiveValue implements LiveSource {
   constructor(
     topics: Topics,
     memory: ConnectionMemory,
-    { target, operation, read }: Command,
+    { target, operation, read: customRead }: Command,
     changed: () => void,
     lastId: string | undefined,
   ) {
@@ -65,12 +69,15 @@ export class LiveValue implements LiveSource {
     // the cleanup keeps up with new subscriptions.
     topics.cleanups.free(this.#topic.bytes);
     this.#isMap = operation.code === Op.map.entries;
-    this.#isDocument = this.#isMap && read !== undefined;
+    // Maps and documents have the same operation, but only the command for a document brings its own read function.
+    this.#isDocument = this.#isMap && customRead !== undefined;
     this.#lastId = lastId;
   }
 
+  /** Returns the event for the current value, or the error of the read; undefined if the client is up to date. */
   *next(): Steps<LiveEvent | MerganserError | undefined> {
-    // If memory for long answers is short, `readPace` discards the first attempt, and calls `attempt` again later.
+    // `readPace` applies backpressure: if memory for long answers is short, it discards the first attempt, and calls
+    // `attempt` again later. The topic's attempt reports the size; its steps are replaced to build the event too.
     const attempt = (): Attempt<ValueAndEvent> => ({ ...this.#topic.attempt(), steps: this.#read() });
     const [value, event] = yield* this.#memory.readPace.run(attempt(), attempt);
     if (value === this.#lastRead) return undefined;
@@ -110,11 +117,9 @@ function isMissing(value: Pieces): boolean {
   return piece?.length === 1 && new EncodedValue(piece).decode() === undefined;
 }
 
-/**
- * Whether an encoded list is empty: two bytes, for its tag and its length. The first test avoids joining a long list.
- */
+/** Whether an encoded list is empty. Checks the number of pieces first, to avoid joining a long list. */
 function isEmptyList(list: Pieces): boolean {
-  return list.length <= 2 && joinBytes(list).length === 2;
+  return list.length <= EMPTY_LIST_BYTES && joinBytes(list).length === EMPTY_LIST_BYTES;
 }
 
 /** Makes the event for a value. Its id is a digest of the value, so that it is the same at every node. */
@@ -126,7 +131,8 @@ function* eventOf(memory: ConnectionMemory, value: Pieces, isMap: boolean): Step
   }
   const encoded = new EncodedValue(joinBytes(value));
   const fields = isMap ? itemsOf(encoded) : undefined;
-  const json = yield* encodeJson(memory, fields === undefined ? encoded : namesAndValues(fields), fields !== undefined);
+  const hasFields = fields !== undefined;
+  const json = yield* encodeJson(memory, hasFields ? namesAndValues(fields) : encoded, hasFields);
   return { id: hash.digest('base64url').slice(0, ID_CHARACTERS), json };
 }
 
@@ -138,7 +144,10 @@ function* namesAndValues(fields: Generator<unknown, void>): Batches<unknown> {
   }
 }
 
-/** The new entries of a log, after `cursor`: the id of the last event that the client has. Errors: as `LiveValue`. */
+/**
+ * Streams the new entries of a log. A reconnecting client passes the id of its last event as `cursor`, which overrides
+ * the cursor in `operation`. The constructor throws if the key is invalid.
+ */
 export class LiveLog implements LiveSource {
   readonly #store: Engine;
   readonly #memory: ConnectionMemory;
@@ -164,6 +173,7 @@ export class LiveLog implements LiveSource {
     this.#unwatch = store.watch('log', target.name, changed);
   }
 
+  /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
   *next(): Steps<LiveEvent | undefined> {
     const read = performRead(this.#store, this.#target, this.#operation) as Steps<
       Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<LogEntry<unknown>> }

@@ -20,10 +20,14 @@ export class LongBodies {
   }
 
   /**
-   * Executes a write as soon as there is room for its body. Errors: OVER_BUDGET before it has begun; those of `write`.
+   * Executes a write as soon as there is room for its body. The caller serves other requests at each `yield`. Errors:
+   * OVER_BUDGET if the node aborts the waiting request to free memory; any error of `write`.
    * @param name describes the request in logs
+   * @param bytes the length of the body
+   * @param write begins the write, and returns its remaining steps; undefined if it is already complete
    */
   *execute(name: string, bytes: number, write: () => Steps<void> | undefined): Steps<void> {
+    // `countSteps` charges the body to the memory budget of connections for the duration of the wait.
     if (!this.#hasRoomFor(bytes)) yield* this.#memory.countSteps(name, () => bytes, this.#waitForRoom(bytes));
     this.#executingBytes += bytes;
     try {
@@ -34,6 +38,7 @@ export class LongBodies {
     }
   }
 
+  /** Polls. LATER tells the scheduler that other work must progress first. */
   *#waitForRoom(bytes: number): Steps<void> {
     while (!this.#hasRoomFor(bytes)) yield LATER;
   }

@@ -1,6 +1,15 @@
 /**
  * Describes data over HTTP in OpenAPI 3.1, for programs that generate clients or pages from it. The methods of all
  * types come from the tables by which requests are executed (resources.ts, command.ts).
+ *
+ * A *verb* is an HTTP method. A *method* belongs to a data type, such as `add` of a set, and its *operands* are its
+ * arguments. A request can call a method in three ways:
+ *
+ *   GET, PUT or DELETE         calls the method that `RESOURCES` assigns to the verb
+ *   GET ?METHOD=OPERAND        calls any read by its name
+ *   POST {"METHOD": OPERAND}   calls any write by its name
+ *
+ * If the first operand is an *element* (of a set, or a map field, or a member), it is the last segment of the path.
  */
 import type { BuiltIn } from '../../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../../crdt/schema.js';
@@ -29,11 +38,12 @@ const OPERANDS: Readonly<Record<Kind, Json>> = {
   object: OBJECT,
 };
 
-const CONDITION = 'A query of documents, for example state=queued, at:gte=5, order=at or limit=10';
+const CONDITIONS_DESCRIPTION = 'A query of documents, for example state=queued, at:gte=5, order=at or limit=10';
+/** The filters of a collection query. `explode` makes each property of the object a query parameter of its own. */
 const CONDITIONS: Json = {
   name: 'conditions',
   in: 'query',
-  description: CONDITION,
+  description: CONDITIONS_DESCRIPTION,
   schema: { type: 'object', additionalProperties: TEXT },
   style: 'form',
   explode: true,
@@ -69,6 +79,7 @@ export function openApi(version: string): Json {
       description: 'Data over HTTP. Every node explains it at /docs/http.html, and lists it at /docs/api.html.',
     },
     servers: [{ url: '/' }],
+    // The empty alternative makes the token optional, because a node without a secret requires none.
     security: [{}, { token: [] }],
     tags: [...TYPE_NAMES, 'collection', 'key', 'transaction'].map((name) => ({ name })),
     paths: { ...Object.fromEntries(TYPE_NAMES.flatMap(pathsOf)), ...collectionPaths(), ...otherPaths() },
@@ -105,14 +116,14 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
     const name = verbs[verb];
     if (name === undefined) return {};
     // The body of a PUT is the first operand.
-    const [firstOperand] = operandsOf(writes[name] as Method, isElement);
-    const body = verb === 'PUT' ? firstOperand?.[1] : undefined;
+    const [firstSchema] = operandsOf(writes[name] as Method, isElement).map(([, schema]) => schema);
+    const body = verb === 'PUT' ? firstSchema : undefined;
     return { [verb.toLowerCase()]: writeOperation(type, nameOf(verb), `Calls ${name}`, body) };
   };
   // Omit the writes of gauges and presences (`writesShares`). Their data belongs to a client session, which HTTP lacks.
   const calls = Object.entries(writesShares ? {} : writes)
     .filter(isAtThisPath)
-    .map(([name, method]) => callOf(name, operandsOf(method, isElement)));
+    .map(([name, method]) => bodyOfCall(name, operandsOf(method, isElement)));
   const readParameters = Object.entries(reads)
     .filter(isAtThisPath)
     .flatMap(([name, method]) => parametersOfRead(name, operandsOf(method, isElement)));
@@ -134,9 +145,10 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   };
 }
 
-/** The operands of a method after the element, by their names. */
+/** The name and schema of each operand of a method. With `isElement`, omits the first, because the path has it. */
 function operandsOf(method: Method, isElement: boolean): [name: string, schema: Json][] {
   const names = namesOf(method);
+  // `takes` names the method's signature, and `KINDS` lists the kind of each operand in that signature.
   const all = KINDS[method.takes ?? 'none'].map((kind, i): [string, Json] => [names[i] as string, OPERANDS[kind]]);
   return isElement ? all.slice(1) : all;
 }
@@ -148,7 +160,7 @@ function parametersOfRead(name: string, [first, ...others]: readonly [string, Js
 }
 
 /** The schema of a body that calls a write: `{"METHOD": OPERAND, "NAME": OPERAND}`. */
-function callOf(name: string, [first, ...others]: readonly [string, Json][]): Json {
+function bodyOfCall(name: string, [first, ...others]: readonly [string, Json][]): Json {
   return { ...objectOf({ [name]: first?.[1] ?? NO_OPERAND, ...Object.fromEntries(others) }, [name]), title: name };
 }
 
@@ -205,8 +217,12 @@ function collectionPaths(): Json {
 
 function otherPaths(): Json {
   const page = [inQuery('prefix', TEXT), inQuery('after', TEXT), inQuery('limit', NUMBER)];
-  // The operands need no names, because `callOf` lists the first operand under the name of the method.
-  const expiry = [callOf('expire', [['', NUMBER]]), callOf('expireAt', [['', NUMBER]]), callOf('persist', [])];
+  // The operands need no names, because `bodyOfCall` lists the first operand under the name of the method.
+  const expiry = [
+    bodyOfCall('expire', [['', NUMBER]]),
+    bodyOfCall('expireAt', [['', NUMBER]]),
+    bodyOfCall('persist', []),
+  ];
   const request = objectOf({ method: TEXT, path: TEXT, body: ANY, ifMatch: TEXT, ifNoneMatch: TEXT }, [
     'method',
     'path',
@@ -228,14 +244,21 @@ function otherPaths(): Json {
   };
 }
 
-/** Describes a read. @param tag the group in which it is listed */
+/**
+ * Describes a read.
+ * @param tag the group in which the operation is listed
+ * @param name the verb and its target, such as 'GET set element'; becomes the `operationId`
+ */
 function readOperation(tag: string, name: string, summary: string, parameters: readonly Json[] = []): Json {
   const ok = { description: 'The value', content: { 'application/json': { schema: ANY } } };
   const unchanged = { description: 'The key still has the version in If-None-Match' };
   return operation(tag, name, summary, [...parameters, ...referencesTo(READ_OPTIONS)], { 200: ok, 304: unchanged });
 }
 
-/** Describes a write. @param body the schema of its body, if it has one */
+/**
+ * Describes a write. `tag` and `name` are as for `readOperation`; the verb in `name` selects the common options.
+ * @param body the schema of the request body, if there is one
+ */
 function writeOperation(
   tag: string,
   name: string,

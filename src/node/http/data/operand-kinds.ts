@@ -1,6 +1,9 @@
 /**
- * The kinds and the names that the operands of methods have in HTTP requests. The command line builds its requests from
- * them, so this module must not load the store.
+ * Describes how HTTP requests pass the *operands* (arguments) of the methods of data types. The command line uses this
+ * module to build its requests, so it must not import the store.
+ *
+ * Example: `map.increment(field, n)` has the signature 'named integer'. Its first operand is read as text, and its
+ * second is parsed as a number.
  */
 import { AN_ELEMENT } from '../../../base/element.js';
 import type { Method } from '../../../protocol/methods.js';
@@ -34,7 +37,10 @@ export const KINDS: Readonly<Record<ShapeName, readonly Kind[]>> = {
   'named number': ['text', 'number'],
 };
 
-/** Whether the first operand of a method is an element, field or member, which can be in the path. */
+/**
+ * Whether the first operand of a method is an element, field or member, which can be part of the URL's path. AN_ELEMENT
+ * is the default name of such an operand.
+ */
 export function concernsElement(method: Method): boolean {
   return method.takes === 'element' || namesOf(method)[0] === AN_ELEMENT;
 }

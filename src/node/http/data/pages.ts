@@ -35,6 +35,7 @@ export function* withNextPage(
   let count = 0;
   let last: Entry<AnyDocument> | undefined;
   for (const part of entries) {
+    // A part is either a batch of entries, or a marker with which the query pauses.
     if (Array.isArray(part)) {
       count += part.length;
       last = part.at(-1) ?? last;
@@ -51,6 +52,7 @@ export function* withNextPage(
 function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
   // A minus sign before the field means a descending order.
   const field = parseField(order.replace(/^-/, ''));
+  // Follow the path of the field: for `user.age`, take `doc.user` and then its `age`.
   const value = valueWithin(field, doc[field.path[0]]);
   // Keep the URL short. A string is cut to the prefix that determines its order. Lists and objects are not ordered by
   // their content, so `{}` stands for all of them.

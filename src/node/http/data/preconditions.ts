@@ -1,7 +1,9 @@
 /**
  * Conditional requests (RFC 9110, section 13). Example: `If-Match: "10833c409afbd6f4"` lets a write succeed only if the
- * key still has this version. The entity tag of a key is its version (store/key-version.ts), also in the answers for
- * its elements. Keys with too many elements have no tag, and neither do types that change without a write.
+ * key still has this version.
+ *
+ * The entity tag (ETag) of a key is its version, a hash of its state. An element has the ETag of its whole key. Keys
+ * with too many elements to hash have no ETag, and neither do types that change without a write.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
@@ -72,7 +74,8 @@ export function preconditionOf(
   const matchHolds = match === undefined || matches(match, tag);
   const noneMatchHolds = noneMatch === undefined || !matches(noneMatch, tag);
   if (matchHolds && noneMatchHolds) return [key, version];
-  const change = tag === undefined ? 'does not exist' : match === undefined ? 'exists already' : 'has changed';
+  const changeOfExistingKey = match === undefined ? 'exists already' : 'has changed';
+  const change = tag === undefined ? 'does not exist' : changeOfExistingKey;
   throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
 }
 

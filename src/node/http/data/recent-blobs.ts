@@ -1,6 +1,6 @@
 /**
- * Remembers the last small blobs (blobs.ts) that were read, by their URL. The next request for such a blob is answered
- * without parsing the URL, opening the object and making the headers again.
+ * Caches the small blobs (objects served at `/v1/blobs`) that were read recently, by their URL. The next request for
+ * such a blob is answered without parsing the URL, opening the object and building the headers again.
  *
  * Cost: at most 5 MB, because the cache copies the content of a blob only up to 4 KB.
  */
@@ -11,8 +11,9 @@ import { isPlainRead } from '../objects/object-answer.js';
 import { type HeaderList, sendWhole, shortText } from '../whole-answer.js';
 
 export interface RecentBlob {
+  /** The opened object. Its bytes stay in the object store. */
   readonly reader: ObjectReader;
-  /** The name of the blob in permissions. */
+  /** The key for which a client needs the permission to read. */
   readonly key: string;
   readonly headers: HeaderList;
   /** The bytes of a very short blob as Latin-1 text, which Node.js sends faster (../whole-answer.ts). */
@@ -30,8 +31,9 @@ export class RecentBlobs {
     const blob = this.#blobs.get(request.url as string);
     if (blob === undefined || !isPlainRead(request) || !permissions.allows('read', blob.key)) return false;
     const { reader } = blob;
-    // Since it was cached, the blob may have been deleted, or its bytes may have left the memory.
+    // The blob may have been deleted since it was cached. A reader without `isCurrent` cannot rule that out.
     if (reader.isCurrent?.() !== true) return false;
+    // `readNow` is a synchronous read, which succeeds only while the bytes are in memory.
     const bytes = reader.readNow?.(0, reader.info.size);
     if (bytes === undefined) return false;
     blob.text ??= shortText(bytes);

@@ -35,12 +35,16 @@ const MAX_CHARACTERS = 4096;
 export class RecentReads {
   readonly #reads = new Map<string, UrlRead>();
 
-  /** The read that a URL stands for. Errors: BAD_ARGUMENT, NOT_FOUND, and those of the operands. */
+  /**
+   * Returns the cached entry for a URL. On a miss, parses the URL and caches it, evicting the oldest entry if the cache
+   * is full. Errors: BAD_ARGUMENT, NOT_FOUND, and the errors of invalid operands in the URL.
+   */
   at(url: string): UrlRead {
     const recent = this.#reads.get(url);
     if (recent !== undefined) return recent;
     const address = addressIn(url);
     refuseFresh(address);
+    // `takeSwitch` also removes `?watch` from the parameters, so that `translateRead` does not see it.
     const isLive = takeSwitch(address.parameters, 'watch');
     const read: UrlRead = { url, command: translateRead(address), isLive, answer: undefined };
     if (url.length > MAX_CHARACTERS) return read;
@@ -56,7 +60,7 @@ export class RecentReads {
 /** Errors: BAD_ARGUMENT for `?fresh`, which users try because the SDK has a method of this name. */
 function refuseFresh({ resource, element, parameters }: Address): void {
   const text = parameters.get('fresh');
-  // In a query of a collection, `?fresh=x` is a valid condition on a field called `fresh`.
+  // In a query of a whole collection (no `element`), `?fresh=x` is a valid condition on a field called `fresh`.
   const isCondition = resource === 'collections' && element === undefined && text !== '';
   if (text === undefined || isCondition) return;
   const remedy = 'to read the latest writes of all regions, send the header Cache-Control: no-cache';

@@ -2,7 +2,8 @@
  * Reads the bodies of requests. A body of the type application/octet-stream is taken as bytes. Any other body is parsed
  * as JSON regardless of its declared type, because `curl -d` labels JSON as a form.
  *
- * A body that has not arrived completely counts towards the memory of connections (memory/connection-memory.ts).
+ * While a body arrives, it counts towards the node's memory budget for connections. If that budget is exceeded, the
+ * request may fail with OVER_BUDGET.
  */
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
@@ -18,10 +19,10 @@ const BYTE_ORDER_MARK = '\u{feff}';
 /** Up to this length, `JSON.parse` is used. It then takes less than a millisecond, even for deeply nested values. */
 const SHORT_CHARACTERS = 1 << 10;
 /**
- * Matches JSON that needs the stricter parser `parseJsonInSteps`: a long integer, which `JSON.parse` might silently round, or
- * an escaped surrogate, which might be unpaired.
+ * Matches JSON that needs the stricter parser `parseJsonInSteps`: a long integer, which `JSON.parse` might silently
+ * round, or an escaped surrogate, which might be unpaired.
  */
-const NEEDS_CHECK = /\d{16}|\\u[dD][89a-fA-F]/;
+const NEEDS_STRICT_PARSER = /\d{16}|\\u[dD][89a-fA-F]/;
 
 /** The error for a body that is not the value itself, but a compressed form or a part of it; otherwise undefined. */
 export function bodyRefusal({ headers }: IncomingMessage): MerganserError | undefined {
@@ -52,12 +53,12 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
     parts.push(part);
   };
   const body = new Promise<Buffer>((resolve, reject) => {
-    const refuse = (): void =>
+    const rejectAsTooLarge = (): void =>
       reject(new MerganserError('MESSAGE_TOO_LARGE', `a body may have at most ${MAX_OPERAND_BYTES} bytes`));
-    if (length > MAX_OPERAND_BYTES) return refuse();
+    if (length > MAX_OPERAND_BYTES) return rejectAsTooLarge();
     request.on('data', keep);
     request.on('data', () => {
-      if (bytes > MAX_OPERAND_BYTES) refuse();
+      if (bytes > MAX_OPERAND_BYTES) rejectAsTooLarge();
     });
     request.once('end', () => {
       // Remove the listeners, which would keep the body in memory while a durable write waits for replication.
@@ -68,6 +69,7 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
       reject(new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request')),
     );
   });
+  // Charge the buffers to the budget until `body` settles. PIECE_BYTES is the overhead of one buffer.
   return connectionMemory
     .countDuring(`a request of ${request.socket.remoteAddress}`, () => bytes + PIECE_BYTES * parts.length, body)
     .catch((error: unknown) => {
@@ -80,8 +82,12 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
 }
 
 /**
- * The value of a body: bytes, parsed JSON, or undefined if the JSON is empty. For long JSON it returns a generator
- * (`Steps`), which reads the text with pauses and returns an `EncodedValue`. Errors: BAD_ARGUMENT, BAD_VALUE.
+ * Interprets a body. Errors: BAD_ARGUMENT, BAD_VALUE. The result depends on the body:
+ *
+ *   application/octet-stream   the bytes
+ *   empty                      undefined
+ *   short, ordinary JSON       the parsed value
+ *   any other text             a generator (`Steps`) that the caller must run. It parses with pauses for other work
  */
 export function bodyValue(body: Buffer, contentType = ''): unknown {
   if (contentType.toLowerCase().startsWith(BYTES_TYPE)) return new Uint8Array(body);
@@ -92,18 +98,18 @@ export function bodyValue(body: Buffer, contentType = ''): unknown {
 }
 
 function parseJson(text: string): unknown {
-  if (text.length <= SHORT_CHARACTERS && !NEEDS_CHECK.test(text)) {
+  if (text.length <= SHORT_CHARACTERS && !NEEDS_STRICT_PARSER.test(text)) {
     try {
       return JSON.parse(text);
     } catch {
-      // Fall through to `encodeBody`, because its error reports the position of the mistake.
+      // Fall through to `parseStrictly`, because its error reports the position of the mistake.
     }
   }
-  return encodeBody(text);
+  return parseStrictly(text);
 }
 
 /** Parses JSON in steps, directly into the store's binary encoding (an `EncodedValue`). */
-function* encodeBody(text: string): Steps<unknown> {
+function* parseStrictly(text: string): Steps<unknown> {
   try {
     return yield* parseJsonInSteps(text);
   } catch (error) {

@@ -18,8 +18,11 @@ export type RequestWork = () => Steps<void> | undefined;
 export class RequestTurns {
   readonly #socket: Pick<Socket, 'destroyed'>;
   readonly #turns: TurnQueue;
-  /** Measures the working time that this connection has used since its last pause. */
-  readonly #share: TurnShare;
+  /**
+   * Adds up the time between `beginWork` and `endWork`. Once the time slice is used up, `renewIfUsedUp` and
+   * `endWorkAndRenew` start a new slice and return true. The connection must then pause.
+   */
+  readonly #timeSlice: TurnShare;
   /** Whether a call of `#resume` is queued. Only during a pause does work wait in `#interrupted` or `#next`. */
   #isPaused = false;
   /** The rest of the request that was interrupted. */
@@ -30,7 +33,7 @@ export class RequestTurns {
   constructor(socket: Socket, turns: TurnQueue, longWrites: LongWrites) {
     this.#socket = socket;
     this.#turns = turns;
-    this.#share = new TurnShare(turns);
+    this.#timeSlice = new TurnShare(turns);
     socket.once('close', () => {
       this.#next = undefined;
       if (longWrites.isHalfDone(socket)) return;
@@ -46,7 +49,7 @@ export class RequestTurns {
    */
   execute(work: RequestWork): void {
     if (this.#socket.destroyed) return;
-    if (!this.#isPaused && !this.#turns.isFull) return this.#run(work);
+    if (!this.#isPaused && !this.#turns.isFull) return this.#beginRequest(work);
     this.#next = work;
     if (this.#isPaused) return;
     this.#isPaused = true;
@@ -54,24 +57,24 @@ export class RequestTurns {
     this.#turns.addArrived(() => this.#resume());
   }
 
-  #run(work: RequestWork): void {
-    this.#share.beginWork();
+  #beginRequest(work: RequestWork): void {
+    this.#timeSlice.beginWork();
     this.#interrupted = work();
     if (this.#interrupted !== undefined) {
-      this.#continue(this.#interrupted);
-      this.#share.endWork();
+      this.#runSteps(this.#interrupted);
+      this.#timeSlice.endWork();
     } else {
       // The request is complete. If it has used up the time slice, pause anyway, so that the next request waits.
-      const isUsedUp = this.#share.endWorkAndRenew();
+      const isUsedUp = this.#timeSlice.endWorkAndRenew();
       if (isUsedUp) this.#pause();
     }
   }
 
   /** Runs steps until they end, the time is used up, or a step must wait for other work (LATER). */
-  #continue(steps: Steps<void>): void {
+  #runSteps(steps: Steps<void>): void {
     for (;;) {
       const { done, value } = steps.next();
-      const isUsedUp = this.#share.renewIfUsedUp();
+      const isUsedUp = this.#timeSlice.renewIfUsedUp();
       if (done === true) this.#interrupted = undefined;
       if (value === LATER || isUsedUp) return this.#pause();
       if (done === true) return;
@@ -87,13 +90,13 @@ export class RequestTurns {
   #resume(): void {
     this.#isPaused = false;
     if (this.#interrupted !== undefined) {
-      this.#share.beginWork();
-      this.#continue(this.#interrupted);
-      this.#share.endWork();
+      this.#timeSlice.beginWork();
+      this.#runSteps(this.#interrupted);
+      this.#timeSlice.endWork();
     }
     const next = this.#next;
     if (this.#isPaused || next === undefined) return;
     this.#next = undefined;
-    this.#run(next);
+    this.#beginRequest(next);
   }
 }

@@ -5,6 +5,16 @@
  *
  * The same rules hold as for SDK clients: permissions, durability, fairness and the memory of connections.
  *
+ * `answer` dispatches a request to one of four paths:
+ *
+ *   blob      `#answerBlob`: a binary object in the object store
+ *   backing   `#answerBacking`: a request to the external storage of a collection, such as S3
+ *   read      `#answerRead` → `#readFresh`, only with `Cache-Control: no-cache` → `#executeRead`
+ *   write     `#answerWrite` receives the body → `#writeWithRetries` → `#executeWrite` → `#replyWhenDurable`
+ *
+ * Reads and writes run through `#schedule`, which shares the event loop fairly among connections. Their errors go to
+ * `#fail`.
+ *
  * Cost of a GET: the request does not pass through the router of the other endpoints, which would take longer than the
  * read itself.
  */
@@ -37,6 +47,7 @@ import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
 import { type Reply, WriteRequest } from './write-request.js';
 
 export interface DataHost {
+  /** The services that all client protocols share: the store, access control and scheduling. */
   readonly gateway: Gateway;
   readonly connectionMemory: ConnectionMemory;
   readonly objects: ObjectStore;
@@ -66,11 +77,15 @@ const CLIENT_LEFT = new MerganserError('TIMEOUT', 'the client has closed its con
 
 export class DataRequests {
   readonly #host: DataHost;
+  /** The scheduler of each connection, which pauses it after a few milliseconds of work. */
   readonly #turns = new WeakMap<Socket, RequestTurns>();
   /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
+  /** Caches the answers for small blobs, by URL. */
   readonly #blobs = new RecentBlobs();
+  /** Caches parsed reads, by URL. */
   readonly #reads = new RecentReads();
+  /** Limits how many writes with long bodies run at once, because parsing takes several times their size. */
   readonly #longBodies: LongBodies;
   readonly #values: ValueAnswers;
   readonly #streams: EventStreams;
@@ -97,11 +112,13 @@ export class DataRequests {
     const { gateway } = this.#host;
     const { method, headers } = request;
     if (refusal !== undefined) return sendError(response, refusal);
+    // Set the CORS headers, and answer a preflight request.
     if (headers.origin !== undefined) allowPage(response, headers.origin);
     if (method === 'OPTIONS') return void response.writeHead(204).end();
     // Check availability before credentials: a joining node may not have the tokens yet, and would reject valid ones.
     const unavailable = gateway.refusal;
     if (unavailable !== undefined) {
+      // If the node requires credentials, do not let this unauthenticated client keep its connection for long.
       if (!gateway.access.isOpen) closeWhenIdle(response);
       return sendError(response, unavailable);
     }
@@ -140,7 +157,7 @@ export class DataRequests {
 
   /** For requests that can take long: closes the connection if the token is revoked or expires before the answer. */
   #closeWhenCredentialsEnd({ request, response }: Exchange): void {
-    // Register only once, although a write that `#beginWrite` retries gets here with each attempt.
+    // Register only once, although a write that `#writeWithRetries` retries gets here with each attempt.
     if (this.#followed.has(request)) return;
     this.#followed.add(request);
     const unfollow = this.#host.gateway.access.followRequest(request, 'HTTP request', () => request.socket.destroy());
@@ -154,12 +171,12 @@ export class DataRequests {
     // header: browsers send it with every stream, and a stream delivers the writes of other regions anyway.
     const isFresh = headers.accept !== EVENTS_TYPE && headers['cache-control']?.includes('no-cache') === true;
     if (isFresh) void this.#readFresh(exchange);
-    else this.#execute(exchange, () => this.#read(exchange));
+    else this.#schedule(exchange, () => this.#executeRead(exchange));
   }
 
   #answerWrite(exchange: Exchange): void {
     void readBody(exchange.request, this.#host.connectionMemory).then(
-      (body) => this.#beginWrite(exchange, body),
+      (body) => this.#writeWithRetries(exchange, body),
       (error: unknown) => this.#fail(exchange, error),
     );
   }
@@ -168,7 +185,7 @@ export class DataRequests {
    * Executes a request in the time slice of its connection (request-turns.ts). Every error is answered.
    * @param work returns the rest of a long request as a generator, or undefined if the request is done
    */
-  #execute(exchange: Exchange, work: () => Steps<void> | undefined): void {
+  #schedule(exchange: Exchange, work: () => Steps<void> | undefined): void {
     this.#turnsOf(exchange).execute(() => {
       try {
         const rest = work();
@@ -216,14 +233,15 @@ export class DataRequests {
     try {
       // Refuses an invalid or forbidden read before other regions are contacted.
       this.#checkedRead(request, permissions);
-      const { unreachable } = await this.#wait(exchange, 0, (signal) =>
+      const heldBytes = 0;
+      const { unreachable } = await this.#waitWhileConnected(exchange, heldBytes, (signal) =>
         this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
       );
       // The token may have expired or been revoked during the wait. '' is the body of the GET.
       this.#host.gateway.access.recheckRequest(request, '');
       if (unreachable.length > 0)
         exchange.response.setHeader('merganser-unreachable', unreachable.map(encodeURIComponent).join(', '));
-      this.#execute(exchange, () => this.#read(exchange));
+      this.#schedule(exchange, () => this.#executeRead(exchange));
     } catch (error) {
       this.#fail(exchange, error);
     }
@@ -233,7 +251,7 @@ export class DataRequests {
    * Runs `wait`, and aborts it if the connection closes. Meanwhile, the request counts as memory of its connection.
    * @param heldBytes the memory that the request holds in addition to WAIT_BYTES
    */
-  async #wait<T>(
+  async #waitWhileConnected<T>(
     { request: { socket } }: Exchange,
     heldBytes: number,
     wait: (signal: AbortSignal) => Promise<T>,
@@ -251,11 +269,12 @@ export class DataRequests {
     }
   }
 
-  #read(exchange: Exchange): Steps<void> | undefined {
+  #executeRead(exchange: Exchange): Steps<void> | undefined {
     const { request, response, permissions } = exchange;
     const read = this.#checkedRead(request, permissions);
     const { command } = read;
     this.#host.gateway.countRead(command.operation.code);
+    // A watch, requested by the URL or the Accept header, is answered with server-sent events.
     if (read.isLive || request.headers.accept === EVENTS_TYPE)
       return this.#streams.begin(request, response, command, this.#turnsOf(exchange));
     const rest = this.#values.answer(request, response, read);
@@ -274,7 +293,7 @@ export class DataRequests {
    * Executes a write, and retries it after INSUFFICIENT_RIGHTS for up to RIGHTS_MS. That error is often transient: this
    * node has, for example, used up its part of a bounded counter (its "rights"), and other nodes may hand over more.
    */
-  #beginWrite(exchange: Exchange, body: Buffer): void {
+  #writeWithRetries(exchange: Exchange, body: Buffer): void {
     const deadline = performance.now() + RIGHTS_MS;
     // Between two attempts, the body counts as memory of the connection.
     let stopCounting: (() => void) | undefined;
@@ -285,26 +304,28 @@ export class DataRequests {
         exchange.request.socket,
         () => WAIT_BYTES + body.length,
       );
-      this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
+      this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, attempt);
       return true;
     };
-    const write = (): Steps<void> | undefined => this.#write(exchange, body);
+    const write = (): Steps<void> | undefined => this.#executeWrite(exchange, body);
     const writeLong = (): Steps<void> =>
       this.#longBodies.execute(`a request of ${exchange.request.socket.remoteAddress}`, body.length, write);
-    const execute = (): void =>
-      this.#execute({ ...exchange, retry }, () => {
+    // If an attempt throws, `#fail` calls `retry`, which sets a timer for the next attempt.
+    const attempt = (): void =>
+      this.#schedule({ ...exchange, retry }, () => {
         stopCounting?.();
         return body.length > SHORT_BODY_BYTES ? writeLong() : write();
       });
-    execute();
+    attempt();
   }
 
-  #write(exchange: Exchange, body: Buffer): Steps<void> | undefined {
+  #executeWrite(exchange: Exchange, body: Buffer): Steps<void> | undefined {
     // Checks the credentials again, because the body may have taken hours to arrive.
     this.#host.gateway.access.recheckRequest(exchange.request, body);
     const write = new WriteRequest(this.#host.gateway, exchange.request, exchange.permissions, body);
+    // A short write returns its reply. A long write returns a generator that produces the reply.
     const reply = write.execute();
-    const confirm = (done: Reply): undefined => void this.#confirm(exchange, write.copies, done);
+    const confirm = (done: Reply): undefined => void this.#replyWhenDurable(exchange, write.copies, done);
     if (!isSteps(reply)) return confirm(reply);
     this.#closeWhenCredentialsEnd(exchange);
     return finishWith(reply, confirm);
@@ -314,13 +335,13 @@ export class DataRequests {
    * Answers a write once it is as durable as `copies` requires. Must be called in the same turn as the write, because
    * `waitForCopies` waits for the node's last write.
    */
-  async #confirm(exchange: Exchange, copies: number | 'disk', reply: Reply): Promise<void> {
+  async #replyWhenDurable(exchange: Exchange, copies: number | 'disk', reply: Reply): Promise<void> {
     try {
       const { status, location, json } = reply;
       const body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
       // The length counts twice, because the result is held both as a value and as JSON during the wait.
       if (copies !== 0)
-        await this.#wait(exchange, 2 * (body?.length ?? 0), (signal) =>
+        await this.#waitWhileConnected(exchange, 2 * (body?.length ?? 0), (signal) =>
           this.#host.waitForCopies(copies, { timeoutMs: DURABLE_MS, signal }),
         );
       if (body === undefined) return void exchange.response.writeHead(status).end();

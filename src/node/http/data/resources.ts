@@ -1,7 +1,9 @@
 /**
- * The data types as HTTP resources. A key is `/v1/TYPE/KEY`, and an element, field or member of it is
- * `/v1/TYPE/KEY/ELEMENT`. GET, PUT and DELETE call one method of the type each. All other methods are called by their
- * names. The names come from the schema of the types (crdt/schema.ts).
+ * Maps the data types to HTTP resources. A key is `/v1/TYPE/KEY`, and an element, field or member of it is
+ * `/v1/TYPE/KEY/ELEMENT`. In this file, a *verb* is an HTTP method, and a *method* is an operation of a data type.
+ *
+ * The verbs GET, PUT and DELETE each stand for one method. Example: `PUT /v1/sets/tags/red` calls `add('red')` on the
+ * set `tags`. To call any other method, a request must name it. SCHEMA lists the methods of each type.
  */
 import { MerganserError } from '../../../base/error.js';
 import { nearestTo } from '../../../base/known-options.js';
@@ -9,7 +11,7 @@ import { SCHEMA, type Schema, TYPE_NAMES } from '../../../crdt/schema.js';
 import type { BuiltIn, TypeName } from '../../../crdt/crdt.js';
 import { type Methods, methodsOf } from '../../../protocol/methods.js';
 
-/** For each verb (a method of HTTP), the name of the type's method that it calls. */
+/** For each verb, the name of the type's method that it calls. */
 export interface Verbs<Read = string, Write = string> {
   readonly GET?: Read;
   readonly PUT?: Write;
@@ -33,7 +35,7 @@ export interface Resource<Read = string, Write = string> {
 type Names<Type extends BuiltIn, Kind extends 'reads' | 'writes'> = keyof Schema[Type][Kind];
 
 /** The parts of resources that differ from `defaultResource`. */
-const DIFFERENCES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 'reads'>, Names<Type, 'writes'>>> } = {
+const OVERRIDES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 'reads'>, Names<Type, 'writes'>>> } = {
   counter: { settings: ['scale'] },
   register: { key: { PUT: 'set' } },
   set: { element: { GET: 'has', PUT: 'add', DELETE: 'delete' } },
@@ -66,8 +68,8 @@ function defaultResource(type: BuiltIn): Resource {
 
 function resourceOf(type: BuiltIn): Resource {
   const resource = defaultResource(type);
-  const difference = DIFFERENCES[type] as Partial<Resource> | undefined;
-  return { ...resource, ...difference, key: { ...resource.key, ...difference?.key } };
+  const overrides = OVERRIDES[type] as Partial<Resource> | undefined;
+  return { ...resource, ...overrides, key: { ...resource.key, ...overrides?.key } };
 }
 
 export const RESOURCES = Object.fromEntries(TYPE_NAMES.map((type) => [type, resourceOf(type)])) as {
@@ -100,20 +102,20 @@ export function typeAt(path: string): TypeResource {
   throw new MerganserError('NOT_FOUND', `there is no type at this path; ${remedy}`);
 }
 
-/** Methods of HTTP that write. */
+/** The verbs that write. */
 export type Verb = 'PUT' | 'POST' | 'PATCH' | 'DELETE';
 
 export function isVerb(method: unknown): method is Verb {
   return method === 'PUT' || method === 'POST' || method === 'PATCH' || method === 'DELETE';
 }
 
-/** The HTTP methods that the URL of a key or element supports. */
+/** The verbs that the URL of a key or element supports. */
 export function verbsAt({ resource }: TypeResource, element: string | undefined): string[] {
   const verbs = element === undefined ? resource.key : resource.element;
   return [...Object.keys(verbs ?? {}), 'POST'];
 }
 
-/** The error for an HTTP method that a URL does not support. It is answered with the status 405. */
+/** The error for a verb that a URL does not support. It is answered with the status 405. */
 export class MethodRefused extends MerganserError {
   /** The value of the `Allow` header. */
   readonly allow: string;

@@ -2,8 +2,12 @@
  * Requests that concern keys of any type: `/v1/keys` lists them, and `/v1/keys/KEY` shows, expires or deletes one.
  * `/v1/transaction` executes several writes together, each written like a request of its own.
  *
- * `translateRead` and `translateWrite` are the entry points for translating a request into a `Command`. They dispatch by the path
- * to this file, collections.ts or command.ts.
+ * This file executes nothing. It translates a request into a `Command`: a target key and an operation of the client
+ * protocol. `translateRead` and `translateWrite` dispatch by the `Address`, the parsed form of the URL
+ * `/v1/RESOURCE/KEY/ELEMENT?PARAMETERS`, to this file, collections.ts or command.ts.
+ *
+ * A body can arrive as an encoded value. `openValue` decodes only its outermost level, and `decoded` decodes an item
+ * completely. `checkKnown` refuses unknown names; its last argument is the word for them in the error.
  */
 import { checkArray, checkString, isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { openValue } from '../../../base/encoded-items.js';
@@ -34,13 +38,11 @@ const TRANSACTION_FORM =
 const REQUEST_FIELDS = { method: true, path: true, body: true, ifMatch: true, ifNoneMatch: true };
 
 /** Translates a GET of `/v1/keys` or `/v1/keys/KEY`. Errors: BAD_ARGUMENT. */
-function readKeys({ key, element, parameters }: Address): Command {
+function translateKeysRead({ key, element, parameters }: Address): Command {
   refuseElement(element);
   const validNames = key === undefined ? { prefix: true, after: true, limit: true } : {};
-  const { prefix, after, limit } = checkKnown(Object.fromEntries(parameters), validNames, 'parameter') as Record<
-    string,
-    string
-  >;
+  const query = checkKnown(Object.fromEntries(parameters), validNames, 'parameter') as Record<string, string>;
+  const { prefix, after, limit } = query;
   if (key === undefined) {
     const pageSize = limit === undefined ? PAGE_KEYS : parameterOf(limit, 'number');
     return { ...storeCommand(NO_KEY, Op.store.keys, [prefix, after, pageSize]), hasNoKey: true };
@@ -56,7 +58,7 @@ function readKeys({ key, element, parameters }: Address): Command {
 }
 
 /** Translates a POST or DELETE of `/v1/keys/KEY`. Errors: BAD_ARGUMENT. */
-function writeKey(verb: string, { key = '', element, parameters }: Address, body: unknown): Command {
+function translateKeyWrite(verb: string, { key = '', element, parameters }: Address, body: unknown): Command {
   refuseElement(element);
   refuseParameters(parameters, ['durable']);
   if (verb === 'DELETE' && body === undefined) return storeCommand(key, Op.store.delete, []);
@@ -71,6 +73,7 @@ function writeKey(verb: string, { key = '', element, parameters }: Address, body
   if (verb !== 'POST' || !isOneValidChange)
     throw wrongArgument('a key takes DELETE, or POST {"expire": MS}, {"expireAt": TIME} or {"persist": true}', body);
   const { target, operation } = storeCommand(key, Op.store.expire, []);
+  // All three changes use the same operation: `persist` is an infinite `ttl`.
   const ttl = persist === true ? Number.POSITIVE_INFINITY : expire;
   operation.expiry = (ttl === undefined ? { expireAt } : { ttl }) as NonNullable<Operation['expiry']>;
   return { target, operation };
@@ -91,7 +94,7 @@ export function transactionCommand(store: Engine, context: ConditionContext, bod
     throw new MerganserError('BAD_ARGUMENT', `a transaction has at most ${MAX_TRANSACTION_WRITES} requests`);
   for (const [i, request] of requests.entries()) {
     try {
-      const { write, condition } = transactionPart(store, context, openValue(request));
+      const { write, condition } = translateTransactionPart(store, context, openValue(request));
       if (condition !== undefined) conditions.push(condition);
       if (write !== undefined) commands.push(write);
     } catch (error) {
@@ -103,7 +106,7 @@ export function transactionCommand(store: Engine, context: ConditionContext, bod
 }
 
 /** Translates one request of a transaction. A GET reads nothing; it only adds a condition on the version of its key. */
-function transactionPart(
+function translateTransactionPart(
   store: Engine,
   context: ConditionContext,
   request: unknown,
@@ -131,13 +134,13 @@ function transactionPart(
  * Translates a GET request by the first part of its path. Errors: BAD_ARGUMENT, NOT_FOUND, and those of the operands.
  */
 export function translateRead(address: Address): Command {
-  if (address.resource === 'keys') return readKeys(address);
+  if (address.resource === 'keys') return translateKeysRead(address);
   return address.resource === 'collections' ? readCollection(address) : readCommand(address);
 }
 
 /** Translates a write by the first part of its path. Errors: BAD_ARGUMENT, and those of the operands. */
 export function translateWrite(store: Engine, verb: Verb, address: Address, body: unknown): Command {
-  if (address.resource === 'keys') return writeKey(verb, address, body);
+  if (address.resource === 'keys') return translateKeyWrite(verb, address, body);
   if (address.resource === 'collections') return writeCollection(verb, address, body, store);
   return writeCommand(verb, address, body);
 }

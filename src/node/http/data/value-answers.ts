@@ -4,6 +4,10 @@
  *
  * A client can ask for a binary value as JSON. Caches must not confuse both forms, so their entity tags end with
  * `-bytes` and `-json`.
+ *
+ * A short answer is sent at once. A long answer is built by an `Attempt`: a generator that pauses between its steps,
+ * and sends nothing before the last one. So `readPace`, which limits the memory of all long answers, can discard an
+ * attempt and retry the read later.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isBytes } from '../../../base/byte-array.js';
@@ -47,11 +51,12 @@ export class ValueAnswers {
    * NOT_FOUND, VERSION_CHANGED, and those of the read.
    */
   answer(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Steps<void> | undefined {
-    const first = this.#begin(request, response, urlRead);
+    const first = this.#sendOrPrepare(request, response, urlRead);
     if (first === undefined) return undefined;
-    // If memory for long answers is short, `readPace` discards `first`, and calls `again` later. The value may have
-    // become short by then. In that case `#begin` sends it at once, and an empty attempt remains.
-    const again = (): Attempt<void> => this.#begin(request, response, urlRead) ?? inOneStep(0, () => undefined);
+    // If memory for long answers is short, `readPace` discards `first`, and calls `again` later. If the value has
+    // become short by then, `#sendOrPrepare` sends it at once, so `again` returns an attempt that does nothing.
+    const again = (): Attempt<void> =>
+      this.#sendOrPrepare(request, response, urlRead) ?? singleStepAttempt(/* bytes */ 0, () => undefined);
     return this.#countUnsent(request, this.#memory.readPace.run(first, again));
   }
 
@@ -62,40 +67,47 @@ export class ValueAnswers {
   }
 
   /** Sends a short answer, or returns the attempt that sends a long one. */
-  #begin(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Attempt<void> | undefined {
-    const { url, command, answer: last } = urlRead;
-    const { 'if-none-match': knownTags, 'if-match': requiredTags } = request.headers;
-    const stamp = command.stamp?.(this.#store);
-    // An unchanged document: the last answer for this URL is sent again (recent-reads.ts).
-    if (last !== undefined && last.stamp === stamp && knownTags === undefined && requiredTags === undefined)
-      return sendWhole(response, 200, last.headers, last.body);
+  #sendOrPrepare(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Attempt<void> | undefined {
+    const { url, command, answer: cached } = urlRead;
+    const { 'if-none-match': ifNoneMatch, 'if-match': ifMatch } = request.headers;
 
-    const { target, operation, read, page } = command;
+    // 1. Reuse the cached answer for this URL if its *stamp* still matches: a number that changes with the result.
+    const stamp = command.stamp?.(this.#store);
+    const isConditional = ifNoneMatch !== undefined || ifMatch !== undefined;
+    if (cached !== undefined && cached.stamp === stamp && !isConditional)
+      return sendWhole(response, 200, cached.headers, cached.body);
+
+    // 2. Evaluate the preconditions.
+    const { target, operation, read: customRead, page } = command;
     // Only the methods of a data type get an entity tag. Queries and listings of keys have no version.
     const isReadOfType = typeOf(operation.code) !== undefined;
     const tag = isReadOfType ? entityTag(this.#store, target.type, target.name) : undefined;
-    // `*` holds for any value, even one without a tag. If there is no value, the answer is NOT_FOUND.
-    if (requiredTags !== undefined && requiredTags !== '*' && !matches(requiredTags, tag))
+    // `If-Match: *` matches any value, even one without a tag. If there is no value, the answer is NOT_FOUND.
+    if (ifMatch !== undefined && ifMatch !== '*' && !matches(ifMatch, tag))
       throw new MerganserError('VERSION_CHANGED', `${url} does not have the version that If-Match names`);
     const form = request.headers.accept?.startsWith(JSON_TYPE) === true ? '-json' : '-bytes';
-    const notModified = knownTags === undefined ? undefined : notModifiedHeaders(knownTags, tag, form);
+    const notModified = ifNoneMatch === undefined ? undefined : notModifiedHeaders(ifNoneMatch, tag, form);
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();
 
-    const result = read === undefined ? performRead(this.#store, target, operation) : read(this.#store);
+    // 3. Read the value. Some commands bring a function that runs instead of their operation.
+    const result = customRead === undefined ? performRead(this.#store, target, operation) : customRead(this.#store);
     // The store may return a value in its binary encoding. Decode byte arrays, which may be sent raw, and short
     // scalars. All other values are converted to JSON directly from the encoding.
     const needsDecoding = EncodedValue.is(result) && (result.encoded[0] === ANY_BYTES || isShortScalar(result));
     const value = needsDecoding ? result.decode() : result;
+
+    // 4. Send it: as a page of query results, as raw bytes, as long JSON, or as short JSON.
     const isBinary = isBytes(value);
     const headers = headersWith(tag, isBinary ? form : undefined);
     if (page !== undefined) {
+      // If the page is full, `withNextPage` adds a link to the next page to `headers`.
       const documents = withNextPage(result as never, page, url, headers);
       return sendInSteps(response, jsonAttempt(this.#memory, documents), headers);
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
     if (isBinary && form === '-bytes') return sendBytes(response, value, headers);
     // The entries of a map arrive as batches of pairs, which only the stepwise encoder turns into a JSON object.
-    const isMap = read === undefined && operation.code === Op.map.entries;
+    const isMap = customRead === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
     if (json === undefined) return sendInSteps(response, jsonAttempt(this.#memory, value, isMap), headers);
     const body = `${json}\n`;
@@ -105,16 +117,13 @@ export class ValueAnswers {
   }
 }
 
-/**
- * The headers for a 304 if the client has the present version in the form that it requests; otherwise undefined.
- * @param knownTags the header `If-None-Match`
- */
-function notModifiedHeaders(knownTags: string, tag: string | undefined, form: Form): HeaderList | undefined {
-  if (!matches(knownTags, tag)) return undefined;
+/** The headers for a 304 if the client has the present version in the form that it requests; otherwise undefined. */
+function notModifiedHeaders(ifNoneMatch: string, tag: string | undefined, form: Form): HeaderList | undefined {
+  if (!matches(ifNoneMatch, tag)) return undefined;
   // The value is not read, so only the client's tags show whether it is binary.
-  const isBinary = /-(?:json|bytes)/.test(knownTags);
+  const isBinary = /-(?:json|bytes)/.test(ifNoneMatch);
   if (!isBinary) return headersWith(tag, undefined);
-  const tagsOfForm = knownTags.split(',').filter((known) => known.includes(form));
+  const tagsOfForm = ifNoneMatch.split(',').filter((known) => known.includes(form));
   return matches(tagsOfForm.join(), tag) ? headersWith(tag, form) : undefined;
 }
 
@@ -143,11 +152,11 @@ export function send(
 
 function sendBytes(response: ServerResponse, bytes: Uint8Array, headers: HeaderList): Attempt<void> | undefined {
   if (bytes.length < LONG_ANSWER_BYTES) return send(response, bytes, BYTES_TYPE, headers);
-  return inOneStep(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
+  return singleStepAttempt(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
 }
 
 /** Wraps `work` as an attempt with an answer of a known size. The attempt pauses once, and then does all its work. */
-function inOneStep(bytes: number, work: () => void): Attempt<void> {
+function singleStepAttempt(bytes: number, work: () => void): Attempt<void> {
   function* steps(): Steps<void> {
     yield;
     work();

@@ -1,5 +1,13 @@
 /**
- * Executes the write of a request.
+ * Executes an HTTP request that writes data, in these stages:
+ *
+ *   `#parseBody`             decodes the body
+ *   `#executeIdempotently`   only with an `Idempotency-Key`: answers a retry, or opens a session for the next stages
+ *   `#checkedCommand`        translates the request to a *command*: a key and an operation, as an SDK would send them
+ *   `#writeAbortably`        applies the command to the store
+ *
+ * Parsing and writing may take long. They then return a generator (`Steps`), which the caller runs with pauses. The
+ * caller also waits for the requested durability (`copies`) before it sends the reply.
  *
  * A client that received no answer can repeat a request with the same `Idempotency-Key`. The node treats such a request
  * like the session of an SDK client with a single write (clients/sessions.ts). A session records which of its writes
@@ -50,7 +58,7 @@ const ONLY_WRITE = 1;
 /**
  * A dummy connection. It is attached to the session while the request is in flight, so that a duplicate is detected.
  */
-const EXECUTING = { superseded: (): void => undefined };
+const IN_FLIGHT = { superseded: (): void => undefined };
 
 const MERGE_PATCH = /^application\/merge-patch\+json/i;
 
@@ -61,6 +69,7 @@ export class WriteRequest {
   readonly #request: IncomingMessage;
   readonly #permissions: Permissions;
   readonly #body: Buffer;
+  /** The parsed URL: the resource, the key, and the query parameters. */
   readonly #address: Address;
 
   /** Errors: BAD_ARGUMENT. */
@@ -80,24 +89,25 @@ export class WriteRequest {
    */
   execute(): Steps<Reply> | Reply {
     const body = this.#parseBody();
-    return isSteps(body) ? this.#executeAfterParsing(body as Steps<unknown>) : this.#executeWith(body);
+    return isSteps(body) ? this.#finishParsingAndDispatch(body as Steps<unknown>) : this.#dispatch(body);
   }
 
-  *#executeAfterParsing(body: Steps<unknown>): Steps<Reply> {
-    const reply = this.#executeWith(yield* body);
+  *#finishParsingAndDispatch(body: Steps<unknown>): Steps<Reply> {
+    const reply = this.#dispatch(yield* body);
     return isSteps(reply) ? yield* reply : reply;
   }
 
-  #executeWith(body: unknown): Steps<Reply> | Reply {
+  #dispatch(body: unknown): Steps<Reply> | Reply {
     this.#checkServing();
     const key = idempotencyKeyOf(this.#request);
-    return key === undefined ? this.#perform(this.#checkedCommand(body)) : this.#executeOnce(key, body);
+    return key === undefined ? this.#writeAbortably(this.#checkedCommand(body)) : this.#executeIdempotently(key, body);
   }
 
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
-  #executeOnce(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
+  #executeIdempotently(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
     const { sessions } = this.#gateway;
     const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
+    // `done` is the number of the session's last executed write.
     if (session.done >= ONLY_WRITE) {
       // This is a retry of a completed write. Only replies with content are saved, so no result means DONE.
       const result = session.results.get(ONLY_WRITE, this.#permissions);
@@ -110,10 +120,10 @@ export class WriteRequest {
     const command = this.#checkedCommand(body);
     // Store the session before the write. If storing failed after the write, a retry would execute the write twice.
     session.ensureStored();
-    sessions.attach(session, EXECUTING);
-    const detach = (): void => sessions.detach(session, EXECUTING);
+    sessions.attach(session, IN_FLIGHT);
+    const detach = (): void => sessions.detach(session, IN_FLIGHT);
     try {
-      const reply = this.#perform(command, session);
+      const reply = this.#writeAbortably(command, session);
       if (isSteps(reply)) return finishSession(reply, session, detach);
       saveDone(session);
       detach();
@@ -125,15 +135,16 @@ export class WriteRequest {
   }
 
   /**
-   * Prepares a durable retry of a write that another process has executed. `durable` only waits for this node's last
-   * write, so the session is saved again as a new local write. A replica that has this new write also has the original.
+   * Makes `durable` work for a retry whose write was executed by another process. The wait for durability covers only
+   * this node's own writes, so save the session again, as a new local write. Writes replicate in causal order, so a
+   * replica that has the new write also has the original one.
    */
   #adopt(session: ClientSession): void {
     const { sessions } = this.#gateway;
     session.save();
     // Attaching registers the session in this process, and detaching starts the grace period after which it ends.
-    sessions.attach(session, EXECUTING);
-    sessions.detach(session, EXECUTING);
+    sessions.attach(session, IN_FLIGHT);
+    sessions.detach(session, IN_FLIGHT);
   }
 
   /**
@@ -157,11 +168,12 @@ export class WriteRequest {
   }
 
   /**
-   * Executes a command. A long write is aborted between two steps with SHUTTING_DOWN if the node stops before the write
-   * has changed data, and with NOT_READY if another node has executed the same request meanwhile.
+   * Applies a command. Between two steps, a long write is aborted with:
+   *   - SHUTTING_DOWN if the node stops, unless the write is *half done*, which means that it has changed data
+   *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    */
-  #perform(command: Command, session?: ClientSession): Steps<Reply> | Reply {
-    const reply = this.#begin(command, session);
+  #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
+    const reply = this.#applyToStore(command, session);
     if (!isSteps(reply)) return reply;
     const { longWrites } = this.#gateway;
     const { socket } = this.#request;
@@ -173,7 +185,7 @@ export class WriteRequest {
   }
 
   /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
-  #begin({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
+  #applyToStore({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
     const { store } = this.#gateway;
     this.#gateway.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);
@@ -182,15 +194,16 @@ export class WriteRequest {
     const result = isTransaction
       ? performTransaction(store, operation, 'refuse')
       : performWrite(store, target, operation);
-    const finish = (value: unknown): Reply => {
+    const toReply = (value: unknown): Reply => {
       if (value === false && operation.code === Op.store.updateDocument)
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
+      // `created` is set if the request adds a document under a generated id. A retry must receive the same id.
       if (created === undefined) return DONE;
       const reply: Reply = { status: 201, location: created.path, json: { id: created.id } };
       session?.results.keep(ONLY_WRITE, reply);
       return reply;
     };
-    return isSteps(result) ? finishWith(result as Steps<unknown>, finish) : finish(result);
+    return isSteps(result) ? mapResult(result as Steps<unknown>, toReply) : toReply(result);
   }
 
   /**
@@ -201,10 +214,13 @@ export class WriteRequest {
     const keep = (json: object | undefined, prefix: string): Reply => {
       if (json === undefined) return DONE;
       const reply: Reply = { status: 200, json };
+      // `prefix` is the key prefix of the collection. A retry gets the document only if it may still read these keys.
       session?.results.keep(ONLY_WRITE, reply, prefix);
       return reply;
     };
-    return takeDocument(this.#gateway.store, operation, keep, { id: this.#request, timeoutMs: RIGHTS_MS });
+    // Another node may first have to hand the document over. The request waits for that for at most RIGHTS_MS.
+    const waiter = { id: this.#request, timeoutMs: RIGHTS_MS };
+    return takeDocument(this.#gateway.store, operation, keep, waiter);
   }
 
   /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */
@@ -230,10 +246,12 @@ export class WriteRequest {
     const command = this.#translate(body);
     const { target, operation } = command;
     checkOperation(this.#permissions, target.key, operation);
+    // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
     if (isShare(operation.code)) throw noSession(target.type);
     return command;
   }
 
+  /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
   #translate(value: unknown): Command {
     const { method = '', headers } = this.#request;
     const { store } = this.#gateway;
@@ -248,6 +266,7 @@ export class WriteRequest {
     const command = translateWrite(store, method as Verb, address, value);
     const { code } = command.operation;
     const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
+    // JSON Merge Patch would merge nested objects, but an update replaces each field as a whole.
     if (changesFields && MERGE_PATCH.test(headers['content-type'] ?? '')) refuseNestedMerge(value);
     const condition = preconditionOf(context, command, headers);
     // A write with a condition becomes a transaction with this one write.
@@ -255,10 +274,11 @@ export class WriteRequest {
   }
 }
 
-function* finishWith(steps: Steps<unknown>, finish: (result: unknown) => Reply): Steps<Reply> {
-  return finish(yield* steps);
+function* mapResult(steps: Steps<unknown>, toReply: (result: unknown) => Reply): Steps<Reply> {
+  return toReply(yield* steps);
 }
 
+/** Runs a long write to its end, and marks it as done. Detaches the session even if the write fails. */
 function* finishSession(steps: Steps<Reply>, session: ClientSession, detach: () => void): Steps<Reply> {
   try {
     const reply = yield* steps;
@@ -269,7 +289,7 @@ function* finishSession(steps: Steps<Reply>, session: ClientSession, detach: () 
   }
 }
 
-/** Saves that the write was executed. Must run in the same turn as the write. */
+/** Saves that the write was executed. Must run in the same turn as the write, so that both replicate together. */
 function saveDone(session: ClientSession): void {
   session.done = ONLY_WRITE;
   session.save();

@@ -31,31 +31,31 @@ let downloads = 0;
 
 interface Range {
   readonly start: number;
-  /** Excluded. */
+  /** Exclusive. */
   readonly end: number;
 }
 
 /**
  * Sends an object, and resolves when it is sent. Errors: VERSION_CHANGED, BAD_RANGE, and those of the reader. An error
  * in mid-body also closes the connection, so that the client does not mistake a part for the whole object.
- * @param headers additional response headers
- * @param part the range to send; overrides the `Range` header
+ * @param headers additional response headers, as a flat list: name, value, name, value
+ * @param fixedRange the range to send; overrides the `Range` header
  */
 export async function sendObject(
   response: ServerResponse,
   reader: ObjectReader,
   headers: Readonly<HeaderList>,
-  part?: Range,
+  fixedRange?: Range,
 ): Promise<void> {
   const { req: request } = response;
   const { info } = reader;
   const isChanged = needsFullResponse(info, conditionsIn(request.headers));
   // A 304 omits the headers that describe the body, such as its checksum (RFC 9110, section 15.4.5).
   if (!isChanged) return void response.writeHead(304, validatorsOf(info)).end();
-  const range = part ?? rangeIn(request.headers, info);
+  const range = fixedRange ?? rangeIn(request.headers, info);
   const { start, end } = range ?? { start: 0, end: info.size };
   const headerList = objectHeaders(info, headers, end - start);
-  // `Content-Range` cannot describe an empty part.
+  // `Content-Range` cannot describe an empty range.
   const status = range === undefined || start === end ? 200 : 206;
   if (status === 206) headerList.push('content-range', `bytes ${start}-${end - 1}/${info.size}`);
   if (request.method === 'HEAD' || start === end) return void response.writeHead(status, headerList).end();
@@ -105,7 +105,9 @@ async function sendBytes(
   signal: AbortSignal,
 ): Promise<void> {
   let left = size;
-  for (let part = first; part.done !== true && part.value.length <= left; part = await rest.next()) {
+  for (let part = first; part.done !== true; part = await rest.next()) {
+    // Never send more bytes than `Content-Length` has announced.
+    if (part.value.length > left) break;
     left -= part.value.length;
     if (left === 0) return void response.end(part.value);
     const hasRoom = response.write(part.value);
