@@ -12,6 +12,8 @@
  *   waiting keyspace notifications     a sixteenth of the lower limit, up to 64 MB
  *   a Lua script                       an eighth of the process and a quarter of the heap, up to 128 MB
  *
+ * Some budgets use `oldGenerationLimit` instead of `heapLimit`: the part of V8's heap that holds long-lived objects.
+ *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
  * no budget of their own, because a joining node must receive as much as its peers can hold.
  */
@@ -59,8 +61,8 @@ export function snapshotBudget(maxMemory: number): number {
 }
 
 /**
- * The memory that snapshots may keep even on a full node, so that exports and small reads continue. It is granted
- * twice: for the earlier states of changed data, and for copies of keys. Larger copies must borrow free memory
+ * The memory that snapshots may keep even on a full node, so that exports and small reads continue. It applies
+ * separately to the earlier states of changed data, and to copies of keys. Larger copies must borrow free memory
  * (store/snapshots/snapshot-copies.ts).
  */
 export function leastSnapshotBudget(maxMemory: number): number {
@@ -76,10 +78,11 @@ export function ghostBudget(maxMemory: number): number {
 }
 
 /**
- * The memory that one Yjs document may take through updates of clients. The document counts towards the budget for
- * connections while editors have it open. If it could exceed that budget by itself, the node would accept a document
- * that no editor can open again. Logs and `top` have the same limit, because some work handles such a key as a
- * whole: a node that receives one keeps all its parts until the transfer ends.
+ * The maximum memory of one Yjs document, log or `top`, as far as writes of clients can grow it.
+ *
+ * An open Yjs document counts towards `connectionBudget`. It must stay below that budget, or no editor could open it
+ * again. Logs and `top` are limited because they are sometimes handled as a whole: a node that receives such a key
+ * keeps all its parts until the transfer ends.
  */
 export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
@@ -122,8 +125,8 @@ export interface ConnectionLimit {
 }
 
 /**
- * Idle connections of clients may take a quarter of the heap and of the process, and must leave file descriptors for
- * the node itself.
+ * The number of clients to accept. Their idle connections may take a quarter of the heap and of the process, and must
+ * leave file descriptors for the node itself. In the remedies, "this one" is this node.
  */
 export function connectionLimit(maxMemory: number, isEncrypted: boolean): ConnectionLimit {
   const byHeap = Math.floor(oldGenerationLimit() / 4 / IDLE_CONNECTION_BYTES);

@@ -2,12 +2,15 @@
  * Keeps the memory of a node within its limit by evicting values of caches (store/caches.ts), so that the node does not
  * have to refuse writes.
  *
- * Once memory is short, the store gets an allowance: the bytes that it may use so that the whole process stays at the
- * lower percentage below. From then on, each write evicts as much as it adds, so memory use stays constant instead of
- * rising and falling. The allowance grows when other memory becomes free.
+ * Evictions begin and end at these shares of the memory limit:
  *
- *   without a data folder   values are evicted from 65 % on, until 60 % are in use
- *   with one                values move to disk first (spill.ts). They are evicted from 70 % on, until 65 % are in use
+ *                           start   target
+ *   without a data folder   65 %    60 %
+ *   with a data folder      70 %    65 %     later, so that values move to disk first (spill.ts)
+ *
+ * At the start, the store gets an *allowance*: the bytes that it may use so that the whole process stays at the target.
+ * From then on, each write evicts as much as it adds, so memory use stays constant instead of rising and falling. The
+ * allowance grows when other memory becomes free.
  *
  * Example without a data folder: the limit is 1,000 MB, and 660 MB are in use, 100 MB of them outside the store. The
  * allowance is 600 − 100 = 500 MB, so values of 60 MB are evicted.
@@ -65,15 +68,19 @@ export class CacheEviction {
     }
   }
 
-  /** Recomputes the allowance from a new measurement. */
+  /**
+   * Recomputes the allowance from a new measurement. The node has several limits, one of them for the JavaScript heap,
+   * and `use` describes only the limit that is closest to being reached.
+   */
   #updateAllowance(use: MemoryUse): void {
     this.#lastMeasurement = use;
     if (use.kind === 'heap') {
-      // Cached values live outside the heap, so evictions cannot relieve it. But a measurement reports the fullest
-      // limit: if even the heap is below `#startShare`, the process is too, and evictions can stop.
+      // Cached values live outside the heap, so a full heap is no reason to change the allowance. If the heap is below
+      // `#startShare`, all other limits are too, and evictions can stop.
       if (shareOf(use) < this.#startShare) this.#allowedBytes = Number.POSITIVE_INFINITY;
       return;
     }
+    // The store has allocated `bytes`. Of these, `reusableBytes` were freed by deletions, and do not count as used.
     const { bytes, reusableBytes } = this.#engine;
     const bytesOutsideStore = use.usedBytes - (bytes - reusableBytes);
     const allowed = (this.#startShare - MARGIN) * use.limitBytes - bytesOutsideStore;

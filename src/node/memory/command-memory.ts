@@ -54,11 +54,14 @@ export class CommandMemory {
     if (heldBytes < this.#harmlessBytes) return;
     if (Math.abs(this.#source.inUse() - this.#inUseAtLastPass) < RECHECK_BYTES) return;
 
+    // A ceiling has two thresholds, both fractions of the limit. Reaching `collectAt` triggers a garbage collection.
+    // The command is refused if the use is then still at the slightly lower `refuseAt`.
     const processCeiling = isLastRoom ? LAST_ROOM_CEILING : COMMAND_CEILING;
     let overuse = this.#findOveruse(heldBytes, neededBytes, HEAP_CEILING.collectAt, processCeiling.collectAt);
     const isInCooldown = this.#now() < (isLastRoom ? this.#lastRoomCooldownEnd : this.#cooldownEnd);
     if (overuse !== undefined && !isInCooldown) {
-      // Unlike `collectAndUpdate`, this does not mark the node as full for the temporary memory of the command.
+      // Do not use `collectAndUpdate`: it could mark the node as full, and so refuse writes, because of memory that
+      // this command holds only temporarily.
       this.#gauge.collect();
       overuse = this.#findOveruse(heldBytes, neededBytes, HEAP_CEILING.refuseAt, processCeiling.refuseAt);
     }
@@ -87,7 +90,8 @@ export class CommandMemory {
   }
 
   /**
-   * Measures the heap and then the process. Returns the first measurement that the command fills to the given share.
+   * Returns the measurement of the heap if the command has filled it to `heapShare` of its limit, or else that of the
+   * process if the command will fill it to `processShare`. Returns undefined if both have room.
    */
   #findOveruse(heldBytes: number, neededBytes: number, heapShare: number, processShare: number): MemoryUse | undefined {
     const heap = this.#source.measureHeap();

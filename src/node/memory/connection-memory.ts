@@ -10,6 +10,9 @@
  *
  * Sizes are polled, so a consumer need not report each change. `check` runs ten times per second and measures the
  * consumers round-robin, at least a tenth of them each time. Measuring 50,000 at once would delay all clients.
+ *
+ * `add` registers any consumer, and the `count…` methods register the usual ones: WebSockets, HTTP connections and
+ * single requests. Besides their memory, the class limits their number: at the limit, `refusal` turns new clients away.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -24,6 +27,7 @@ import { ReadPace } from './read-pace.js';
 import { RecentTraffic } from './recent-traffic.js';
 
 export interface Consumer {
+  /** The category under which the node's status reports this memory. */
   readonly purpose: Purpose;
   /** Describes the consumer in logs. */
   readonly name: string;
@@ -36,8 +40,8 @@ export interface Consumer {
   /** Further memory that does not count towards the budget, in bytes. */
   readonly exempt?: () => number;
   /**
-   * Overrides the order of release among the consumers with a rank above 0: the highest rank goes first instead of the
-   * largest size. Only uploads and downloads have a rank (`countTransfers`).
+   * Only for uploads and downloads (`countTransfers`): the memory held per recently transferred byte. Among the
+   * consumers with a rank above 0, the highest rank is released first, instead of the largest size.
    */
   readonly rank?: () => number;
   /** Frees its memory. */
@@ -85,6 +89,9 @@ const CLOSE_MS = 100;
 const REACHABLE_BYTES = 64 << 10;
 /** WebSocket close code: try again later. */
 const TRY_AGAIN = 1013;
+/** The values of `isReachable` for `Owner.release`. */
+const REACHABLE = true;
+const UNREACHABLE = false;
 
 export class ConnectionMemory {
   /** Applies backpressure to large reads, so that their answers stay within the budget without any release. */
@@ -97,7 +104,7 @@ export class ConnectionMemory {
   /** The consumer of each HTTP connection. */
   readonly #httpConsumers = new WeakMap<Socket, Consumer>();
   /** By HTTP connection: measures its current event stream or waiting request (`chargeConnection`). */
-  readonly #streamBytes = new WeakMap<Socket, () => number>();
+  readonly #chargedBytes = new WeakMap<Socket, () => number>();
   /** The sum of the sizes in `#consumers`. */
   #totalBytes = 0;
   /** The consumers that have not been measured in the present round. */
@@ -220,13 +227,13 @@ export class ConnectionMemory {
    */
   countHttp(socket: Socket, requestBytes: () => number, order?: Pick<Consumer, 'rank'>): () => void {
     // The stream of a destroyed socket is about to end. Count it as 0, so that it causes no further releases.
-    const streamBytes = (): number => (socket.destroyed ? 0 : (this.#streamBytes.get(socket)?.() ?? 0));
+    const chargedBytes = (): number => (socket.destroyed ? 0 : (this.#chargedBytes.get(socket)?.() ?? 0));
     const consumer: Consumer = {
       ...order,
       purpose: 'clients',
       name: `an HTTP connection of ${socket.remoteAddress}`,
       connection: socket,
-      usedBytes: () => HTTP_BYTES + socket.writableLength + requestBytes() + streamBytes(),
+      usedBytes: () => HTTP_BYTES + socket.writableLength + requestBytes() + chargedBytes(),
       release: () => socket.destroy(),
     };
     this.#httpConsumers.set(socket, consumer);
@@ -237,11 +244,12 @@ export class ConnectionMemory {
 
   /** Charges an HTTP connection for its event stream or waiting request, until the returned function is called. */
   chargeConnection(socket: Socket, usedBytes: () => number): () => void {
-    this.#streamBytes.set(socket, usedBytes);
+    this.#chargedBytes.set(socket, usedBytes);
     const consumer = this.#httpConsumers.get(socket);
     if (consumer !== undefined && usedBytes() > LARGE_STREAM_BYTES) this.noteGrowth(consumer);
     return () => {
-      if (this.#streamBytes.get(socket) === usedBytes) this.#streamBytes.delete(socket);
+      // A later request on the same connection may have replaced the entry.
+      if (this.#chargedBytes.get(socket) === usedBytes) this.#chargedBytes.delete(socket);
     };
   }
 
@@ -254,6 +262,7 @@ export class ConnectionMemory {
     let rank = 0;
     const measure = (): number => {
       const bytes = heldBytes();
+      // Each measurement also updates the rank. The 1 avoids a division by zero for a stalled transfer.
       rank = bytes === 0 ? 0 : bytes / (1 + traffic.measure(this.#checkedAt));
       return bytes;
     };
@@ -281,12 +290,13 @@ export class ConnectionMemory {
   }
 
   /**
-   * Enforces the budget. Must be called regularly; runs at most once per CHECK_MS. @param now monotonic milliseconds
+   * Enforces the budget. Must be called regularly; runs at most once per CHECK_MS.
+   * @param now milliseconds of a monotonic clock
    */
   check(now: number): void {
     if (now - this.#checkedAt < CHECK_MS) return;
     this.#checkedAt = now;
-    this.#measure(Math.max(MIN_MEASURED_PER_CHECK, this.#consumers.size / 10));
+    this.#measureNext(Math.max(MIN_MEASURED_PER_CHECK, this.#consumers.size / 10));
     this.#lastBudget = this.#budget();
     this.readPace.measure();
     this.#enforce();
@@ -304,7 +314,7 @@ export class ConnectionMemory {
     const budget = this.#lastBudget;
     if (this.#totalBytes <= budget) return;
     // The total is partly stale, so measure all consumers before releasing any. Caches go first.
-    this.#measure(this.#consumers.size);
+    this.#measureNext(this.#consumers.size);
     for (const consumer of this.#consumers.keys()) if (consumer.isCache === true) this.#shrinkCache(consumer, budget);
     this.#releaseLargest(budget);
   }
@@ -322,7 +332,7 @@ export class ConnectionMemory {
     const count = this.#releasedCount - releasedBefore;
     if (count === 0) return;
     this.#releasedAt = this.#checkedAt;
-    const [largest, largestBytes] = inOrder[0] as [Consumer, number];
+    const [largest, largestBytes] = inOrder[0] as SizedConsumer;
     const effect = `closed ${count} connections, the largest with ${megabytes(largestBytes)}`;
     this.#log.warn(
       { code: 'OVER_BUDGET', largest: largest.name },
@@ -331,7 +341,7 @@ export class ConnectionMemory {
   }
 
   /** Measures the next `count` consumers, each at most once. */
-  #measure(count: number): void {
+  #measureNext(count: number): void {
     for (let i = Math.min(count, this.#consumers.size); i > 0; i--) {
       const consumer = this.#nextUnmeasured();
       this.#setSize(consumer, consumer.usedBytes());
@@ -358,6 +368,7 @@ export class ConnectionMemory {
       release: (reason) => {
         remove();
         consumer.release(reason);
+        // Free a half-received long message now, instead of when the socket has closed.
         dropLongMessage(socket, tcp);
       },
     };
@@ -392,28 +403,41 @@ export class ConnectionMemory {
   }
 }
 
+type SizedConsumer = [consumer: Consumer, bytes: number];
+
 /** Returns the consumers with their sizes, in the order in which they are released. */
-function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): [Consumer, number][] {
-  // For a stranger, the number of strangers from the same network; 0 for all other consumers.
-  const crowd = ([{ connection }]: [Consumer, number]): number =>
-    connection === undefined ? 0 : crowdSizeOf(connection);
-  const rank = ([consumer]: [Consumer, number]): number => consumer.rank?.() ?? 0;
-  // The basic order is largest first. The positions that ranked consumers have in it are refilled in order of rank.
-  const sorted = [...consumers].sort(([, a], [, b]) => b - a);
-  const ranked = sorted.filter((entry) => rank(entry) > 0).sort((a, b) => rank(b) - rank(a));
+function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): SizedConsumer[] {
+  const largestFirst = [...consumers].sort(([, a], [, b]) => b - a);
+  const ordered = reorderByRank(largestFirst);
+  // Move the excess strangers to the front. The set drops the second occurrence of each.
+  return [...new Set([...excessStrangers(ordered, budget), ...ordered])];
+}
+
+/**
+ * Sorts the consumers that have a rank among themselves, highest first. All others keep their positions. Example:
+ * [fast upload, WebSocket, stalled upload] becomes [stalled upload, WebSocket, fast upload].
+ */
+function reorderByRank(entries: readonly SizedConsumer[]): SizedConsumer[] {
+  const rank = ([consumer]: SizedConsumer): number => consumer.rank?.() ?? 0;
+  const ranked = entries.filter((entry) => rank(entry) > 0).sort((a, b) => rank(b) - rank(a));
   let next = 0;
-  const bySize = sorted.map((entry) => (rank(entry) > 0 ? (ranked[next++] as [Consumer, number]) : entry));
-  // Move strangers to the front until the remaining ones fit into their share. Start with the most crowded network.
-  const strangers = bySize.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
-  let excess = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
-  const excessStrangers = [];
+  return entries.map((entry) => (rank(entry) > 0 ? (ranked[next++] as SizedConsumer) : entry));
+}
+
+/** Picks strangers until the remaining ones fit into STRANGER_SHARE. Starts with the network that has the most. */
+function excessStrangers(entries: readonly SizedConsumer[], budget: number): SizedConsumer[] {
+  // For a stranger, the number of strangers from the same network; 0 for all other consumers.
+  const crowd = ([{ connection }]: SizedConsumer): number => (connection === undefined ? 0 : crowdSizeOf(connection));
+  const strangers = entries.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
+  let excessBytes = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
+  const picked: SizedConsumer[] = [];
   for (const entry of strangers) {
-    if (excess <= 0) break;
-    excess -= entry[1];
-    excessStrangers.push(entry);
+    if (excessBytes <= 0) break;
+    const [, bytes] = entry;
+    excessBytes -= bytes;
+    picked.push(entry);
   }
-  // The set drops the second occurrence of each moved stranger.
-  return [...new Set([...excessStrangers, ...bySize])];
+  return picked;
 }
 
 /** Returns a function that reports the received bytes of an unfinished message. */
@@ -429,13 +453,13 @@ function unfinishedBytes(socket: WebSocket, tcp: TcpConnection): () => number {
 export function closeToFreeMemory(socket: WebSocket, reason: MerganserError, owner?: Owner): void {
   const terminate = (): void => {
     if (socket.readyState === socket.CLOSED) return;
-    owner?.release?.(reason, false);
+    owner?.release?.(reason, UNREACHABLE);
     socket.terminate();
   };
   // Skip the graceful close if the close frame would be stuck behind much unsent data.
   if (socket.bufferedAmount > REACHABLE_BYTES) return terminate();
   if (owner?.release === undefined) socket.close(TRY_AGAIN, reason.code);
-  else owner.release(reason, true);
+  else owner.release(reason, REACHABLE);
   // Terminate if the client does not complete the close in time. The reason may never reach such a client, because a
   // reset of the connection drops the kernel's buffers.
   setTimeout(terminate, CLOSE_MS).unref();

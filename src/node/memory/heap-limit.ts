@@ -16,8 +16,9 @@ const SEMI_SPACES = 3;
 const DEFAULT_OLD_MB = [4096, 2048];
 /** The semi-space of Node.js 20 on a large machine. */
 const USUAL_SEMI_SPACE_MB = 16;
-/** Node.js 20 to 26 choose no semi-space above this size, or above this share of the machine before rounding. */
+/** The largest semi-space that Node.js 20 to 26 choose by themselves. */
 const MAX_SEMI_SPACE_MB = 64;
+/** The largest share of the machine's memory for a semi-space, before its size is rounded up to a power of two. */
 const MAX_SEMI_SPACE_SHARE = 1 / 64;
 
 /** The settings from which the limit follows. */
@@ -48,7 +49,10 @@ export function oldGenerationLimit(): number {
   return limitBytes;
 }
 
-/** The heap size from which budgets are derived, in bytes. The young generation counts with at most its usual size. */
+/**
+ * The heap size from which memory budgets are derived, in bytes: the old generation, plus at most 48 MB of the young
+ * generation. A larger young generation is not counted, because it has no room for long-lived objects.
+ */
 export function heapLimit(): number {
   return Math.min(getHeapStatistics().heap_size_limit, oldGenerationLimit() + SEMI_SPACES * USUAL_SEMI_SPACE_MB * MB);
 }
@@ -57,7 +61,9 @@ export function heapLimit(): number {
 export function oldGenerationMb({ heapMb, machineMb, flags, workerMb }: HeapSettings): number {
   // Try the known candidates. A candidate is right only if the rest of the heap equals three semi-spaces with a power
   // of two as their size. Even the flag needs this test, because a program can change NODE_OPTIONS after its start.
-  const exact = [flagValue(flags, 'max-old-space-size'), workerMb, ...DEFAULT_OLD_MB].find(
+  // Example: with a heap of 176 MB, the candidate 128 leaves 48 = 3 × 16 MB, so it is right.
+  const candidates = [flagValue(flags, 'max-old-space-size'), workerMb, ...DEFAULT_OLD_MB];
+  const exact = candidates.find(
     (oldMb) => oldMb !== undefined && Number.isInteger(Math.log2((heapMb - oldMb) / SEMI_SPACES)),
   );
   if (exact !== undefined) return exact;
@@ -65,7 +71,8 @@ export function oldGenerationMb({ heapMb, machineMb, flags, workerMb }: HeapSett
   const largestMb = Math.min(Math.max(machineMb * MAX_SEMI_SPACE_SHARE, USUAL_SEMI_SPACE_MB), MAX_SEMI_SPACE_MB);
   const semiSpaceMb = 2 ** Math.ceil(Math.log2(flagValue(flags, 'max-semi-space-size') ?? largestMb));
   const estimate = heapMb - SEMI_SPACES * semiSpaceMb;
-  // With `--max-heap-size`, V8 splits the given total itself, and the old generation gets at least half.
+  // With `--max-heap-size`, V8 splits the given total itself, and the old generation gets at least half. Half is also
+  // the fallback if the heap is so small that the estimate is not positive.
   const isSplitByV8 = flagValue(flags, 'max-heap-size') !== undefined;
   return isSplitByV8 || estimate <= 0 ? Math.max(estimate, heapMb / 2) : estimate;
 }

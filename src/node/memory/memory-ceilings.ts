@@ -27,7 +27,10 @@ export const ALLOCATION_CEILING: Ceiling = { collectAt: 0.98, refuseAt: TEMPORAR
 /** For a running command that can be refused without harm. */
 export const COMMAND_CEILING: Ceiling = { collectAt: 1, refuseAt: TEMPORARY_UP_TO };
 
-/** For a command that is refused only to keep the process alive, because a refusal leaves its work half done. */
+/**
+ * For a command that a refusal would leave half done, such as one in a transaction that writes. It may use the "last
+ * room", between TEMPORARY_UP_TO and the limit. `collectAt` is above 1 to keep the gap to `refuseAt`.
+ */
 export const LAST_ROOM_CEILING: Ceiling = { collectAt: 1.05, refuseAt: 1 };
 
 /**

@@ -21,9 +21,7 @@ import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
 
-/**
- * `#checkCopies` can force a garbage collection, so it pauses after each run for this multiple of the run's duration.
- */
+/** `#releaseCopies` can force a garbage collection. So each run is followed by a pause this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
 
 export interface MemoryControlOptions {
@@ -45,13 +43,14 @@ export class MemoryControl {
   readonly #eviction: CacheEviction;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
-  /** The time before which `#checkCopies` does nothing. */
-  #nextCheckOfCopies = 0;
+  /** The time before which `#releaseCopies` does nothing. */
+  #nextReleaseAt = 0;
 
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
     this.#engine = engine;
     this.#log = log;
-    // The corrections that `ProcessMemory` applies to the statistics of V8.
+    // `ProcessMemory` corrects the statistics of V8 by three amounts: free room that the store will reuse, memory that
+    // V8 does not count, and memory that snapshots have only borrowed.
     const storeMemory = {
       reusable: () => engine.reusableBytes,
       uncounted: () => engine.replica.cells.recordBytes,
@@ -62,28 +61,20 @@ export class MemoryControl {
       now: () => performance.now(),
       fullMember,
       onChange: (refusal) => {
-        // `admitWrites` is a setter. Assigning it again cancels the writes that the last call of `#admit` has allowed
-        // in advance, so the next write checks the memory.
+        // `admitWrites` is a setter. Assigning it again resets the number of writes that may skip `#admit`,
+        // so the next write checks the memory.
         engine.admitWrites = this.#admit;
         if (refusal === undefined) log.info({ node: engine.replica.node }, 'writes are accepted again');
         else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
       },
     });
+    // `missingBytes(n)` is how much must be freed before `n` more bytes fit. Only `checkWhileLoading` needs this.
     this.#hadRoomAtStart = folder === undefined || this.limit.missingBytes(0) === 0;
-    this.#eviction = new CacheEviction(engine, this.limit, folder !== undefined);
+    const hasDisk = folder !== undefined;
+    this.#eviction = new CacheEviction(engine, this.limit, hasDisk);
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;
-    // The store cannot measure memory itself, so it calls these hooks.
-    engine.replica.isMemoryFull = () => this.limit.isFullNow();
-    engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
-    engine.replica.exhaustsProcess = (grownBytes) => {
-      engine.replica.snapshotCopies.makeRoom();
-      return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
-    };
-    engine.replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
-    engine.replica.checkRoomFor = (bytes) => this.limit.checkRoomFor(bytes);
-    engine.replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
-    engine.replica.checkLastRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed, true);
+    this.#installMemoryChecks();
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
   }
@@ -99,7 +90,7 @@ export class MemoryControl {
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    this.#checkCopies();
+    this.#releaseCopies();
     this.limit.check();
     this.#spill?.step();
     this.#eviction.step();
@@ -117,11 +108,18 @@ export class MemoryControl {
   checkWhileLoading(): void {
     this.check();
     const { limit } = this;
+    // Room for 0 more bytes means that the node's safety reserve is still free.
     if (limit.hasRoomFor(0)) return;
-    // The negative argument counts releasable memory as free. The limit of the process is ignored if it was exceeded
-    // before loading began, because the data is not the cause in that case.
-    if (limit.isHeapExhausted() || (this.#hadRoomAtStart && limit.missingBytes(-this.releasableBytes) > 0))
+    if (limit.isHeapExhausted() || this.#isProcessFilledByData())
       throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for the next record');
+  }
+
+  /** Whether the loaded data takes the process beyond its limit, even if all releasable memory were freed. */
+  #isProcessFilledByData(): boolean {
+    // If the limit was exceeded before loading began, the data is not the cause.
+    if (!this.#hadRoomAtStart) return false;
+    // Passing a negative allocation counts the releasable memory as free.
+    return this.limit.missingBytes(-this.releasableBytes) > 0;
   }
 
   /** Problems for the operator. */
@@ -138,18 +136,39 @@ export class MemoryControl {
    * call. Errors: OUT_OF_MEMORY.
    */
   readonly #admit = (): number => {
+    // If memory is short, first move and evict some values. Only `limit` decides whether the write is refused.
     this.#spill?.admit();
     this.#eviction.admit();
     return this.limit.admit();
   };
 
-  /** Releases copies of snapshots if data needs their memory. */
-  #checkCopies(): void {
+  /** The store cannot measure memory itself, so it calls these hooks. */
+  #installMemoryChecks(): void {
+    const { replica } = this.#engine;
+    replica.isMemoryFull = () => this.limit.isFullNow();
+    replica.isHeapExhausted = () => this.limit.isHeapExhausted();
+    // Whether a growing structure, such as an index, is about to take the process beyond its limit.
+    replica.exhaustsProcess = (grownBytes) => {
+      replica.snapshotCopies.makeRoom();
+      return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
+    };
+    // Called before a temporary allocation. Both throw OUT_OF_MEMORY, but only the first releases memory.
+    replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
+    replica.checkRoomFor = (bytes) => this.limit.checkRoomFor(bytes);
+    // Called while a command holds much memory. The second hook is for commands that a refusal would leave half done.
+    // They may use the *last room*: the safety margin below the limit of the process.
+    const isLastRoom = true;
+    replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
+    replica.checkLastRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed, isLastRoom);
+  }
+
+  /** Releases copies of snapshots if data needs their memory. Throttled by COPIES_PAUSE_FACTOR. */
+  #releaseCopies(): void {
     const began = performance.now();
-    if (began < this.#nextCheckOfCopies) return;
+    if (began < this.#nextReleaseAt) return;
     this.#engine.replica.snapshotCopies.makeRoom();
     const now = performance.now();
-    this.#nextCheckOfCopies = now + COPIES_PAUSE_FACTOR * (now - began);
+    this.#nextReleaseAt = now + COPIES_PAUSE_FACTOR * (now - began);
   }
 
   /** Releases copies of snapshots until a temporary allocation of `bytes` fits. Errors: OUT_OF_MEMORY. */

@@ -12,8 +12,8 @@
  *                the end of a large read have freed memory
  *
  * `MemorySource` offers two figures. `inUse` is cheap, and serves only to detect growth. `measure` is slower, and
- * reports the fullest limit. That may be the heap in one measurement and the process in the next, so measurements are
- * compared by their shares, never by their bytes.
+ * checks both the JavaScript heap and the whole process against their limits. It reports the fuller of the two, which
+ * can change between measurements. So measurements are compared by their *shares* (used / limit), never by their bytes.
  */
 import type { MemorySource, MemoryUse } from './process-memory.js';
 
@@ -47,7 +47,10 @@ export class MemoryGauge {
   #lastMeasurement: { readonly inUseBytes: number; readonly at: number };
   /** The last forced garbage collection. */
   #lastCollection = { shareAfter: 0, inUseBytes: 0, endedAt: Number.NEGATIVE_INFINITY, durationMs: 0 };
-  /** The current period in which the use is at ACCEPTS_AGAIN or above; undefined while the use is lower. */
+  /**
+   * The current period in which the use is at ACCEPTS_AGAIN or above; undefined while the use is lower. `since` drives
+   * the back-off, and `hasConfirmedFull` records that `confirmFullOnce` has run its collection.
+   */
   #shortage: { readonly since: number; hasConfirmedFull: boolean } | undefined;
 
   /** @param now milliseconds of a monotonic clock */
@@ -135,7 +138,10 @@ export class MemoryGauge {
     this.collectAndUpdate();
   }
 
-  /** Clears `isFull` if the use is below FULL, without waiting for it to fall below ACCEPTS_AGAIN. */
+  /**
+   * Clears `isFull` if the use is below FULL, without waiting for it to fall below ACCEPTS_AGAIN. Called when a
+   * starting node is about to serve clients, so that a peak during the start does not make it refuse writes.
+   */
   forgetPeak(): void {
     this.#isFull &&= shareOf(this.use) >= FULL;
   }

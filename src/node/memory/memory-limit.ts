@@ -56,8 +56,13 @@ export class MemoryLimit {
   readonly #options: MemoryLimitOptions;
   /** Takes raw measurements, which include garbage. */
   readonly #source: MemorySource;
-  /** Keeps the last measurement that garbage has not distorted, and decides from it whether the node is full. */
+  /**
+   * Keeps the last measurement that garbage has not distorted (`use`), and decides from it whether the node is full.
+   * Its `grownBytes` is the growth since then. `measureIfGrown` measures again only if that growth is a sizeable part
+   * of the free memory, and `collectAndUpdate` measures after a forced garbage collection.
+   */
   readonly #gauge: MemoryGauge;
+  /** The policy for the temporary memory of large commands. */
   readonly #commands: CommandMemory;
   /** Whether writes were refused at the last `check`, because this node or another one was full. */
   #isRefusing = false;
@@ -70,11 +75,12 @@ export class MemoryLimit {
     this.#commands = new CommandMemory(source, this.#gauge, now);
   }
 
-  /** The use of the fullest limit, as last measured. */
+  /** The last measurement of the heap or of the process, whichever is closer to its limit. */
   get use(): MemoryUse {
     return this.#gauge.use;
   }
 
+  /** The used fraction of that limit, from 0 to 1. */
   get share(): number {
     return shareOf(this.use);
   }
@@ -96,6 +102,7 @@ export class MemoryLimit {
    * therefore skip this call. Errors: OUT_OF_MEMORY.
    */
   admit(): number {
+    // Before the first refusal, collect garbage: a large read may have filled the node, and have ended since.
     this.#gauge.confirmFullOnce();
     this.#gauge.measureIfGrown();
     const refusal = this.#refusal();
@@ -109,6 +116,7 @@ export class MemoryLimit {
    * when a peer reports its memory.
    */
   check(): void {
+    // Collect the garbage of refused commands, so that it does not make the node look full.
     this.#commands.cleanUpIfDue();
     this.#gauge.measureIfDue();
     const refusal = this.#refusal();
@@ -170,7 +178,10 @@ export class MemoryLimit {
     return this.#frameFits(bytes);
   }
 
-  /** Whether the room at the last measurement suffices for the frame, the growth since then, and the reserve. */
+  /**
+   * Whether the frame, the growth since the last measurement, and the reserve all fit into `roomBytes`: the memory that
+   * could be allocated at once at that measurement.
+   */
   #frameFits(bytes: number): boolean {
     const { limitBytes, roomBytes } = this.use;
     const reserveBytes = RESERVE_BYTES + RESERVE_SHARE * limitBytes;

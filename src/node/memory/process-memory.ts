@@ -11,6 +11,9 @@
  *   outside it     new data fits into most holes, so only a quarter of them counts as used. The holes that the
  *                  copies of snapshots have left do not count, so that a read does not leave the node full
  *
+ * A snapshot copies each key that it reads. These *snapshot copies* do not count as used, because the node releases
+ * them when it needs their memory.
+ *
  * Example: a heap with a limit of 1,000 MB has 400 MB of objects and 200 MB of holes. 500 MB count as used, and there
  * is room for an allocation of 450 MB.
  *
@@ -43,12 +46,17 @@ export interface MemorySource {
 
 /** Code, stacks and native libraries. */
 const PROGRAM_BYTES = 40 << 20;
+/** The shares of the holes that count as used, in the heap and in the whole process. */
+const HEAP_HOLES_USED = 0.5;
+const PROCESS_HOLES_USED = 0.25;
+/** The share of the heap's holes on which a large allocation can rely. */
+const HEAP_HOLES_ALLOCATABLE = 0.25;
 
 /**
  * Holes are attributed to released copies of snapshots only up to this share of the limit. A node that had room for
  * larger copies is far from full, even if the remaining holes count.
  */
-const MAX_LENT_SHARE = 0.25;
+const MAX_FOOTPRINT_SHARE = 0.25;
 
 /** The memory of the store that V8's statistics do not show. */
 interface StoreMemory {
@@ -70,7 +78,7 @@ export class ProcessMemory implements MemorySource {
    * The memory of the copies of snapshots, including the holes that released copies may have left in the process.
    * `measureProcess` raises it to the current size of the copies, and `collectGarbage` lowers it when holes have gone.
    */
-  #lentBytes = 0;
+  #snapshotFootprint = 0;
   #gc: ((options?: { readonly type: 'minor' }) => void) | undefined;
 
   /** @param maxBytes the limit that the operator has set, or infinity */
@@ -81,7 +89,7 @@ export class ProcessMemory implements MemorySource {
 
   inUse(): number {
     const { used_heap_size: heap, external_memory: external } = getHeapStatistics();
-    return heap + external + this.#store.uncounted() - this.#borrowedBytes;
+    return heap + external + this.#store.uncounted() - this.#snapshotCopyBytes;
   }
 
   measure(): MemoryUse {
@@ -106,20 +114,27 @@ export class ProcessMemory implements MemorySource {
     this.#gc();
     // V8 counts freed buffers as used until the next collection begins, so run a cheap minor collection too.
     this.#gc({ type: 'minor' });
-    // Cap `#lentBytes` at the holes that still exist: new data may have filled some, or the system has reclaimed them.
-    // Their size is accurate only right after a collection.
-    this.#lentBytes = Math.max(0, Math.min(this.#lentBytes, systemMemory().processBytes - this.#neededBytes));
+    // Shrink the footprint if new data has filled its holes, or the system has reclaimed them. The size of the holes is
+    // accurate only right after a collection.
+    const holesAndCopies = systemMemory().processBytes - this.#neededBytes;
+    this.#snapshotFootprint = Math.max(0, Math.min(this.#snapshotFootprint, holesAndCopies));
   }
 
   measureProcess(): MemoryUse {
     const { processBytes, availableBytes: available } = systemMemory();
     const needed = this.#neededBytes;
-    const isOwnLimit = this.#maxBytes < available;
-    const limit = isOwnLimit ? this.#maxBytes : available;
-    this.#lentBytes = Math.max(Math.min(this.#lentBytes, MAX_LENT_SHARE * limit), this.#borrowedBytes);
-    const holes = Math.max(0, processBytes - this.#lentBytes - needed);
-    const usedBytes = needed + holes / 4;
-    return { kind: isOwnLimit ? 'maxMemory' : 'process', usedBytes, limitBytes: limit, roomBytes: limit - usedBytes };
+    const isOperatorLimit = this.#maxBytes < available;
+    const limit = isOperatorLimit ? this.#maxBytes : available;
+    const earlierFootprint = Math.min(this.#snapshotFootprint, MAX_FOOTPRINT_SHARE * limit);
+    this.#snapshotFootprint = Math.max(earlierFootprint, this.#snapshotCopyBytes);
+    const holes = Math.max(0, processBytes - this.#snapshotFootprint - needed);
+    const usedBytes = needed + holes * PROCESS_HOLES_USED;
+    return {
+      kind: isOperatorLimit ? 'maxMemory' : 'process',
+      usedBytes,
+      limitBytes: limit,
+      roomBytes: limit - usedBytes,
+    };
   }
 
   /** The size that the process would have without holes and without the copies of snapshots. */
@@ -127,7 +142,7 @@ export class ProcessMemory implements MemorySource {
     return this.inUse() + PROGRAM_BYTES - this.#store.reusable();
   }
 
-  get #borrowedBytes(): number {
+  get #snapshotCopyBytes(): number {
     return this.#store.borrowed?.() ?? 0;
   }
 }
@@ -142,5 +157,10 @@ function heapUse(): MemoryUse {
   const limitBytes = oldGenerationLimit();
   const holes = Math.max(0, committed - used);
   const freePages = limitBytes - used - holes;
-  return { kind: 'heap', usedBytes: used + holes / 2, limitBytes, roomBytes: freePages + holes / 4 };
+  return {
+    kind: 'heap',
+    usedBytes: used + holes * HEAP_HOLES_USED,
+    limitBytes,
+    roomBytes: freePages + holes * HEAP_HOLES_ALLOCATABLE,
+  };
 }

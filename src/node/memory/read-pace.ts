@@ -13,6 +13,13 @@
  * read is "stalled" after `PATIENCE_MS`, and stops taking room. It still counts towards the budget, so
  * connection-memory.ts may close its connection.
  *
+ * The stages of a long read:
+ *
+ *   stage                      kept in     room that it takes
+ *   first attempt, short       nowhere     none
+ *   waiting or being built     `#queue`    the size of its answer so far (`#queuedBytes`)
+ *   being sent (`noteUnsent`)  `#unsent`   the bytes that are not sent yet (`#unsentBytes`)
+ *
  * Cost: a waiting read is polled in each turn of the event loop, and repeats the work of its first attempt.
  */
 import type { Socket } from 'node:net';
@@ -33,6 +40,7 @@ const MEASURE_MS = 1;
 
 /** One execution of a read. It has no effect if it is ended before its last step. */
 export interface Attempt<T> {
+  /** A generator that builds the answer, and yields between steps. Calling its `return` discards the attempt. */
   readonly steps: Steps<T>;
   /** The memory that its answer takes so far, or is known to take. */
   bytes(): number;
@@ -44,16 +52,18 @@ export interface Attempt<T> {
 
 /** A long read that runs or waits. */
 interface Read {
+  /** The size of its answer so far. */
   bytes: number;
+  /** Whether it waits for room. */
   isWaiting: boolean;
   /** When its connection last tried to continue it. */
   activeAt: number;
   readonly beganAt: number;
 }
 
-/** An answer that was passed to its connection at `since`. `measure` returns the bytes that are still unsent. */
+/** An answer that was passed to its connection at `since`. `bytesLeft` returns the bytes that are still unsent. */
 interface Unsent {
-  readonly measure: () => number;
+  readonly bytesLeft: () => number;
   readonly since: number;
 }
 
@@ -61,9 +71,9 @@ export class ReadPace {
   readonly #budget: () => number;
   readonly #now: () => number;
   /** The queue of running and waiting long reads, oldest first. */
-  readonly #reads = new Set<Read>();
-  /** The sum of the bytes of `#reads`. */
-  #readBytes = 0;
+  readonly #queue = new Set<Read>();
+  /** The sum of the bytes of `#queue`. */
+  #queuedBytes = 0;
   /** The unsent answers, by connection. */
   readonly #unsent = new Map<object, Unsent>();
   /** The bytes of `#unsent` at the last `measure`, plus the answers added since. */
@@ -80,7 +90,7 @@ export class ReadPace {
 
   /** Whether another long answer may be built now. False while the oldest read waits, so that it is not overtaken. */
   get hasRoom(): boolean {
-    return this.#oldest()?.isWaiting !== true && this.#fits(this.#readBytes);
+    return this.#pruneAndGetOldest()?.isWaiting !== true && this.#fits(this.#queuedBytes);
   }
 
   /** Whether a connection must stop executing requests until its client has read more of the answers, long or short. */
@@ -91,32 +101,33 @@ export class ReadPace {
   /**
    * Runs a read, and returns its result. Yields LATER ("poll me again") while the read waits for room.
    * @param attempt the first attempt; undefined if the caller has already discarded it for lack of room
-   * @param again starts the retry after a discarded attempt; called at most once
+   * @param startRetry starts the retry after a discarded attempt; called at most once
    */
-  *run<T>(attempt: Attempt<T> | undefined, again: () => Attempt<T>): Steps<T> {
+  *run<T>(attempt: Attempt<T> | undefined, startRetry: () => Attempt<T>): Steps<T> {
     const read: Read = { bytes: 0, isWaiting: false, activeAt: 0, beganAt: this.#now() };
     try {
+      // Phase 1: run optimistically. An object as the outcome means that the read has completed.
       const outcome = attempt && (yield* this.#runWhileShort(attempt, read));
       if (typeof outcome === 'object') return outcome.value;
       if (outcome === 'no room') {
         attempt?.steps.return(undefined as T);
         attempt = undefined;
       }
-      // The read is long. It joins the queue, and needs room before each further step.
+      // Phase 2: the read is long. It joins the queue, and needs room before each further step.
       for (;;) {
-        this.#update(read, attempt?.bytes() ?? 0);
+        this.#track(read, attempt?.bytes() ?? 0);
         read.isWaiting = !this.#mayContinue(read);
         if (read.isWaiting) {
           yield LATER;
           continue;
         }
-        attempt ??= again();
+        attempt ??= startRetry();
         const step = attempt.steps.next();
         if (step.done === true) return step.value;
-        // A read that is blocked by other work moves to the back of the queue. That work may be a younger read, and the
-        // two would deadlock otherwise.
+        // If the read itself is blocked by other work, move it to the back of the queue: remove it here, and let
+        // `#track` append it. The other work may be a younger read, and the two would deadlock otherwise.
         if (step.value === LATER) this.#remove(read);
-        this.#update(read, attempt.bytes());
+        this.#track(read, attempt.bytes());
         yield step.value;
       }
     } finally {
@@ -125,11 +136,11 @@ export class ReadPace {
     }
   }
 
-  /** Counts a long answer until its connection has sent it. @param measure returns the bytes that are still unsent */
-  noteUnsent(connection: object, measure: () => number): void {
-    const bytes = this.#cappedBytes(measure);
+  /** Counts a long answer until its connection has sent it. @param bytesLeft returns the bytes that are still unsent */
+  noteUnsent(connection: object, bytesLeft: () => number): void {
+    const bytes = this.#cappedBytes(bytesLeft);
     if (bytes === 0) return;
-    this.#unsent.set(connection, { measure, since: this.#now() });
+    this.#unsent.set(connection, { bytesLeft, since: this.#now() });
     this.#unsentBytes += bytes;
   }
 
@@ -146,10 +157,10 @@ export class ReadPace {
   measure(): void {
     this.#measuredAt = this.#now();
     this.#unsentBytes = 0;
-    for (const [connection, { measure, since }] of this.#unsent) {
+    for (const [connection, { bytesLeft, since }] of this.#unsent) {
       const isOverdue = this.#measuredAt - since >= PATIENCE_MS;
-      if (isOverdue && measure() > 0) this.#lastStallAt = this.#measuredAt;
-      const bytes = isOverdue ? 0 : this.#cappedBytes(measure);
+      if (isOverdue && bytesLeft() > 0) this.#lastStallAt = this.#measuredAt;
+      const bytes = isOverdue ? 0 : this.#cappedBytes(bytesLeft);
       if (bytes === 0) this.#unsent.delete(connection);
       this.#unsentBytes += bytes;
     }
@@ -165,24 +176,26 @@ export class ReadPace {
       const step = attempt.steps.next();
       const isLong = attempt.bytes() >= LONG_ANSWER_BYTES;
       if (step.done === true) {
+        // If the last step has made the answer long and there is no room, withdraw the answer if that is possible.
         if (!isLong || attempt.withdraw === undefined || this.hasRoom) return step;
         attempt.withdraw();
         return 'no room';
       }
       // Discard or count a long read before yielding, because other reads check for room during the pause.
       if (isLong && !this.hasRoom) return 'no room';
-      if (isLong) this.#update(read, attempt.bytes());
+      if (isLong) this.#track(read, attempt.bytes());
       yield step.value;
       if (isLong) return 'room';
     }
   }
 
+  /** Whether a queued read may run its next step. */
   #mayContinue(read: Read): boolean {
     // A read that has already waited `PATIENCE_MS` proceeds at the next stall. Otherwise each stalled client ahead of
     // it would add the same delay again.
     if (this.#lastStallAt - read.beganAt >= PATIENCE_MS) return true;
     // The oldest read waits only for unsent answers, and ignores the answers that are still being built.
-    return this.#oldest() === read ? this.#fits(0) : this.hasRoom;
+    return this.#pruneAndGetOldest() === read ? this.#fits(0) : this.hasRoom;
   }
 
   /**
@@ -199,13 +212,13 @@ export class ReadPace {
   }
 
   /** The unsent bytes of a connection, capped at half of the room, so that a single slow client delays no others. */
-  #cappedBytes(measure: () => number): number {
-    return Math.min(measure(), this.#roomBytes / 2);
+  #cappedBytes(bytesLeft: () => number): number {
+    return Math.min(bytesLeft(), this.#roomBytes / 2);
   }
 
   /** Returns the head of the queue, after removing heads that have not been polled for `PATIENCE_MS`. */
-  #oldest(): Read | undefined {
-    for (const read of this.#reads) {
+  #pruneAndGetOldest(): Read | undefined {
+    for (const read of this.#queue) {
       if (this.#now() - read.activeAt < PATIENCE_MS) return read;
       this.#remove(read);
     }
@@ -213,16 +226,17 @@ export class ReadPace {
   }
 
   /** Records the size of a read and marks it as active. Appends it to the queue if it is not queued. */
-  #update(read: Read, bytes: number): void {
-    this.#reads.add(read);
-    this.#readBytes += bytes - read.bytes;
+  #track(read: Read, bytes: number): void {
+    this.#queue.add(read);
+    this.#queuedBytes += bytes - read.bytes;
     read.bytes = bytes;
     read.activeAt = this.#now();
   }
 
   #remove(read: Read): void {
-    this.#update(read, 0);
-    this.#reads.delete(read);
+    // Take its bytes out of `#queuedBytes`.
+    this.#track(read, 0);
+    this.#queue.delete(read);
   }
 }
 

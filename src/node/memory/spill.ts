@@ -1,6 +1,6 @@
 /**
  * Moves values from memory to the data folder while memory is short, so that the node does not have to refuse writes.
- * Keys, and the types that are not registers, stay in memory.
+ * Only the values of registers move; keys and other types stay in memory. By the share of the memory limit in use:
  *
  *   below 65 %   nothing moves
  *   from 65 %    values move until 55 % are in use; the values in large transfers from peers go to the disk at once
@@ -73,12 +73,14 @@ export class Spill {
   }
 
   /**
-   * Computes from a new measurement how many bytes must move. None move if the fullest limit is the JavaScript heap,
-   * because values live outside the heap.
+   * Computes from a new measurement how many bytes must move. The node has several memory limits, and `use` describes
+   * the one that is closest to being reached. If that is the JavaScript heap, nothing moves, because values live
+   * outside the heap.
    */
   #updateExcess(use: MemoryUse): void {
     this.#lastMeasurement = use;
     const isShort = use.kind !== 'heap' && shareOf(use) >= NEARLY_FULL;
+    // While this flag is set, the arena adds the size of each new value to `excessBytes`.
     this.#spilledBytes.isMemoryShort = isShort;
     this.#engine.replica.slots.arena.excessBytes = isShort ? use.usedBytes - TARGET_SHARE * use.limitBytes : 0;
   }
