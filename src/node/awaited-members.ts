@@ -34,6 +34,7 @@ export class AwaitedMembers {
     for (const node of members.membersAhead(vv)) {
       const incarnation = members.get(node)?.incarnation ?? 0;
       if (file.awaited.some((saved) => saved.node === node && saved.incarnation === incarnation)) continue;
+      // Replace the entry for an earlier incarnation (run) of the member. The next save of the file persists the list.
       file.awaited = [...file.awaited.filter((saved) => saved.node !== node), { node, incarnation }];
     }
   }
@@ -45,17 +46,18 @@ export class AwaitedMembers {
 
   /** The members that an earlier run of this node was waiting for, and that have reported no writes to this run yet. */
   get fromEarlierRun(): string[] {
-    return (this.#file?.awaited ?? []).filter((saved) => this.#isUnheard(saved)).map(({ node }) => node);
+    return (this.#file?.awaited ?? []).filter((saved) => this.#isStillAwaited(saved)).map(({ node }) => node);
   }
 
   /** Whether the saved process may still be running, and has reported no writes since this node restarted. */
-  #isUnheard({ node, incarnation }: MemberProcess): boolean {
+  #isStillAwaited({ node, incarnation }: MemberProcess): boolean {
     const { members, savedMembers, table } = this.#membership;
     // A member that this run has not met yet appears only in the member table that was saved on disk.
     const row = table.get(node) ?? savedMembers.expected.find((unmet) => unmet.node === node);
     // Stop waiting if the member is unknown, has restarted, or was removed from the cluster.
     if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
     // `acknowledged` is the version vector that the member has reported.
-    return members.get(node)?.acknowledged.dots.some((writes) => writes > 0) !== true;
+    const hasReportedWrites = members.get(node)?.acknowledged.dots.some((writes) => writes > 0) === true;
+    return !hasReportedWrites;
   }
 }

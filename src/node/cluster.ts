@@ -29,7 +29,7 @@ export interface MemberStatus {
   readonly linked: boolean;
   /** Milliseconds since its last message to this node; 0 while it is linked, and for the node itself. */
   readonly silentMs: number;
-  /** How many of the writes that this node has, from any origin, the member has not acknowledged; 0 for this node. */
+  /** The number of writes in this replica, from any origin, that the member has not acknowledged; 0 for this node. */
   readonly missingWrites: number;
 }
 
@@ -108,11 +108,14 @@ export class ClusterAdmin {
     // `own` is the entry of this node in the member table.
     const { own, rejection, ownIncarnation } = this.#membership;
     if (own.state === 'evicted') {
+      // `unsynced` counts the writes of this node that no other node is known to have.
       const lost = this.#membership.unsynced;
       const loss = lost === 0 ? '' : `; no other node has ${lost} of its writes`;
       return `EVICTED: incarnation ${own.incarnation} takes no more writes${loss}. Restart the node`;
     }
+    // `duplicate` is set if another process runs under the name of this node.
     if (ownIncarnation.duplicate !== undefined) return `DUPLICATE_NODE: ${ownIncarnation.duplicate}`;
+    // `rejection` is the reason if all peers refuse to link to this process.
     if (rejection === undefined) return undefined;
     const { unsynced } = this.#membership;
     const rescue = unsynced === 0 ? '' : `. They may lack ${unsynced} of its writes: take a backup before you stop it`;
@@ -129,6 +132,7 @@ export class ClusterAdmin {
       const cause = `${own.node} and ${opponent} have evicted each other, so they exchange no data`;
       problems.push(`EVICTED: ${cause}. Decide which one stays, and restart the other one without data`);
     }
+    // `divergence` is set if this node has old writes whose dots a restarted process has reused for other writes.
     if (divergence !== undefined) problems.push(`DIVERGED_WRITES: ${divergence}`);
     return problems;
   }

@@ -35,7 +35,9 @@ const ANY_PORT = 0;
  * BAD_CONFIG, NO_CREDENTIALS, ADDRESS_IN_USE, and the code with which all other nodes refuse this one.
  */
 export async function createNode(options: NodeOptions = NO_OPTIONS): Promise<MerganserNode> {
+  // Work around a deoptimisation of `process.nextTick` in V8.
   keepTicksFast();
+  // Without `keepAlive`, Node.js would exit if the start waits while no timer or socket is active.
   return keepAlive(startAndAwaitReady(options));
 }
 
@@ -78,7 +80,8 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     if (options.data !== undefined) folder = await Folder.open(options.data);
     // The writes of an evicted node must not return, so it moves its files aside when it closes. If that failed or was
     // interrupted, finish it before anything reads the folder.
-    if (folder !== undefined) await finishSettingAside(folder, evicted?.closeFailure !== undefined);
+    const hasCloseFailed = evicted?.closeFailure !== undefined;
+    if (folder !== undefined) await finishSettingAside(folder, hasCloseFailed);
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));

@@ -1,7 +1,8 @@
 /**
- * One direction of a connection over a delayed link. Each chunk of bytes is delivered after the link's delay, at the
- * permitted rate. A throttled direction delivers slices of 20 ms, so that a large chunk arrives gradually instead of
- * all at once.
+ * One direction of a connection over a *delayed link*: a TCP proxy that simulates a long distance, for tests and demos
+ * (delayed-link.ts). Chunks from one socket are queued as *parcels*, and written to the other socket after the link's
+ * delay, at the permitted rate. A throttled direction delivers slices of 20 ms, so that a large chunk arrives gradually
+ * instead of all at once.
  */
 import type { Socket } from 'node:net';
 
@@ -140,14 +141,13 @@ export class Direction {
   #schedule(): void {
     const first = this.#parcels[this.#next];
     if (first === undefined || this.#timer !== undefined || this.#isSilenced || this.#isBlocked) return;
-    // Rounded up, because a timer that fires early would have to be set again.
-    this.#timer = setTimeout(
-      () => {
-        this.#timer = undefined;
-        this.#deliver();
-      },
-      Math.max(0, Math.ceil(Math.max(first.due, this.#nextSliceAt) - performance.now())),
-    );
+    const deliverAt = Math.max(first.due, this.#nextSliceAt);
+    // Round up, because a timer that fires early would have to be set again.
+    const delayMs = Math.max(0, Math.ceil(deliverAt - performance.now()));
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      this.#deliver();
+    }, delayMs);
   }
 
   /** Delivers all parcels that are due, as far as the throttle and the receiver permit, and schedules the rest. */
@@ -160,9 +160,10 @@ export class Direction {
         this.#next += 1;
         if (parcel.kind === 'end') this.#to.end();
         else resetSocket(this.#to);
-      } else if (!this.#deliverBytes(parcel, now)) {
-        // The link broke, and `drop` has removed all parcels.
-        return;
+      } else {
+        const isLinkUp = this.#deliverBytes(parcel, now);
+        // If the link broke, `drop` has removed all parcels.
+        if (!isLinkUp) return;
       }
     }
     this.#removeDelivered();

@@ -2,16 +2,21 @@
  * Delays the stop of a node until its data is safe. A node that leaves its cluster, or stops without having all data on
  * disk, waits until another member that keeps running has everything (sync/membership/handover.ts).
  *
- * A member is absent if it has no link, or is about to stop as well. The node also waits for absent members, because
- * they may return: a shell loop or `docker restart` stops the next node while the previous one is still starting.
- * Members that stop at the same time probably do not return, because an operator shuts down the whole cluster, so the
- * node waits for them only briefly. To notice their stop, a server runs for at least MIN_STAY_MS after the request.
+ * Each other member is either a *receiver* (it has a link to this node, and keeps running) or *absent* (it has no link,
+ * or is about to stop as well). The node waits for:
+ *
+ *   a receiver                       until `linkedMs` after the request to stop
+ *   a receiver that is catching up   until `transferMs`, if that is later
+ *   an absent member                 until `absentMs`. It may be restarting: a shell loop or `docker restart` stops the
+ *                                    next node while the previous one is still starting
+ *   a member that stops as well      only for RETURN_MS, because an operator is probably shutting down the cluster
  *
  * Example: `us` and `eu` keep their data in memory only, and `eu` is restarting when `us` is told to stop. `us` serves
  * until `eu` is back and has all data, or until its timeout.
  *
- * The bytes of objects are no part of the replicated data. node-exit.ts hands them over afterwards, and writes pending
- * uploads to their backing stores (`finishUploads`).
+ * This class also has a second wait, for object storage: changed objects should reach their *backing store* (S3 or a
+ * folder) before the node stops (`uploadBacklog`, `finishUploads`). The first wait does not cover that, because the
+ * bytes of objects are not replicated data.
  */
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Objects } from '../objects/objects.js';
@@ -58,8 +63,8 @@ export class Departure {
   readonly #options: DepartureOptions;
   /** When the present wait last logged its reason. */
   #loggedAt = Number.NEGATIVE_INFINITY;
-  /** When `#whyWaiting` last saw a transfer in progress that qualifies for `transferMs`. */
-  #transferringAt = Number.NEGATIVE_INFINITY;
+  /** When `#decideWait` last saw a receiver that was catching up. */
+  #transferSeenAt = Number.NEGATIVE_INFINITY;
   /** The reason why the node still runs, for logs and status. */
   waitReason: string | undefined;
 
@@ -74,18 +79,20 @@ export class Departure {
    */
   async handOver(timeouts: StopTimeouts, isLeaving = false): Promise<boolean> {
     const { store, replicator, waits, log } = this.#options;
+    // The version vector of the data to hand over. Later writes do not prolong the wait.
     const vv = store.replica.vv.clone();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
-    // A node that does not wait for absent members need not notice their stop either.
+    // The minimum stay serves to notice members that become absent, so it need not exceed the timeout for them.
     const minStayMs = Math.min(timeouts.absentMs, MIN_STAY_MS);
     let isSafe = false;
     await waits.waitUntil(() => {
+      // Divides the members into receivers and absent ones. `isDone` means that a receiver has confirmed all of `vv`.
       const handover = replicator.handover(vv, isLeaving);
       const isMinStayOver = this.#now() - timeouts.requestedAt >= minStayMs;
       isSafe = this.#hasNothingToLose || (handover.isDone && isMinStayOver);
-      this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, vv, timeouts);
+      this.waitReason = isSafe ? undefined : this.#decideWait(handover, vv, timeouts);
       if (this.waitReason === undefined) return true;
-      if (!handover.isDone && this.#takeLogPermit())
+      if (!handover.isDone && this.#tryStartLogInterval())
         log.info({ lacking: membersLacking(replicator.membership, vv) }, this.waitReason);
       return false;
     });
@@ -99,6 +106,7 @@ export class Departure {
    * @param minMs the minimum timeout, which applies even if the deadline has passed
    */
   async uploadBacklog(objects: Objects, deadline: number, minMs: number): Promise<string[]> {
+    // Start all pending uploads now. `bucketsBehind` lists the buckets in which one of them is still unfinished.
     await objects.hastenUploads();
     const bucketsBehind = objects.trackUploads();
     await this.#waitForUploads(objects, deadline, minMs, () => bucketsBehind().length === 0);
@@ -117,7 +125,7 @@ export class Departure {
     const areUploaded = (): boolean => {
       if (isDone()) return true;
       this.waitReason = `writing ${describeChanges(countUploads(objects))} to backing stores`;
-      if (this.#takeLogPermit()) log.info({}, this.waitReason);
+      if (this.#tryStartLogInterval()) log.info({}, this.waitReason);
       return false;
     };
     await waits.waitUntil(areUploaded, Math.max(minMs, deadline - this.#now()));
@@ -136,8 +144,8 @@ export class Departure {
     return this.#options.driver.now();
   }
 
-  /** Returns whether a log line is due, and if so, starts the next interval. */
-  #takeLogPermit(): boolean {
+  /** Rate limit for the log. If LOG_MS has passed, starts a new interval and returns true: the caller may log. */
+  #tryStartLogInterval(): boolean {
     if (this.#now() - this.#loggedAt < LOG_MS) return false;
     this.#loggedAt = this.#now();
     return true;
@@ -146,31 +154,33 @@ export class Departure {
   /** Whether no data can be lost: the store is empty, or the cluster takes no more data from this process. */
   get #hasNothingToLose(): boolean {
     const { store, replicator } = this.#options;
-    // `membership.rejection` (all peers refuse this process) is not checked, because the peers may accept it again.
     const { own, ownIncarnation } = replicator.membership;
     const isEmpty = store.replica.vv.dots.every((writes) => writes === 0);
-    return hasLeftOrWasEvicted(own) || ownIncarnation.duplicate !== undefined || isEmpty;
+    const isNameUsedByOtherProcess = ownIncarnation.duplicate !== undefined;
+    // A process that its peers merely refuse (`membership.rejection`) keeps waiting, because they may accept it again.
+    return hasLeftOrWasEvicted(own) || isNameUsedByOtherProcess || isEmpty;
   }
 
   /**
-   * Decides whether to keep waiting. Returns the reason, or undefined to give up. `receivers` are the linked members
-   * that keep running; `absent` are all other members.
+   * Applies the timeouts in the header, and updates `#transferSeenAt`. Returns the reason to keep waiting, or undefined
+   * to give up.
    */
-  #whyWaiting({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
+  #decideWait({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
     const { requestedAt, linkedMs, absentMs, transferMs = 0 } = timeouts;
     const waitedMs = this.#now() - requestedAt;
     const lacking = receivers.filter(({ acknowledged }) => !acknowledged.covers(vv));
-    const receiving = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
-    if (receiving.length > 0) this.#transferringAt = this.#now();
+    const catchingUp = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
+    if (catchingUp.length > 0) this.#transferSeenAt = this.#now();
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
-    if (receiving.length > 0)
-      return `handing over data to ${names(receiving)} beyond the timeout, because no member has confirmed all of it`;
-    // When a transfer ends, `absentMs` starts again. Either the transfer is complete and the receiver's confirmation is
-    // in flight, or the link has broken and the receiver needs time to reconnect.
-    const followsTransfer = waitedMs < transferMs && this.#now() - this.#transferringAt < absentMs;
+    if (catchingUp.length > 0)
+      return `handing over data to ${names(catchingUp)} beyond the timeout, because no member has confirmed all of it`;
+    // After a transfer, grant a grace period of `absentMs`. Either the transfer is complete and the receiver's
+    // confirmation is in flight, or the link has broken and the receiver needs time to reconnect.
+    const isInGracePeriod = waitedMs < transferMs && this.#now() - this.#transferSeenAt < absentMs;
     const someReceiverHasAll = receivers.length > lacking.length;
-    if (followsTransfer && someReceiverHasAll) return `handing over data to ${names(receivers)}`;
-    if (waitedMs >= absentMs && !followsTransfer) return undefined;
+    if (isInGracePeriod && someReceiverHasAll) return `handing over data to ${names(receivers)}`;
+    // No receiver is worth waiting for, so only an absent member can still take the data.
+    if (waitedMs >= absentMs && !isInGracePeriod) return undefined;
     const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;
     return `no other node has all data: waiting for ${names(expected)} to return and take it over`;
@@ -189,6 +199,7 @@ export class Departure {
     if (linkId !== undefined) return now - requestedAt < RETURN_MS;
     const hasStoppedMeanwhile = stoppedAt !== undefined && stoppedAt > requestedAt;
     if (hasStoppedMeanwhile) return now - stoppedAt < RETURN_MS;
+    // Expect any other member back, unless its last message is too old.
     return now - receivedAt < this.#options.dropAfterMs;
   }
 }

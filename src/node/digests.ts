@@ -1,7 +1,8 @@
 /**
  * Computes the digest of the whole store on request: a hash by which operators and tests compare replicas. The work is
- * done in slices of a few milliseconds. Requests that arrive during a computation share its result, which describes
- * the moment at which the computation ends.
+ * done in slices of a few milliseconds, and writes continue in between. `DigestRun` rereads the cells that they change,
+ * so the result describes the moment at which the computation ends. Requests that arrive meanwhile can therefore share
+ * it.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
@@ -9,7 +10,7 @@ import { DigestRun, type ExactDigest } from '../store/exact-digest.js';
 import type { Engine } from '../store/engine.js';
 
 /** The number of cells that are read before the time is checked again. */
-const SLICE_CELLS = 2_000;
+const CELLS_PER_STEP = 2_000;
 const SLICE_MS = 5;
 
 export class Digests {
@@ -49,7 +50,7 @@ export class Digests {
   #runSlice(run: DigestRun): void {
     const end = performance.now() + SLICE_MS;
     do {
-      run.step(SLICE_CELLS);
+      run.step(CELLS_PER_STEP);
       // While a large batch of changes from a peer is being merged, `step` does nothing, so the slice ends at once.
       if (this.#store.replica.unmergedCells > 0) return;
     } while (run.result === undefined && performance.now() < end);

@@ -16,7 +16,7 @@
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
  *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn, or more if the turns
  *                              are long. Example: merging a frame of a million keys
- *   writers outrun the cleanup `#cleanUp`, for as long as cleanup-pace.ts allows
+ *   writers outrun the cleanup `#cleanUp`: removes expired keys and tombstones between steps, until it has caught up
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
  * leaves together. Only the driver passes messages and the time to the replicator, and it carries out the outputs after
@@ -43,6 +43,7 @@ export interface DriverOptions {
   readonly replicator: Replicator;
   /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
   readonly flushMs: number;
+  /** Writes changes to disk; undefined if the node keeps its data only in memory. */
   readonly journal: Journal | undefined;
   /** Saves the member table; undefined without a data folder. */
   readonly memberFile: MemberFile | undefined;
@@ -51,9 +52,9 @@ export interface DriverOptions {
   readonly onEvent: (event: ReplicatorEvent) => void;
   /** Passes an operator's order to evict a member on to the peer at a link. */
   readonly relayEviction: (order: Extract<Output, { readonly kind: 'evict' }>) => void;
-  /** Fetches the eviction orders of the seed at a link, and carries them out. */
+  /** Fetches the eviction orders from the seed (a node that this node was configured to join), and carries them out. */
   readonly fetchEvictions: (link: number) => void;
-  /** Receives errors of the store's background work, which must not end the process: other nodes can cause them. */
+  /** Receives errors of the store's background work. Other nodes can cause them, so they must not end the process. */
   readonly onError: (error: unknown) => void;
   /** The last part of each step, after the store has notified its watchers. */
   readonly finishStep: () => void;
@@ -86,13 +87,14 @@ export class Driver implements TransportEvents {
   #steppedAt = Number.NEGATIVE_INFINITY;
   /** The shortest time between the beginnings of two steps, in milliseconds. */
   #pauseMs = 0;
-  /** The member that the next step asks for a confirmation (`hurry`). */
+  /** Set by `hurry`: the member from which the next step requests an immediate acknowledgement. */
   #confirmer: Member | undefined;
   /**
-   * Tombstones may be dropped only up to this version vector. `#notify` sets it to the writes that watchers have seen,
-   * and `#dropGhosts` lowers it to the removals that the journal has encoded.
+   * Tombstones (*ghosts*) may be dropped only up to this version vector, because watchers and the journal learn of a
+   * removal from its tombstone. `#notify` sets the vector, and `#dropGhosts` lowers it if the journal lags behind.
    */
   #droppableUpTo = new VersionVector();
+  /** Calls `#cleanUp` between steps if expired keys or tombstones pile up. */
   readonly #cleanupPace: CleanupPace;
   #isStopped = false;
 
@@ -143,8 +145,7 @@ export class Driver implements TransportEvents {
     this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
     this.#cleanupPace.noteStep(this.#steppedAt);
-    // Skip the pause if the scrub (the comparison of replicas) is urgent: a caller waits for it, or it is behind
-    // schedule.
+    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 
@@ -179,6 +180,11 @@ export class Driver implements TransportEvents {
 
   // The callbacks of `TransportEvents`. The transport calls them with the id of the link to a peer.
 
+  /**
+   * @param dialled whether this node opened the connection
+   * @param isConfigured whether an operator configured the dialled `address`
+   * @param certifiedNodes the node names that the peer's certificate permits; undefined if it permits all
+   */
   opened(
     link: number,
     dialled: boolean,
@@ -211,7 +217,10 @@ export class Driver implements TransportEvents {
 
   // Methods through which the other parts of the node use the replicator and the journal.
 
-  /** Asks every member which writes it has, for a read that must include all of them (sync/replication/barrier.ts). */
+  /**
+   * Begins a *barrier*: requests the version vector of every member, for a read that must include all their writes. The
+   * caller waits until those writes have arrived, and then calls `endBarrier`.
+   */
   beginBarrier(): Barrier {
     const barrier = this.#options.replicator.barriers.begin();
     this.#carryOutOutputs();
@@ -223,8 +232,8 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Whether this node has all writes that the member `node` had at the first call for its current link. That first call
-   * requests the member's version vector, so callers must poll.
+   * Poll this to wait for the writes of the member `node`. The first call on each link requests the member's version
+   * vector. Later calls return true once this node has all writes in that vector.
    */
   hasCaughtUpWith(node: string): boolean {
     const result = this.#options.replicator.barriers.hasCaughtUpWith(node);
@@ -312,6 +321,7 @@ export class Driver implements TransportEvents {
   /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
   #dropGhosts(): void {
     const { journal, replicator } = this.#options;
+    // `meet` lowers the vector in place, to the minimum of both vectors.
     if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
     replicator.collectGhosts(this.now(), this.#droppableUpTo);
   }
@@ -331,19 +341,24 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Does the next part of the work that is too large for one step: merging a large frame (`hasDeferredWork`), building
-   * indexes (`hasIndexWork`), or a bulk transfer (`canAdvance`). Runs once per turn until the work is done.
-   * @param scheduledAt when this call was scheduled, by `foregroundNow`, a clock that excludes background work
+   * Does the next part of the work that is too large for one step. Runs once per turn while any of these is true:
+   *
+   *   `replica.hasDeferredWork`   a large frame from a peer is not merged completely
+   *   `store.hasIndexWork`        indexes must be built; they wait until the merge has ended
+   *   `replicator.canAdvance`     a large frame is being sent, or received frames are ready to be applied
+   *
+   * @param scheduledAt when this call was scheduled, by `foregroundNow`. That clock stands still inside
+   *   `runAsBackground`, so it measures only foreground work, such as serving clients
    */
   #continueLargeWork(scheduledAt: number): void {
     const { store } = this.#options;
-    const otherMs = foregroundNow() - scheduledAt;
+    const foregroundMs = foregroundNow() - scheduledAt;
     try {
       if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
-      this.#continueLargeFrames(otherMs);
+      this.#runFrameSlices(foregroundMs);
     } finally {
-      // Clear the handle only now. While it is set, the `#carryOutOutputs` after each slice cannot schedule another
-      // call, which would be useless if a later slice completes the work.
+      // Clear the handle only after all slices. Each slice calls `#carryOutOutputs`, which would otherwise schedule the
+      // next turn's call before it is known whether any work is left.
       this.#nextLargeWork = undefined;
     }
     this.#carryOutOutputs();
@@ -354,9 +369,10 @@ export class Driver implements TransportEvents {
 
   /**
    * Merges or sends slices of large frames: at least one, and more while they fit into this turn's time budget.
-   * @param otherMs the time that other work took since the last call; the budget grows with it
+   * @param foregroundMs the duration of foreground work since the last call. The budget is the same time, up to a
+   *   limit, and a multiple of it if a transfer must outpace the writers
    */
-  #continueLargeFrames(otherMs: number): void {
+  #runFrameSlices(foregroundMs: number): void {
     const { replicator, store } = this.#options;
     const began = performance.now();
     for (let hasTime = true; hasTime;) {
@@ -365,7 +381,9 @@ export class Driver implements TransportEvents {
       // Send after each slice, so that the transport can signal backpressure before the next slice is encoded.
       this.#carryOutOutputs();
       if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
-      hasTime = performance.now() - began + SLICE_MS <= shareOfLargeFrames(otherMs, replicator.hasUrgentTransfer);
+      const elapsedMs = performance.now() - began;
+      const budgetMs = shareOfLargeFrames(foregroundMs, replicator.hasUrgentTransfer);
+      hasTime = elapsedMs + SLICE_MS <= budgetMs;
     }
   }
 
@@ -382,13 +400,14 @@ export class Driver implements TransportEvents {
 
   /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
-    const { memberFile: members, replicator, store } = this.#options;
+    const { memberFile, replicator, store } = this.#options;
     const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
     if (hasLargeWork && !this.#isStopped)
       this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());
-    // If the member table has changed, all outputs stay in the replicator until the table is on disk. `ensureSaved`
-    // then calls this method again (storage/member-file.ts).
-    const maySend = members?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;
+    // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
+    // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the
+    // write, and calls this method again afterwards.
+    const maySend = memberFile?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;
     if (!maySend) return;
     for (const output of replicator.outputs()) {
       if (output.kind === 'send') this.#options.transport.send(output.link, output.bytes);

@@ -1,6 +1,16 @@
 /**
  * The network endpoints of a node: its listener with the gateway for clients, and the connections to its peers. These
  * modules are loaded when they are first needed, so an embedded node without connections costs no more than the store.
+ *
+ * Most methods only delegate, and do nothing if their module is not loaded. `send` and `close` implement `Transport`,
+ * through which replication reaches the peers.
+ *
+ * `serve` starts the endpoints. When the node stops, node-exit.ts shuts them down in this order:
+ *
+ *   1. `stopExecuting`       no new requests of clients; the node then waits until `isWriting` is false
+ *   2. `disconnectClients`   after the node has waited for its peers to receive the last writes
+ *   3. `refusePeers`         no new links while the node closes its data folder
+ *   4. `closeAll`            closes the remaining connections and the listener
  */
 import type { Socket } from 'node:net';
 import type { ObjectStore } from '../objects/object-store.js';
@@ -46,11 +56,14 @@ interface PeerAtLink {
 export interface EndpointsHost {
   readonly store: Engine;
   readonly objects: ObjectStore;
+  /** Runs replication, and receives the events of all links. */
   readonly driver: Driver;
   readonly log: NodeLog;
   readonly internalErrors: InternalErrors;
   readonly options: ResolvedOptions;
+  /** The memory budget for the buffers of connections. */
   readonly connectionMemory: ConnectionMemory;
+  /** A separate budget for uploads and downloads of objects. */
   readonly transferMemory: ConnectionMemory;
   readonly access: AccessControl;
   /** Milliseconds since the node became ready; negative if it is not. */
@@ -111,7 +124,7 @@ export class Endpoints implements Transport {
     return this.#transport?.refusals.exclusion;
   }
 
-  /** The address of a node that has recently dialled this one as a known member. */
+  /** The address of a node that has recently dialled this node because it remembers this node as a member. */
   get diallingMember(): string | undefined {
     return this.#transport?.refusals.diallingMember;
   }
@@ -134,15 +147,18 @@ export class Endpoints implements Transport {
     listener.serve({
       ...source,
       ...this.#webSocketHandlers(gateway),
+      // HTTP requests, and the memory accounting of connections and TLS handshakes.
       slowCommands: () => gateway.slowLog.status,
       metrics: metricsLoader(gateway, source),
       data: (request, response, refusal) => data.answer(request, response, refusal),
       unavailable: () => gateway.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),
+      // Clients of other protocols.
       s3: this.#s3Handler(objects, gateway),
       redis: (socket) => redis.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
+      // Connections from other nodes.
       memberDialled: (from) => transport.refusals.noteDiallingMember(from),
       peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
       peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
@@ -159,9 +175,11 @@ export class Endpoints implements Transport {
       times: { graceMs, retentionMs },
       log,
       internalErrors,
+      // The driver reports which writes have reached other regions and the disk.
       copies: driver,
       waits,
       isReady: () => readyForMs() >= 0,
+      // Shortly after the start, the record of a resumed client session may still be in flight from a peer.
       isSettling: () => readyForMs() < settleMs,
       connectionMemory,
       access,
@@ -179,8 +197,10 @@ export class Endpoints implements Transport {
       client: (socket, refusal, tcp) => {
         const connection = gateway.accept(socket, refusal ?? connectionMemory.refusal, tcp.remoteAddress);
         tcp.on('data', (chunk: Buffer) => connection.noteChunk(chunk.length));
+        // Report when the connection stops being a stranger, and when it becomes one again.
         connection.onCredentials = () => noteCredentials(tcp);
         connection.onCredentialsEnd = () => noteCredentialsEnd(tcp);
+        // An open node requires no credentials, so it does not limit strangers.
         if (!access.isOpen) limitStranger(socket, tcp, () => connection.hasSession);
         connectionMemory.countSocket('clients', `client ${tcp.remoteAddress}`, socket, tcp, connection);
       },
@@ -258,7 +278,11 @@ export class Endpoints implements Transport {
     return this.#transport?.dialledUrl(link);
   }
 
-  /** Forwards an operator's eviction order to the administration interface of the peer at a link. */
+  /**
+   * Forwards an operator's order to evict `node` from the cluster. The order goes by HTTP to the administration
+   * interface of the peer at `link`. A failure is only logged: the order is sent again when gossip shows that the peer
+   * still lacks it.
+   */
   async relayEviction({ link, addresses, node, incarnation, key, by }: EvictOrder & PeerAtLink): Promise<void> {
     const dialled = this.dialledUrl(link);
     const urls = dialled === undefined ? addresses : [dialled, ...addresses];
@@ -312,7 +336,7 @@ export class Endpoints implements Transport {
     this.#redis?.stop();
   }
 
-  /** Like `disconnectClients`, but only until `resumeClients`. */
+  /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
   suspendClients(): void {
     this.#gateway?.refuseClients();
     this.#data?.endStreams();

@@ -1,13 +1,15 @@
 /**
- * Decides how many messages of a WebSocket are processed in one turn of the event loop, for peers and for editors.
+ * Decides how many messages of a WebSocket are processed in one turn of the event loop. It paces the links to peers,
+ * and the connections of editors of shared text.
  *
  * Processing all received messages at once would delay the clients: one read can return a dozen compressed parts of a
  * large frame, with milliseconds of work each. One message per turn is too few: a peer sends up to a thousand frames
  * per second. If clients take 5 ms in each turn, the node has only 200 turns per second, and would stay seconds behind.
  *
  * So each socket gets one message per turn, and more until its time budget, its *share*, is used up. The usual share is
- * USUAL_MS. If some sockets use up their shares, the next turn's share is recomputed: the time that other work took in
- * this turn, divided by the number of those sockets. Background work is not counted (work-clock.ts).
+ * USUAL_MS. A socket that uses up its share is *busy*. In the next turn, the busy sockets together get as much time as
+ * all other work took in this turn. That time is measured with `foregroundNow`, a clock that stands still during
+ * background work such as the removal of expired keys.
  *
  * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
  * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.

@@ -18,8 +18,15 @@
  *
  * `leave` ends with `close`. A *temporary* node, one with a new name at each start, also leaves when it is closed.
  *
- * Three things are handed over, each by a `handOver` of its own: the data (departure.ts), the rights to bounded
- * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
+ * Four things must outlive the node:
+ *
+ *   data      the replicated keys. `departure.handOver` waits until a member that stays has them all. It waits
+ *             `linkedMs` for a connected member, and `absentMs` for a member to return
+ *   rights    the node's quota for changing bounded counters. `engine.rights.handOver` gives it away, by a write
+ *   objects   the bytes of stored files, which only some nodes have. `objects` copies them to other nodes
+ *   uploads   changes of objects that have not reached their *backing store*, such as S3, yet
+ *
+ * `driver` is the node's main loop, and `endpoints` holds its sockets. The option `stopMs` is the timeout of `close`.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
@@ -35,17 +42,17 @@ import { keepAlive } from './timers.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
-/** How long a node with the only copy of some data continues its transfer, although its stop timeout is shorter. */
+/** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 const ONLY_COPY_MS = 600_000;
 /** The pause before a stopping node retries a failed handover of objects. */
 const RETRY_PAUSE_MS = 500;
-/** No further retry is scheduled after this time. */
+/** How long a failed handover of objects is retried. */
 const RETRY_WINDOW_MS = 5_000;
 /** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
-/** How long a leaving node waits to take over the rights to bounded counters that its crashed incarnations had. */
+/** The timeout for each of the two waits in `#awaitReceiverOfRights`. */
 const TAKE_OVER_MS = 5_000;
 
 const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
@@ -61,11 +68,15 @@ export class NodeExit {
   readonly #options: ResolvedOptions;
   readonly #parts: NodeParts;
   readonly #isTemporary: boolean;
+  /** The result of `close`, shared by all its callers. Never cleared. */
   #closing: Promise<void> | undefined;
+  /**
+   * The result of `drain`. Cleared if the drain fails, so that it can be repeated; `#isDrained` is set if it succeeds.
+   */
   #draining: Promise<void> | undefined;
   /** Aborted by `close`, which takes over the handover of objects from a running drain or leave. */
   readonly #closeRequest = new AbortController();
-  /** How far a drain or leave has copied the objects. */
+  /** A text for `waitReason` while a drain or leave copies objects. */
   #objectProgress: string | undefined;
   #isDrained = false;
   /** Whether the node has stopped executing the requests of clients. */
@@ -118,6 +129,7 @@ export class NodeExit {
     if (this.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
   }
 
+  /** Stops the node. Idempotent. `keepAlive` keeps Node.js from exiting before the work is done. */
   close(): Promise<void> {
     this.#closeRequest.abort();
     this.#closing ??= keepAlive(this.#close());
@@ -133,11 +145,12 @@ export class NodeExit {
     await this.#endWrites(closedError);
     // Transfer the objects only after the last writes, because a service manager may kill the process during a long
     // transfer.
-    if (areObjectsAtRisk) await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
+    const longestMs = stopMs === 0 ? 0 : ONLY_COPY_MS;
+    if (areObjectsAtRisk) await this.#handOverObjectsOrWarn(stopMs, longestMs);
     else await this.#keepObjectsReadable(requestedAt + stopMs);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
-    const isSaved = await this.#saveData(requestedAt);
+    const isSaved = await this.#saveAndReplicate(requestedAt);
     admin.logDataAtRisk(isSaved);
     if (this.#isTemporary) driver.changeMembership((membership, now) => membership.announceClosed(now));
     driver.sayGoodbye();
@@ -157,20 +170,21 @@ export class NodeExit {
     readiness.stop();
     history.stop();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
-    // `close` may be called inside a transaction. Let the transaction end first, so that the step below does not send
+    // `close` may be called inside a transaction. Let the transaction end first, so that the flush below does not send
     // or save uncommitted changes.
     await Promise.resolve();
-    this.#step();
-    await this.#saveData(requestedAt);
+    this.#flushChanges();
+    await this.#saveAndReplicate(requestedAt);
     await this.#redirectClients();
     const isMember = !hasLeftOrWasEvicted(replicator.membership.own);
     // A node whose disk has the pending uploads continues them after its next start.
     const areObjectsAtRisk = isMember && !(await this.#saveToDisk());
     if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
+    // Log the uploads that will not resume: no disk keeps them, or the node has left for good (`closed`).
     if (areObjectsAtRisk || replicator.membership.own.state === 'closed') departure.logPendingUploads(objects);
     this.stopObjects();
-    // Leave the uploads to another node, if one has the backing stores. Otherwise keep the buckets listed in the member
-    // table, so that nodes without the backing stores continue to refuse requests for these buckets.
+    // This node's row in the member table lists the buckets that it can upload. Withdraw them if another node can take
+    // over. Otherwise keep them listed, so that nodes without the backing stores continue to refuse requests for them.
     if (objects.hasOtherUploader) driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     return areObjectsAtRisk;
   }
@@ -183,23 +197,25 @@ export class NodeExit {
     const { digests, engine, waits } = this.#parts;
     waits.rejectPending();
     digests.stop();
+    // A temporary node never returns, so it gives all rights away. Any other node keeps its rights in existing
+    // counters, and passes on only its share of the rights with which new counters begin.
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
     engine.fenceForExit(error);
-    this.#step();
+    this.#flushChanges();
     await waits.waitForPeers(LAST_WRITES_MS);
   }
 
   /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
   async #releaseResources(isSaved: boolean): Promise<void> {
-    const { access, endpoints, memory, objects, replicator, dataFolder: stored } = this.#parts;
+    const { access, endpoints, memory, objects, replicator, dataFolder } = this.#parts;
     const isEvicted = replicator.membership.own.state === 'evicted';
     // Refuse new links first, because closing the folder can take seconds. A peer that reconnected meanwhile would
     // assume that this node is running again.
     endpoints.refusePeers();
     // Close the journal and the object files in parallel. If the journal had to wait for thousands of slices, a service
     // manager might kill the process before the last writes are on disk.
-    const [isFolderInOrder] = await Promise.all([stored?.close(isEvicted), objects.closeDisk()]);
+    const [isFolderInOrder] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
     const hasDiskFailed = isFolderInOrder === false;
     if (hasDiskFailed && isEvicted)
       this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
@@ -216,7 +232,7 @@ export class NodeExit {
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   async drain(timeoutMs: number): Promise<void> {
     this.checkOpen();
-    if (this.#draining === undefined) this.#checkOtherServes();
+    if (this.#draining === undefined) this.#requireOtherServing();
     this.#draining ??= this.#drain(timeoutMs);
     return this.#draining;
   }
@@ -233,15 +249,15 @@ export class NodeExit {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
       }
-      // Objects on disk survive the restart, so copying them only keeps them readable meanwhile. `copies: 1` does not
-      // promise that, so the copy is skipped.
+      // Objects on disk survive the restart, so copying them only keeps them readable meanwhile. A cluster that is
+      // configured with one copy per object does not promise that, so the copy is skipped.
       const isOnDisk = await this.#saveToDisk();
-      const missing =
-        isOnDisk && this.#options.copies === 1 ? 0 : await this.#copyObjects('copyToOthers', { timeoutMs });
+      const maySkipCopy = isOnDisk && this.#options.copies === 1;
+      const missing = maySkipCopy ? 0 : await this.#copyObjectsWithProgress('copyToOthers', { timeoutMs });
       if (missing > 0 && !isOnDisk)
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
-      this.#checkOtherServes();
+      this.#requireOtherServing();
     } catch (error) {
       this.#draining = undefined;
       this.#withdrawExit();
@@ -266,9 +282,10 @@ export class NodeExit {
   }
 
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
-  #checkOtherServes(): void {
+  #requireOtherServing(): void {
     if (this.#isOtherServing) return;
     const others = this.#parts.admin.members().filter(({ linked }) => linked);
+    // A member that is `alive` but takes no clients is an embedded node without an address.
     const names = others
       .map(({ node, state }) => `${node} ${state === 'alive' ? 'has no address' : `is ${state}`}`)
       .join(', ');
@@ -290,13 +307,13 @@ export class NodeExit {
     this.#activeLeaves++;
     this.#lateLeaveFailure = undefined;
     // First pass: hand over as much as possible while still serving clients, so that a failure does not affect them.
-    await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
+    await this.#runLeavePass(timeoutMs, force, 'copyToOthers');
     // A bucket has no successor if it has pending uploads that no remaining node could take over.
     if (!force && objects.bucketsWithoutSuccessor.length > 0) {
       const behind = await this.#uploadBacklog(driver.now() + timeoutMs);
       this.#checkUploaded(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
     }
-    await this.#findReceiverOfRights(force);
+    await this.#awaitReceiverOfRights(force);
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
     this.#parts.endpoints.liftBandwidthLimit();
@@ -306,9 +323,9 @@ export class NodeExit {
     driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     engine.rights.handOver();
     engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
-    this.#step();
-    if (force) await this.#handOverObjects(timeoutMs);
-    else await this.#handOverForGood(timeoutMs, force, 'handOver');
+    this.#flushChanges();
+    if (force) await this.#handOverObjectsOrWarn(timeoutMs);
+    else await this.#runLeavePass(timeoutMs, force, 'handOver');
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.();
@@ -320,14 +337,15 @@ export class NodeExit {
    * One pass of `leave`: waits until a remaining member has all current data, and then copies the objects. With
    * `force`, ignores a timeout and skips the objects. Errors: TIMEOUT.
    */
-  async #handOverForGood(timeoutMs: number, force: boolean, method: CopyMethod): Promise<void> {
+  async #runLeavePass(timeoutMs: number, force: boolean, method: CopyMethod): Promise<void> {
     const { departure, driver, objects } = this.#parts;
     const timeouts = { requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs };
     const isLeaving = true;
     const isHandedOver = await departure.handOver(timeouts, isLeaving);
     if (force) return;
     if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
-    const copy = (): Promise<number> => this.#copyObjects(method, { timeoutMs, isForGood: true });
+    // `isForGood` excludes receivers that may soon end themselves.
+    const copy = (): Promise<number> => this.#copyObjectsWithProgress(method, { timeoutMs, isForGood: true });
     let missing = await copy();
     // An object in its backing store needs no copy on another node. So finish the pending uploads, and retry.
     if (missing > 0 && countUploads(objects) > 0) {
@@ -345,8 +363,8 @@ export class NodeExit {
     this.#failLeave(`no other node can upload the changes that the backing store of ${buckets} lacks: ${remedy}`);
   }
 
-  /** Copies the objects for as long as that makes progress. Returns the number of slices left. Errors: SHUTTING_DOWN. */
-  async #copyObjects(method: CopyMethod, options: HandoverOptions): Promise<number> {
+  /** Copies the objects until the transfer ends or stalls. Returns the number of slices left. Errors: SHUTTING_DOWN. */
+  async #copyObjectsWithProgress(method: CopyMethod, options: HandoverOptions): Promise<number> {
     const onProgress = (done: number): void => {
       this.#objectProgress = `copying objects to other nodes: ${Math.floor(100 * done)} %`;
     };
@@ -361,11 +379,12 @@ export class NodeExit {
   }
 
   /** Waits until a member can receive the rights of bounded counters. Errors: TIMEOUT, unless with `force`. */
-  async #findReceiverOfRights(force: boolean): Promise<void> {
+  async #awaitReceiverOfRights(force: boolean): Promise<void> {
     const { engine, waits } = this.#parts;
-    // Collects the rights of earlier incarnations first, so that they are passed on as well.
+    // First finish taking over the rights of this node's crashed processes, so that these rights are passed on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
     const { cluster } = engine.replica;
+    // 'lasting' excludes members that could vanish with the rights, such as a temporary member that is down.
     const hasReceiver = (): boolean => cluster.receiversOfRights('lasting').length > 0;
     if (hasReceiver() || !engine.rights.hasUnused()) return;
     // A new member can receive rights only after its first write, which it makes when it learns of the leave.
@@ -415,8 +434,11 @@ export class NodeExit {
     else if (!this.hasBegun) driver.changeMembership((membership, now) => membership.announceStaying(now));
   }
 
-  /** Runs a step of the driver. The error of an application's watcher is logged, and does not interrupt the exit. */
-  #step(): void {
+  /**
+   * Runs a step of the driver now, which sends the pending changes and notifies watchers. An exception of an
+   * application's watcher is logged, and does not interrupt the exit.
+   */
+  #flushChanges(): void {
     const { driver, internalErrors } = this.#parts;
     try {
       driver.step();
@@ -429,25 +451,28 @@ export class NodeExit {
    * Writes all data to the disk, and waits until a linked member has it. Without a working disk, also waits for
    * absent members to return. Returns whether the disk or another member has all data.
    */
-  async #saveData(requestedAt: number): Promise<boolean> {
+  async #saveAndReplicate(requestedAt: number): Promise<boolean> {
     const { stopMs } = this.#options;
     const isOnDisk = await this.#saveToDisk();
     // Without a disk, writes that are not sent before the timeout are lost, so send them at full speed.
     if (!isOnDisk) this.#parts.endpoints.liftBandwidthLimit();
     const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
+    // `transferMs` extends the wait while a linked member still lacks data and is able to store it.
     const transferMs = isOnDisk || stopMs === 0 ? 0 : ONLY_COPY_MS;
-    return (await this.#parts.departure.handOver({ ...timeouts, transferMs })) || isOnDisk;
+    const isHandedOver = await this.#parts.departure.handOver({ ...timeouts, transferMs });
+    return isHandedOver || isOnDisk;
   }
 
   /** Writes all data to the disk, and returns whether the disk has it. A disk that does not answer counts as failed. */
   async #saveToDisk(): Promise<boolean> {
-    const { dataFolder: stored, waits } = this.#parts;
-    if (stored === undefined) return false;
-    const { journal } = stored;
+    const { dataFolder, waits } = this.#parts;
+    if (dataFolder === undefined) return false;
+    const { journal } = dataFolder;
     let isSaved: boolean | undefined;
     const save = async (): Promise<void> => {
       isSaved = await journal.save();
     };
+    // `isSilent` means that the disk does not answer. The test of `isSaved` ends the wait once `save` has won the race.
     await Promise.race([save(), waits.waitUntil(() => isSaved !== undefined || journal.isSilent)]);
     return isSaved === true;
   }
@@ -465,9 +490,11 @@ export class NodeExit {
   }
 
   /**
-   * Uploads the pending object changes to their backing stores, in two phases. The first phase uploads the backlog,
-   * which can take long. Meanwhile the node keeps saving changed documents of collections, because no other node saves
-   * them and they could expire. The second phase stops that (`isAboutToEnd`), and uploads the rest.
+   * Uploads the pending object changes to their backing stores, in two phases:
+   *
+   *   1. Upload the backlog, which can take long. Meanwhile the node still creates uploads, by saving changed documents
+   *      of collections as objects. No other node saves these documents, and they could expire.
+   *   2. Stop creating uploads (`isAboutToEnd`), and upload the rest.
    */
   async #finishUploads(deadline: number): Promise<void> {
     const { departure, driver, engine, objects } = this.#parts;
@@ -481,10 +508,11 @@ export class NodeExit {
   }
 
   /**
-   * Passes the bytes of objects on to other nodes, and logs those that are left.
-   * @param longestMs how long the transfer may take while it makes progress
+   * Passes the bytes of objects on to other nodes, with retries. Logs a warning if slices are left.
+   * @param timeoutMs how long the transfer may go without progress
+   * @param longestMs the limit for the total time. A lower value than the timeout counts as the timeout
    */
-  async #handOverObjects(timeoutMs: number, longestMs = 0): Promise<void> {
+  async #handOverObjectsOrWarn(timeoutMs: number, longestMs = 0): Promise<void> {
     const { driver, objects } = this.#parts;
     const options = { timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
     const deadline = driver.now() + longestMs;
@@ -536,7 +564,7 @@ export class NodeExit {
     this.#refusesClients = true;
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
-    this.#step();
+    this.#flushChanges();
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
     const linkedMembersHaveAll = (): boolean => !members.membersLacking(vv).some(({ linked }) => linked);

@@ -5,13 +5,21 @@
  *   replicator   the replication protocol (src/sync). It does no I/O
  *   driver       runs the engine and the replicator in *steps*: after changes, and on a timer. It sends their messages
  *   endpoints    the connections to clients, editors and other nodes, and HTTP
- *   stored       the data folder, which receives changes in the same format as other nodes
+ *   dataFolder   the data on disk. It receives changes in the same format as other nodes
  *   objects      the object storage (src/objects)
  *   memory       frees memory, or refuses writes, while it is short
  *
  * Most other parts serve the methods of `MerganserNode`. The constructor creates the parts in the order of their
  * dependencies, the larger ones in the `#make…` methods. Parts that need each other are connected by callbacks, which
  * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
+ *
+ * Terms that the callbacks use:
+ *
+ *   `vv`            this node's version vector: for each actor (author of writes), the number of writes received
+ *   seed            a node that this node was configured to join (the option `join`)
+ *   unmet member    a member that the data folder lists from an earlier run, and that is not in the member table yet
+ *   `hasServed`     whether a member has finished joining, and so has received the data of the cluster
+ *   backing store   an external object store, such as S3, to which a bucket is uploaded
  */
 import { MerganserError } from '../base/error.js';
 import { Objects } from '../objects/objects.js';
@@ -81,7 +89,7 @@ export interface NodeResources {
 }
 
 /** How long the write of an object waits until another node or the disk has its metadata. */
-const SAVE_MS = 10_000;
+const SAVE_TIMEOUT_MS = 10_000;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -126,13 +134,14 @@ export class NodeParts {
    * then waits less for other members (readiness.ts). `MerganserNode.start` sets it.
    */
   hasOwnData = false;
+  /** The members from which this joining node expects data. Saved on disk, so that the wait survives a restart. */
   readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;
   readonly #listening: ListenAddress | undefined;
 
   constructor(options: ResolvedOptions, resources: NodeResources) {
     const { listening, folder, credentials, storage } = resources;
-    const { cluster, log, dropAfterMs, maxMemory } = options;
+    const { log, dropAfterMs, maxMemory } = options;
     this.#options = options;
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
@@ -147,27 +156,16 @@ export class NodeParts {
       log,
       fullMember: () => this.replicator.fullMember,
     });
+    // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
     const budget = (): number =>
       connectionBudget(maxMemory, this.memory.releasableBytes + this.engine.replica.snapshotCopies.bytes);
     const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
     this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
     this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);
     this.dataFolder = folder && this.#makeStoredData(folder);
+    // Access tokens expire by `likelyTime`: the wall clock, unless it has jumped and another node contradicts it.
     const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
-    this.backups = new Backups({
-      store: engine,
-      cluster,
-      secret: credentials.secret,
-      log,
-      connectionMemory: this.connectionMemory,
-      hasUnbackedObjects: () => this.objects.hasUnbackedObjects(),
-      onRestored: (writes, timestamp) => {
-        this.endUnknownNodes();
-        const { members, savedMembers } = this.replicator.membership;
-        const isOnlyMember = [...members.others(), ...savedMembers.unmet].length === 0;
-        if (isOnlyMember) this.objects.collections.noteRestore(writes, timestamp);
-      },
-    });
+    this.backups = this.#makeBackups(credentials);
 
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
@@ -245,6 +243,7 @@ export class NodeParts {
     return unmet.filter(({ addresses }) => isUntried(addresses)).map(({ node }) => node);
   }
 
+  /** Why dialling a peer has failed. Undefined if the peer is connected, or if no attempt has failed. */
   #dialFailure({ node, link }: PeerStatus): DialFailure | undefined {
     const { addresses = [] } = this.replicator.membership.table.get(node) ?? {};
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
@@ -287,6 +286,26 @@ export class NodeParts {
     });
   }
 
+  #makeBackups({ secret }: Credentials): Backups {
+    const { cluster, log } = this.#options;
+    return new Backups({
+      store: this.engine,
+      cluster,
+      secret,
+      log,
+      connectionMemory: this.connectionMemory,
+      hasUnbackedObjects: () => this.objects.hasUnbackedObjects(),
+      onRestored: (writes, timestamp) => {
+        this.endUnknownNodes();
+        const { members, savedMembers } = this.replicator.membership;
+        const isOnlyMember = [...members.others(), ...savedMembers.unmet].length === 0;
+        // `noteRestore` lets newer objects in a backing store win over the restored documents. With other members that
+        // is unsafe, because a newer object could come from a member that lacks the restored writes.
+        if (isOnlyMember) this.objects.collections.noteRestore(writes, timestamp);
+      },
+    });
+  }
+
   #makeHistory(): History {
     const { node } = this.engine.replica;
     const { region } = this.#options;
@@ -297,6 +316,7 @@ export class NodeParts {
   #makeObjects(storage: OpenedStorage): Objects {
     const { node } = this.engine.replica;
     const { copies, region, log } = this.#options;
+    // Exchanges the bytes of objects with other nodes, in slices over HTTP. Only their metadata is replicated.
     const cluster = new SliceExchange({
       self: node,
       others: () =>
@@ -312,12 +332,14 @@ export class NodeParts {
       access: this.access,
       onFailure: (address, cause) => log.warn({ address, cause }, 'objects cannot be exchanged with a node'),
     });
+    // `freshWait.wait` waits until this node has all writes that the reachable members have now, or until a timeout.
     const freshWait = new SharedFreshWait({ catchUp: (options) => this.waits.catchUp(options) });
     return new Objects({
       store: this.engine,
       ...storage,
       cluster,
       copies,
+      // The name of any other member that has a backing store for the bucket.
       memberBacking: (bucket) =>
         [...this.replicator.membership.members.others()].find((other) => this.#hasBackingStore(other.node, bucket))
           ?.node,
@@ -326,8 +348,10 @@ export class NodeParts {
       saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
       isReady: () => this.readiness.isReady,
+      // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
       caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
       caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
+      // Returns a function that tells whether all members have received the writes that this node has now.
       trackDelivery: () => {
         const vv = this.engine.replica.vv.clone();
         return () => this.replicator.membership.members.membersLacking(vv).length === 0;
@@ -388,13 +412,18 @@ export class NodeParts {
       this.driver.isOnDisk === undefined && !linked().some(({ node }) => this.replicator.membership.hasServed(node));
     const isOver = (): boolean => isSaved() || hasNowhereToSave();
     const nearest = linked().find(({ region }) => region === this.#options.region) ?? linked()[0];
+    // `wake` schedules a regular step. `hurry` sends at once, and requests an immediate acknowledgement from `nearest`.
     if (isBackground || nearest === undefined) this.driver.wake();
     else this.driver.hurry(nearest);
     this.driver.requestSync();
-    await this.waits.waitUntilSent(isOver, SAVE_MS);
+    await this.waits.waitUntilSent(isOver, SAVE_TIMEOUT_MS);
     if (isOver()) return isSaved();
     const mayBeDone = true;
-    throw new MerganserError('TIMEOUT', `after ${SAVE_MS} ms no other node and no disk has the object`, mayBeDone);
+    throw new MerganserError(
+      'TIMEOUT',
+      `after ${SAVE_TIMEOUT_MS} ms no other node and no disk has the object`,
+      mayBeDone,
+    );
   }
 
   #makeDriver(): Driver {
@@ -420,14 +449,15 @@ export class NodeParts {
     });
   }
 
+  /** Gives `Readiness` the facts from which it decides whether the starting node must still wait. */
   #makeReadiness(): Readiness {
     const { join, joinMs, returnMs, log, region } = this.#options;
     const { node } = this.engine.replica;
     const { membership, actorReuse } = this.replicator;
     // An empty list of seeds (`--join none`) means that the node must not wait for others. An omitted list does not.
     const joinsNone = join?.length === 0;
-    // A dialling node's claim to know this node as a member is not authenticated. So `diallingMember` may delay the
-    // start only if this node would otherwise serve an empty store.
+    // `diallingMember` is a node that has dialled this one, claiming to know it as a member. The claim is not
+    // authenticated, so it may delay the start only if this node would otherwise serve an empty store.
     const needsData = (): boolean => !joinsNone && this.engine.replica.vv.dots.every((writes) => writes === 0);
     return new Readiness({
       timers: realTimers,
@@ -438,42 +468,56 @@ export class NodeParts {
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
       hasOwnData: () => this.hasOwnData,
+      // The members that have reported writes which this node lacks, to this run or before a restart.
       membersAhead: () => [
         ...membership.members.membersAhead(this.engine.replica.vv),
         ...(this.isAlone || joinsNone ? [] : this.#awaitedMembers.fromEarlierRun),
       ],
-      predatesData: (member) => {
-        const { actors, incarnation, vv } = this.engine.replica;
-        // An incarnation number is the start time of its process.
-        const start = membership.members.get(member)?.incarnation ?? incarnation;
-        return (
-          start < incarnation && vv.dots.every((writes, actor) => writes === 0 || start < actors.get(actor).incarnation)
-        );
-      },
+      predatesData: (member) => this.#predatesData(member),
+      // A joining node is *searching* while it may still find a member with data.
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.recentLinkRefusal,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
       untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
+      // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
+      // A lack of memory delays the start only if no other member is full too.
       soleMemoryShortage: () =>
         this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
-      ready: (missing) => {
-        for (const { url, trouble } of missing) log.warn({ seed: url, trouble }, 'serving without a seed');
+      ready: (missingSeeds) => {
+        for (const { url, trouble } of missingSeeds) log.warn({ seed: url, trouble }, 'serving without a seed');
         log.info({ node, region, release: RELEASE }, 'ready');
-        for (const problem of this.reachabilityProblems()) log.warn({}, problem);
-        this.#awaitedMembers.forget();
-        this.driver.changeMembership((_, now) => membership.announceServing(now));
-        const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
-        // Defer these tasks to a later turn, because this callback runs inside a step of the driver.
-        realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
-        realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
+        this.#beginServing();
       },
     });
+  }
+
+  /**
+   * Whether a member started before this process, and before every process that wrote this node's data. If so, the
+   * member may have older data, which this node lacks. An incarnation number is the start time of its process.
+   */
+  #predatesData(member: string): boolean {
+    const { actors, incarnation: ownStart, vv } = this.engine.replica;
+    const memberStart = this.replicator.membership.members.get(member)?.incarnation ?? ownStart;
+    if (memberStart >= ownStart) return false;
+    return vv.dots.every((writes, actor) => writes === 0 || memberStart < actors.get(actor).incarnation);
+  }
+
+  /** Called when the node becomes ready. Announces that to the members, and resumes the uploads of the previous run. */
+  #beginServing(): void {
+    const { membership } = this.replicator;
+    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
+    this.#awaitedMembers.forget();
+    this.driver.changeMembership((_, now) => membership.announceServing(now));
+    const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
+    // Defer these tasks to a later turn, because this method runs inside a step of the driver.
+    realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
+    realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
   }
 
   /** The last part of each step of the driver. */
@@ -484,6 +528,7 @@ export class NodeParts {
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
     this.waits.check();
+    // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
     if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
@@ -497,6 +542,7 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   const engine = new Engine({ node, incarnation: nextIncarnation(previousIncarnation), clock: Date.now });
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
+  // Divide the rights to change future bounded counters now, so that new counters work even while members are down.
   engine.rights.assignInitialRights();
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);

@@ -12,7 +12,14 @@
  *   backups               `backup`, `restore`                                 storage/backups.ts
  *   stopping              `close`, `drain`, `leave`                           node-exit.ts
  *
- * `auditCall` writes an operator's call to the audit log. HTTP requests reach the same parts through `#httpSource`.
+ * Helpers that many methods use:
+ *
+ *   `checkKnown`      throws on an unknown option. Its second argument lists the allowed names, not default values
+ *   `refuseOptions`   throws on any option, for methods that have none
+ *   `auditCall`       runs an operator's call, and writes it to the audit log
+ *   `keepAlive`       keeps the process from exiting until a promise settles
+ *
+ * HTTP requests reach the same parts through `#httpSource`.
  *
  * The store can be used at once, with synchronous calls. The modules for sockets and HTTP are imported when they are
  * first needed (endpoints.ts).
@@ -94,8 +101,10 @@ export class MerganserNode {
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
     if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
+    // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
+    // Start the remaining background work.
     this.#parts.access.watch();
     this.#exit.stopObjects = runObjectStorage(
       this.#parts.objects,
@@ -131,6 +140,8 @@ export class MerganserNode {
     const { admin, engine, readiness } = this.#parts;
     // Stop during the last uploads of an exit. Otherwise, documents changed at other nodes would keep adding uploads.
     if (this.#exit.isAboutToEnd) return false;
+    // `refusal` is set while the cluster rejects this process. A fenced engine refuses writes: it is evicted or
+    // stopping.
     return readiness.isReady && admin.refusal === undefined && !engine.isFenced;
   }
 
@@ -155,12 +166,12 @@ export class MerganserNode {
     return this.#parts.access.isOpen ? (this.joiningReason ?? 'starting') : 'starting';
   }
 
-  /** The reason why the node still runs although it stops or leaves; undefined if it does neither. */
+  /** Why a node that is stopping or leaving has not ended yet; undefined if it is doing neither. */
   get stoppingReason(): string | undefined {
     return this.#exit.waitReason;
   }
 
-  /** The number of this run of the node. It can still increase while the node joins its cluster. */
+  /** Identifies this run of the node by its start time. It can still increase while the node joins its cluster. */
   get incarnation(): number {
     return this.#parts.engine.replica.incarnation;
   }
@@ -315,7 +326,8 @@ export class MerganserNode {
   /**
    * Prepares a planned restart: resolves once another member has all data and the clients have moved to other
    * nodes. The node remains a member and receives the writes of others, but serves no clients until it is restarted. If
-   * no member can take the data in time, the node continues to serve. Objects can remain in its data folder only.
+   * no member can take the data in time, the node continues to serve. The only copy of a stored object (`objects`)
+   * may remain in this node's data folder.
    * Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    */
   async drain(options: { readonly timeoutMs?: number } = NO_OPTIONS): Promise<void> {
@@ -383,21 +395,27 @@ export class MerganserNode {
 
   /** Reads the data folder, if there is one. Errors: BAD_DATA_FOLDER; BAD_CONFIG if the memory is too small for it. */
   async #readFolder(): Promise<void> {
-    const { engine, memory, dataFolder: stored } = this.#parts;
-    if (stored === undefined) return;
-    const saved = await stored.read().catch((error: unknown) => {
+    const { engine, memory, dataFolder } = this.#parts;
+    if (dataFolder === undefined) return;
+    const saved = await dataFolder.read().catch((error: unknown) => {
       const isOutOfMemory = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
-      throw isOutOfMemory ? folderTooLarge(stored.status.folder, memory.limit.use) : error;
+      throw isOutOfMemory ? folderTooLarge(dataFolder.status.folder, memory.limit.use) : error;
     });
-    this.#parts.hasOwnData = stored.status.damage === undefined && engine.replica.vv.dots.some((writes) => writes > 0);
+    // A node that starts with intact data (`hasOwnData`) waits less for other members before it becomes ready.
+    const isIntact = dataFolder.status.damage === undefined;
+    this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);
     if (saved === undefined) return;
+    // `saved` is the member table from the folder. `membersOf` returns undefined if this node has never used the
+    // folder.
     const members = membersOf(saved, this.name);
     if (members !== undefined) {
       this.#parts.replicator.membership.savedMembers.load(members);
-      stored.members.awaited = members.awaited ?? [];
+      dataFolder.members.awaited = members.awaited ?? [];
       // If the previous run was still waiting for a member's data, the folder may be incomplete, so do not rely on it.
+      const wasStillJoining = dataFolder.members.awaited.length > 0;
       // With `--join none` (an empty `join`), the operator accepts the folder as it is.
-      if (stored.members.awaited.length > 0 && this.#options.join?.length !== 0) this.#parts.hasOwnData = false;
+      const acceptsFolder = this.#options.join?.length === 0;
+      if (wasStillJoining && !acceptsFolder) this.#parts.hasOwnData = false;
       return;
     }
     // The folder was copied from another node. The saved members are not used, because they are incomplete: they lack
@@ -449,20 +467,20 @@ export class MerganserNode {
    * includes the writes of other nodes. Errors: DISK_FAILED, SHUTTING_DOWN.
    */
   async #waitForDisk(): Promise<void> {
-    const { driver, engine, dataFolder: stored, waits } = this.#parts;
+    const { driver, engine, dataFolder, waits } = this.#parts;
     driver.wake();
-    if (stored === undefined) return;
-    const { journal } = stored;
+    if (dataFolder === undefined) return;
+    const { journal } = dataFolder;
     const vv = engine.replica.vv.clone();
-    const isSavedOrFailed = (): boolean => {
+    // Runs after each step of the driver. Returns true to end the wait, once the data is synced or the disk has failed.
+    const pollAndRequestSync = (): boolean => {
       if (journal.synced.covers(vv) || journal.status.problem !== undefined) return true;
       if (this.#exit.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.name} is stopping`);
-      // Repeat the request after each step. A large restore takes the journal several writes, and it would otherwise
-      // pause between them.
+      // Repeat the request, because the journal would otherwise pause between the several writes of a large restore.
       journal.requestSync();
       return false;
     };
-    await waits.waitUntil(isSavedOrFailed, DISK_MS);
+    await waits.waitUntil(pollAndRequestSync, DISK_MS);
     if (journal.synced.covers(vv)) return;
     const reason = journal.status.problem ?? `it has not confirmed everything within ${DISK_MS / 1000} s`;
     const state = `${this.name} has merged the data, but has it in memory only until its disk accepts it`;
@@ -471,6 +489,7 @@ export class MerganserNode {
 
   #bootstrap(): void {
     this.#parts.isBootstrapped = true;
+    // The store may have writes of non-members, for example from another cluster's backup. Declare those nodes ended.
     this.#parts.endUnknownNodes();
   }
 
@@ -486,9 +505,10 @@ export class MerganserNode {
     const memory = new ImportMemory();
     try {
       const importing = importKeys(engine, lines, options, memory);
+      // Charge the import to the memory budget for connections, which aborts `memory.released` if it needs the memory.
       return await connectionMemory.countDuring('an import', () => memory.bytes, importing, memory.released);
     } finally {
-      // Also after an error: the keys before a wrong line have been imported.
+      // Flush after an error too, because the keys before an invalid line have been imported.
       if (!options.dryRun) await this.#waitForDisk();
     }
   }

@@ -1,6 +1,9 @@
 /**
  * Opens the object storage of a node (src/objects), and runs its background work.
  *
+ * The node keeps the bytes of objects in pieces called *slices*, in memory and on disk. A bucket can also have a
+ * *backing store*: an S3 bucket or a folder. The node uploads changes to the backing store, and caches objects from it.
+ *
  * By default, objects may use only an eighth of the memory limit, so that the node does not have to refuse writes
  * because of them.
  */
@@ -18,19 +21,19 @@ import { realTimers } from './timers.js';
 const FOLDER = 'objects';
 const MEMORY_SHARE = 1 / 8;
 /**
- * The memory limit divided by this number gives `maxCached`: 65,536 objects for 1 GiB. The metadata of a full cache
- * then takes about a tenth of the memory limit.
+ * The node caches one object of a backing store for every 16 KiB of its memory limit: 65,536 objects for 1 GiB. The
+ * metadata of a full cache then takes about a tenth of the memory limit.
  */
-const BYTES_PER_CACHED = 16_384;
+const MEMORY_PER_CACHED_OBJECT = 16_384;
 /**
- * The disk cache holds up to `maxCached` times this many slices (pieces of objects). Its limit is higher because a
- * large object has many slices, and the entry for a slice takes little memory.
+ * The disk cache may hold this many slices per cached object, on average. A large object has many slices, and the entry
+ * for a slice takes little memory.
  */
-const SLICES_PER_CACHED = 4;
+const SLICES_PER_CACHED_OBJECT = 4;
 /** The pause between two rounds of maintenance, which fetch missing contents of objects and remove unused ones. */
 const MAINTENANCE_MS = 60_000;
 /** The pause between calls of `Objects.tick`, which takes over lost nodes' uploads and saves changed documents. */
-const FOLLOW_MS = 1_000;
+const TICK_MS = 1_000;
 
 export interface OpenedStorage {
   /** Keeps the bytes of objects, divided into slices, in memory and on disk. */
@@ -45,13 +48,13 @@ export interface OpenedStorage {
 export async function openObjectStorage(options: ResolvedOptions): Promise<OpenedStorage> {
   const { data, maxMemory, objectsMemory = maxMemory * MEMORY_SHARE, objectsDisk = Number.POSITIVE_INFINITY } = options;
   const backed = await openBackingStores(options);
-  const maxCached = Math.ceil(maxMemory / BYTES_PER_CACHED);
+  const maxCached = Math.ceil(maxMemory / MEMORY_PER_CACHED_OBJECT);
   const onFailure = (error: unknown): void =>
     options.log.error({ code: 'DISK_FAILED', error: String(error) }, 'cannot sync the bytes of objects');
   const disk =
     data === undefined
       ? undefined
-      : await DiskTier.open(join(data, FOLDER), objectsDisk, SLICES_PER_CACHED * maxCached, {
+      : await DiskTier.open(join(data, FOLDER), objectsDisk, SLICES_PER_CACHED_OBJECT * maxCached, {
           fsync: options.fsync,
           onFailure,
         });
@@ -64,14 +67,14 @@ export async function openObjectStorage(options: ResolvedOptions): Promise<Opene
  */
 export function runObjectStorage(objects: Objects, errors: InternalErrors, isReady: () => boolean): () => void {
   errors.reportRejection(objects.start());
-  const stopFollowing = repeat(FOLLOW_MS, errors, async () => {
+  const stopTicking = repeat(TICK_MS, errors, async () => {
     if (isReady()) await objects.tick();
   });
   const stopMaintaining = repeat(MAINTENANCE_MS, errors, async () => {
     if (isReady()) await objects.maintain(performance.now());
   });
   return () => {
-    stopFollowing();
+    stopTicking();
     stopMaintaining();
     objects.stop();
   };

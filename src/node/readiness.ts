@@ -11,36 +11,39 @@
  *              run ended while it waited for the data of a member
  *   blocker    a reason to wait
  *
- * A node waits for the following, in this order:
+ * A node goes through seven waits, in this order. It waits for:
  *
  *   1. data that is arriving
  *   2. each seed that may still send its data. Unreachable seeds do not count: otherwise the first node of a cluster
  *      would never start. A node without own data also waits for a seed that is still starting, without a timeout
- *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
- *      because of its clock or version, the wait continues as well. A node without own data also waits for a member
- *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed.
- *      With a data folder, this wait survives a restart of this node (awaited-members.ts)
+ *   3. other nodes that it knows of:
+ *      - a link to a serving member, if the member table has one
+ *      - the end of any refusal by another node, for example because of this node's clock or version
+ *      - without own data: a member whose link broke before it had sent the writes that it reported. The wait lasts
+ *        until that member returns, restarts or is removed. With a data folder, it survives a restart of this node
  *   4. members from before its restart. The node dials the members saved on its disk once, and gives other members
  *      `returnMs` to dial it. An empty node waits longer while a member dials it and gets no link, for example because
  *      their secrets differ
  *   5. other joining nodes that may still find a serving member, if this one has found none
- *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
+ *   6. its own preparations: the decision whether it may write under the actor of its previous run, and indexes
  *   7. free memory, if the received data has filled this node and no other one. As a serving member, it would make all
  *      regions refuse writes
- *
- * `update` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
- * *search* for data (`#searchBlocker`); steps 5 to 7 are in `#blockerAfterSearch`. Each node publishes whether it
- * still searches, for step 5 of the others. A search does not depend on the searches of other nodes, so nodes never
- * wait for each other in a circle. A supplied node counts as searching until it is ready, but skips step 5 itself.
  *
  * Examples: `eu` starts with the seed `us`, which serves clients. It waits for all data of `us`, builds its indexes,
  * and is ready. If `us` cannot be reached, `eu` gives up after three attempts, waits briefly for members that may dial
  * it, and is ready as the first node of its cluster.
  *
- * Exceptions: a supplied node skips steps 3 to 5. After `joinMs` in which no data has arrived, a supplied node skips
- * steps 1 and 2 as well. Any other node then stops waiting for seeds that it cannot reach (step 2), and for the members
- * that its disk names (step 4). A node with own data then skips step 5 too: the others may wait for a member that never
- * returns, and this node can supply them once it serves.
+ * Some waits can be skipped. A node is *stalled* if no data has arrived for `joinMs`.
+ *
+ *   the node is              it skips
+ *   supplied                 waits 3 to 5
+ *   supplied and stalled     waits 1 to 5
+ *   stalled                  further attempts at unreachable seeds (wait 2), and the members on its disk (wait 4)
+ *   stalled, with own data   the same, and wait 5
+ *
+ * `update` evaluates the list from the top, after each step of the driver and after each timer. Waits 1 to 4 are the
+ * *search* for data (`#searchBlocker`); waits 5 to 7 are in `#blockerAfterSearch`. Each node publishes whether it still
+ * searches, for wait 5 of the others. A search never depends on another node's search, so there is no deadlock.
  *
  * Invariants: a node is not ready before `begin`, because until then not all seeds are known. A node that has become
  * ready serves clients until it stops, even if it loses all links. If it has taken itself for the first node by
@@ -84,7 +87,12 @@ export interface Refusal {
  */
 type Blocker = string | Refusal;
 
+/**
+ * The replication status of another member. Its `state` is `syncing` while this node lacks writes that the peer had
+ * when the link opened, and `live` afterwards. `arriving` is the progress of a bulk transfer from the peer, if any.
+ */
 export type JoiningPeer = Pick<PeerStatus, 'node' | 'state' | 'arriving'>;
+/** A row of the gossiped member table. Here, `state` is the membership state, such as `alive` or `suspect`. */
 export type JoiningMember = Pick<MemberStatus, 'node' | 'state'>;
 
 export interface ReadinessOptions {
@@ -98,7 +106,7 @@ export interface ReadinessOptions {
   readonly peers: () => readonly JoiningPeer[];
   /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
-  /** Whether this node has all data that a linked member had at the first call. */
+  /** Whether this node has all data that a linked member had when this function was first called for that member. */
   readonly hasCaughtUpWith: (node: string) => boolean;
   /** Whether this node has started with own data. */
   readonly hasOwnData: () => boolean;
@@ -143,7 +151,7 @@ export class Readiness {
   /** Whether a serving member has sent all its data. Stays true if that member is lost afterwards. */
   #isSupplied = false;
   /** For `lateTransfer`: the older members that have sent all their data since this node became ready. */
-  readonly #lateSuppliers = new Set<string>();
+  readonly #finishedLateSenders = new Set<string>();
   /** When `noteLateSuppliers` last examined the peers. */
   #lateCheckAt = Number.NEGATIVE_INFINITY;
   /** The older members that have begun a bulk transfer after the node became ready, and have not finished it. */
@@ -151,7 +159,7 @@ export class Readiness {
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
-  #hasReceivedNothingForJoinMs = false;
+  #isStalled = false;
   #waiters: { readonly resolve: () => void; readonly reject: (error: MerganserError) => void }[] = [];
   /** When the node became ready; infinite before. */
   #readyAt = Number.POSITIVE_INFINITY;
@@ -175,7 +183,7 @@ export class Readiness {
     const { membersAhead, peers, predatesData, transfer } = this.#options;
     if (!this.#beganEmpty) return undefined;
     const sender = peers().find(
-      ({ node, state }) => state === 'syncing' && !this.#lateSuppliers.has(node) && predatesData(node),
+      ({ node, state }) => state === 'syncing' && !this.#finishedLateSenders.has(node) && predatesData(node),
     );
     if (sender !== undefined) return transfer() ?? `waiting for the data of ${sender.node}`;
     // No transfer is running. Look for a transfer that was interrupted while its sender still had writes to send.
@@ -193,9 +201,9 @@ export class Readiness {
     if (!this.#beganEmpty || now - this.#lateCheckAt < LATE_CHECK_MS) return;
     this.#lateCheckAt = now;
     for (const { node, state, arriving } of this.#options.peers()) {
-      if (this.#lateSuppliers.has(node) || !this.#options.predatesData(node)) continue;
+      if (this.#finishedLateSenders.has(node) || !this.#options.predatesData(node)) continue;
       if (state === 'live') {
-        this.#lateSuppliers.add(node);
+        this.#finishedLateSenders.add(node);
         this.#unfinishedLateSenders.delete(node);
       } else if (arriving !== undefined) this.#unfinishedLateSenders.add(node);
     }
@@ -218,7 +226,7 @@ export class Readiness {
   waitUntilReady(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
-      if (this.isReady) this.#settle(undefined);
+      if (this.isReady) this.#settleWaiters(undefined);
       // Calling `stop` again rejects the new waiter.
       else if (this.#isStopped) this.stop();
       else this.update();
@@ -235,7 +243,7 @@ export class Readiness {
         this.#mayBeRedialled = false;
       });
     }
-    this.#watchTransfer();
+    this.#watchForStall();
     this.update();
     if (!this.isReady) this.#logPeriodically();
   }
@@ -257,15 +265,15 @@ export class Readiness {
     else if (typeof blocker === 'string') this.reason = blocker;
     else {
       this.reason = `${blocker.code}: ${blocker.message}`;
-      this.#settle(new MerganserError(blocker.code, blocker.message));
+      this.#settleWaiters(new MerganserError(blocker.code, blocker.message));
     }
   }
 
-  /** Ends all present and later waits because the node stops. */
+  /** Rejects all pending and future calls of `waitUntilReady`, because the node stops. */
   stop(): void {
     this.#isStopped = true;
     this.#endTimers();
-    this.#settle(new MerganserError('SHUTTING_DOWN', 'the node stopped before it was ready'));
+    this.#settleWaiters(new MerganserError('SHUTTING_DOWN', 'the node stopped before it was ready'));
   }
 
   #endTimers(): void {
@@ -273,7 +281,7 @@ export class Readiness {
   }
 
   /** Resolves or rejects all pending promises. */
-  #settle(error: MerganserError | undefined): void {
+  #settleWaiters(error: MerganserError | undefined): void {
     for (const { resolve, reject } of this.#waiters.splice(0)) {
       if (error === undefined) resolve();
       else reject(error);
@@ -297,12 +305,12 @@ export class Readiness {
     });
   }
 
-  /** Updates `#hasReceivedNothingForJoinMs` every `joinMs`. */
-  #watchTransfer(): void {
+  /** Updates `#isStalled` every `joinMs`. */
+  #watchForStall(): void {
     const before = this.#arrivedBytes;
     this.#after(this.#options.joinMs, () => {
-      this.#hasReceivedNothingForJoinMs = this.#arrivedBytes === before;
-      this.#watchTransfer();
+      this.#isStalled = this.#arrivedBytes === before;
+      this.#watchForStall();
     });
   }
 
@@ -336,24 +344,25 @@ export class Readiness {
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
   #searchBlocker(): Blocker | undefined {
     const { peers, seeds, refusal, transfer } = this.#options;
-    if (this.#isSupplied && this.#hasReceivedNothingForJoinMs) return undefined;
-    // Step 1: data that is arriving.
+    if (this.#isSupplied && this.#isStalled) return undefined;
+    // Wait 1: data that is arriving.
     const sending = peers().flatMap(({ node, state }) => (state === 'syncing' ? [node] : []));
+    // If this node is not supplied despite a live link to a serving member, that member still has data to send.
     if (!this.#isSupplied) sending.push(...this.#liveServingMembers());
     if (sending.length > 0) return transfer() ?? `waiting for the data of ${sending.join(', ')}`;
-    // Step 2: seeds.
+    // Wait 2: seeds.
     for (const seed of seeds()) {
       const blocker = this.#seedBlocker(seed);
       if (blocker !== undefined) return blocker;
     }
     if (this.#isSupplied) return undefined;
-    // Step 3: a link to a serving member, refusals, and members that were lost with their data.
+    // Wait 3: a link to a serving member, refusals, and members that were lost with their data.
     const serving = this.#servingMembers();
     if (serving.length > 0) return `waiting for a link to ${serving.join(', ')}, which has the data`;
     return refusal() ?? this.#lostMemberBlocker() ?? this.#earlierMemberBlocker();
   }
 
-  /** Step 3: the wait for the rest of an interrupted transfer. It has no timeout, because the sender may still run. */
+  /** Wait 3, for the rest of an interrupted transfer. It has no timeout, because the sender may still run. */
   #lostMemberBlocker(): string | undefined {
     const { hasOwnData, membersAhead } = this.#options;
     const peersThatSentAll = this.#peersThatSentAll();
@@ -361,10 +370,10 @@ export class Readiness {
     return lost && describeLostSender(lost);
   }
 
-  /** Step 4: why a member that knows this node from before may still link to it, or refuse it. */
+  /** Wait 4: why a member that knows this node from before may still link to it, or refuse it. */
   #earlierMemberBlocker(): string | undefined {
     const { diallingMember, untriedMembers } = this.#options;
-    const untried = this.#hasReceivedNothingForJoinMs ? [] : untriedMembers();
+    const untried = this.#isStalled ? [] : untriedMembers();
     if (untried.length > 0) return `dialling ${untried.join(', ')}, which the data folder names`;
     const address = this.#peersThatSentAll().size === 0 ? diallingMember() : undefined;
     if (address !== undefined) {
@@ -396,7 +405,7 @@ export class Readiness {
       case 'starting':
         return this.#isSupplied || this.#options.hasOwnData() ? undefined : `waiting for ${url}, which is starting`;
       case 'unreachable':
-        return failures >= MAX_ATTEMPTS || this.#hasReceivedNothingForJoinMs ? undefined : `dialling ${url}`;
+        return failures >= MAX_ATTEMPTS || this.#isStalled ? undefined : `dialling ${url}`;
       case 'retrying':
         return `dialling ${url} again`;
       // The last two phases matter only while the node lacks the data.
@@ -410,19 +419,20 @@ export class Readiness {
     }
   }
 
-  /** Steps 5 to 7: why the node still waits after its search for data; undefined if it is ready. */
+  /** Waits 5 to 7: why the node still waits after its search for data; undefined if it is ready. */
   #blockerAfterSearch(): string | undefined {
     const { buildsIndexes, hasOwnData, searching, awaitsActorReuse } = this.#options;
-    // Step 5: other joining nodes.
-    const reliesOnOwnData = hasOwnData() && this.#hasReceivedNothingForJoinMs;
+    // Wait 5: other joining nodes. A stalled node with own data goes ahead: the others may be waiting for a member that
+    // never returns, and this node can supply them once it serves.
+    const reliesOnOwnData = hasOwnData() && this.#isStalled;
     const joining = this.#isSupplied || reliesOnOwnData ? [] : searching();
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
-    // Step 6: the preparations of this node.
+    // Wait 6: the preparations of this node.
     if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';
     return buildsIndexes() ? 'building the indexes of collections' : this.#memoryBlocker();
   }
 
-  /** Step 7: waits for free memory, but only if the node has no own data and another member can serve in its place. */
+  /** Wait 7, for free memory. Applies only if the node has no own data and another member can serve in its place. */
   #memoryBlocker(): string | undefined {
     const { hasOwnData, members, peers, soleMemoryShortage } = this.#options;
     const isUp = (member: string): boolean => peers().some(({ node, state }) => node === member && state !== 'down');
@@ -434,7 +444,7 @@ export class Readiness {
     this.#readyAt = performance.now();
     this.#endTimers();
     this.#options.ready(this.#options.seeds().filter((seed) => !seed.synced && !isRedundant(seed)));
-    this.#settle(undefined);
+    this.#settleWaiters(undefined);
   }
 }
 

@@ -10,7 +10,7 @@ import type { InternalErrors } from './internal-errors.js';
 import type { NodeLog } from './log.js';
 import type { NodeOptions } from './node-options.js';
 
-/** Logged as errors: a replica is damaged (`different`), or a restarted process has reused dots (`diverged`). */
+/** `different`: a replica is damaged. `diverged`: a restarted process has reused the numbers of earlier writes. */
 const ERROR_EVENTS: ReadonlySet<PeerEvent> = new Set(['different', 'diverged']);
 const WARNING_EVENTS: ReadonlySet<PeerEvent> = new Set([
   'down',
@@ -36,6 +36,7 @@ export function handleEvent(context: EventContext, { event, node, link, code, me
   const { endpoints, log } = context;
   // `fenced`: this node has learned of its own eviction, and its store already refuses writes.
   if (event === 'fenced') return stopAsEvicted(context, message);
+  // `refused`: one side has closed a link with an error. Pass the reason to the transport instead of logging it here.
   if (event === 'refused' && link !== undefined) return endpoints.noteRefusal(link, code ?? 'PEER_LEFT', message);
   // `duplicate`: another process has this node's name, so this process must stop serving clients.
   if (event === 'duplicate') endpoints.disconnectClients();
@@ -43,14 +44,17 @@ export function handleEvent(context: EventContext, { event, node, link, code, me
   if (event === 'rejected') endpoints.suspendClients();
   if (event === 'accepted') endpoints.resumeClients();
   log[levelOf(event)]({ peer: node, event, ...(code !== undefined && { code }) }, message);
+  // `synced`: the peer's data has arrived over this link.
   if (event === 'synced' && link !== undefined) endpoints.noteSynced(link);
 }
 
 /** Stops all service after this incarnation was evicted: its writes no longer count. */
 function stopAsEvicted({ membership, endpoints, internalErrors, log, ended }: EventContext, message: string): void {
+  // The number of this node's writes that no other node is known to have.
   const { unsynced } = membership;
   log.error({ code: 'EVICTED', unsynced }, message);
   endpoints.disconnectClients();
+  // Do not await the promise. If it rejects, that is reported as an internal error.
   internalErrors.reportRejection(endpoints.disconnectPeers());
   // Defer the callback, because the application may close the node in it, which must not happen during a driver step.
   setImmediate(() => ended?.({ reason: 'evicted', unsynced }));

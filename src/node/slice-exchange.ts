@@ -6,8 +6,16 @@
  * An address that has let a request time out is *silent*, and is tried last until it answers a probe. Otherwise, an
  * address behind a firewall would delay each slice.
  *
- * A slice is passed in its sealed form: its bytes with a checksum. Encryption is a separate step
- * (access/slice-encryption.ts).
+ * The requests go to `SLICES_PATH`. A node *keeps* a slice if it protects the slice from eviction; its other slices are
+ * only cached.
+ *
+ *   `read`      GET NAME      fetches a slice
+ *   `send`      PUT NAME      uploads a slice for the receiver to keep
+ *   `keep`      PUT kept      makes the receiver keep slices that it already has
+ *   `release`   DELETE NAME   allows the receiver to evict a slice
+ *
+ * Callers pass and receive slices in *sealed* form: the bytes with a checksum. If the cluster has a secret, this class
+ * encrypts the slices for the transfer.
  */
 import { Agent, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
@@ -24,10 +32,10 @@ import { sendToNode } from './http/node-request.js';
 /** A request fails after this time without progress. */
 export const SILENCE_MS = 10_000;
 /** After this time, progress no longer resets the timeout, because an attacker could trickle bytes for ever. */
-const LONGEST_MS = 600_000;
+const MAX_EXTENSION_MS = 600_000;
 /** A silent address is probed at most this often, by a request for a slice that does not exist. */
 const PROBE_MS = 15_000;
-const NO_SLICE = sliceName('0'.repeat(32), 0);
+const PROBE_SLICE = sliceName('0'.repeat(32), 0);
 /** The log quotes at most this much of a refusal. */
 const MAX_CAUSE_BYTES = 400;
 /** Connections stay open for the next slice. */
@@ -46,7 +54,7 @@ export interface SliceExchangeOptions {
   readonly others: () => readonly OtherNode[];
   /** The URLs at which peers dial a node, such as `ws://10.0.0.2:7400/peer`. */
   readonly addressesOf: (node: string) => readonly string[];
-  /** Whether a node has the backing store of a bucket. By default, none has. */
+  /** Whether a node can upload to a bucket's backing store (external object storage). By default, no node can. */
   readonly canUpload?: Cluster['canUpload'];
   readonly access: AccessControl;
   /** Called when an address is unreachable or refuses this node. Not called again until a request to it has worked. */
@@ -87,23 +95,26 @@ export class SliceExchange implements Cluster {
 
   /** Whether all addresses of a node are silent. Also starts the probes that are due. */
   isSilent(node: string): boolean {
-    return this.#silent.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilent(address));
+    return (
+      this.#silent.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilentAndProbe(address))
+    );
   }
 
   /** Returns whether an address is silent, and probes it if that is due. */
-  #checkSilent(address: string): boolean {
+  #checkSilentAndProbe(address: string): boolean {
     const since = this.#silent.get(address);
     if (since === undefined) return false;
     if (performance.now() - since >= PROBE_MS) {
       this.#silent.set(address, performance.now());
-      this.#requestAt(address, { name: NO_SLICE, method: 'GET' }).catch(() => undefined);
+      // Probe in the background. Any response, even "not found", removes the address from `#silent`.
+      this.#requestAddress(address, { name: PROBE_SLICE, method: 'GET' }).catch(() => undefined);
     }
     return true;
   }
 
   /** Fetches a slice from a node. Undefined if the node lacks it or gives no valid answer. */
   async read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined> {
-    const encrypted = await this.#request(node, { name, method: 'GET', signal });
+    const encrypted = await this.#tryAddresses(node, { name, method: 'GET', signal });
     return encrypted && decryptSlice(this.#options.access.secret, name, encrypted);
   }
 
@@ -131,8 +142,11 @@ export class SliceExchange implements Cluster {
       const wasRemoved = fingerprint !== undefined && secret?.fingerprints.includes(fingerprint) === false;
       if (wasRemoved) continue;
       const body = encryptSlice(secret, name, pieces, fingerprint);
-      const receipt = await this.#request(node, { name, method: 'PUT', body });
-      if (receipt !== undefined) return decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt);
+      const receipt = await this.#tryAddresses(node, { name, method: 'PUT', body });
+      // The first piece of an encrypted body has the random IV, which ties the receipt to this request.
+      const firstPiece = body[0] as Buffer;
+      if (receipt !== undefined) return decryptSlice(secret, receiptLabel(name, node, firstPiece), receipt);
+      // Another secret cannot help if the node does not respond at all.
       if (this.isSilent(node)) break;
     }
     return undefined;
@@ -140,17 +154,18 @@ export class SliceExchange implements Cluster {
 
   /** Allows a node to evict a slice of a failed upload. Returns whether the node has confirmed the request. */
   async release(node: string, name: string): Promise<boolean> {
-    return (await this.#request(node, { name, method: 'DELETE' })) !== undefined;
+    return (await this.#tryAddresses(node, { name, method: 'DELETE' })) !== undefined;
   }
 
   /**
    * Tries the addresses of a node until one responds. Returns the body of the response; undefined if no address
    * responds, or if the status is not 200.
    */
-  async #request(node: string, request: SliceRequest): Promise<Buffer | undefined> {
-    for (const address of silentLast(this.#options.addressesOf(node), (one) => this.#checkSilent(one))) {
+  async #tryAddresses(node: string, request: SliceRequest): Promise<Buffer | undefined> {
+    const addresses = silentLast(this.#options.addressesOf(node), (address) => this.#checkSilentAndProbe(address));
+    for (const address of addresses) {
       try {
-        return await this.#requestAt(address, request);
+        return await this.#requestAddress(address, request);
       } catch {
         // Another address may be reachable.
       }
@@ -159,10 +174,11 @@ export class SliceExchange implements Cluster {
   }
 
   /** Returns the body of the response; undefined if the status is not 200. Throws on a timeout or connection error. */
-  async #requestAt(address: string, { name, method, body, signal }: SliceRequest): Promise<Buffer | undefined> {
+  async #requestAddress(address: string, { name, method, body, signal }: SliceRequest): Promise<Buffer | undefined> {
     const { access } = this.#options;
     const url = httpUrlAt(address, SLICES_PATH + name);
     const agent = url.protocol === 'https:' ? this.#agents.encrypting : this.#agents.plain;
+    // Builds the `Authorization` header. `channel` identifies the connection, to which the proof is bound.
     const authorise = (channel: string): string | undefined =>
       access.secret && administratorHeader(access.secret, { method, target: url.pathname, channel });
     const controller = new AbortController();
@@ -171,7 +187,8 @@ export class SliceExchange implements Cluster {
       this.#silent.set(address, performance.now());
       controller.abort();
     }, SILENCE_MS).unref();
-    const deadline = performance.now() + LONGEST_MS;
+    const deadline = performance.now() + MAX_EXTENSION_MS;
+    // Restarts the timeout. Called for each interim response (102 Processing) and each chunk of the body.
     const noteProgress = (): void => {
       if (performance.now() < deadline) timer.refresh();
     };
@@ -186,6 +203,7 @@ export class SliceExchange implements Cluster {
       else this.#failing.delete(address);
       return answer.statusCode === 200 ? content : undefined;
     } catch (error) {
+      // Do not report an abort: either the caller has cancelled, or the timer has already reported the timeout.
       if (!controller.signal.aborted) this.#reportFailure(address, (error as Error).message);
       throw error;
     } finally {

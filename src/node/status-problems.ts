@@ -1,4 +1,9 @@
-/** The problems that `status` reports to the operator, with their remedies. A node without any is healthy. */
+/**
+ * The problems that `status` reports to the operator, with their remedies. A node without any is healthy.
+ *
+ * Each function returns one line per problem, or an empty list. The web console finds the remedy of a line by its error
+ * code or, if it has none, by its wording (console/remedies.ts).
+ */
 import { describeValue } from '../base/argument.js';
 import type { ObjectsStatus } from '../objects/status.js';
 import type { Membership } from '../sync/membership/membership.js';
@@ -20,6 +25,7 @@ export function diskProblems(storage: StorageStatus | undefined): string[] {
   const { folder, problem, damage, checkpoint } = storage;
   const problems: string[] = [];
   if (problem !== undefined) {
+    // `checkpoint` is the progress, from 0 to 1, of writing all data to the disk again.
     const progress =
       checkpoint === undefined
         ? ''
@@ -47,7 +53,17 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
 /** An upload to a backing store is reported once it has been pending for this long. */
 const LATE_UPLOAD_MS = 60_000;
 
-/** Problems with the copies and the backing stores of objects. @param now in milliseconds since 1970 */
+/**
+ * Problems of the object storage. A backing store is an external store, such as S3, to which a bucket is uploaded.
+ *
+ *   uploads         by bucket, the changes that wait for their upload. Reported if they fail or are late
+ *   storeProblem    the nodes seem to have different backing stores for one bucket
+ *   uploadProblem   a change waits for a backing store with which no member is configured
+ *   bytesProblem    no node can supply the bytes of an object
+ *   copyProblem     this node fails to store its copies of objects
+ *
+ * @param now in milliseconds since 1970
+ */
 function objectProblems(status: ObjectsStatus, now: number): string[] {
   const { uploads, copyProblem, storeProblem, bytesProblem, uploadProblem } = status;
   const problems = Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
@@ -126,12 +142,16 @@ function dataProblems({ postponed, agreement, unknownType }: DialledPeer, name: 
   return problems;
 }
 
-/** Writes that take too long between this node and a linked peer, in either direction. */
+/**
+ * Replication lag between this node and a linked peer, in either direction. This node has the peer's writes up to the
+ * time `receivedThrough`, and the peer has this node's writes up to `sentThrough`.
+ */
 function lagProblems(peer: DialledPeer, name: string): string[] {
   const { link, foreignTypes, receivedAgeMs = 0, receivedThrough, sentAgeMs = 0, sentThrough } = peer;
   if (link === undefined) return [];
   const problems: string[] = [];
   if (receivedAgeMs > STALE_MS) {
+    // `foreignTypes` are data types that only the peer knows. If the peer uses one of them, it sends no data at all.
     const types = foreignTypes.join(', ');
     const hint = `; if it has keys of a type that this node does not know (${types}), restart this node with the type`;
     const problem = `writes of ${name} since ${timeOfDay(receivedThrough)} have not arrived, although it is linked`;
@@ -155,6 +175,7 @@ export function clusterProblems(status: Pick<NodeStatus, 'joining' | 'peers' | '
 /** Reports a seed, a node that this one was configured to join, if attempts to connect to it fail. */
 function seedProblems(seed: SeedStatus, members: readonly MemberStatus[]): string[] {
   const isFailing = seed.state !== 'connected' && seed.failures > 0;
+  // A seed is redundant if it is this node itself, or if another link to it exists.
   if (!isFailing || isRedundant(seed) || wasRemoved(seed, members)) return [];
   const problem = `seed ${seed.url} is not connected: ${seed.trouble}`;
   // An error code means that the seed has answered and still runs, so do not suggest removing it.
@@ -170,7 +191,7 @@ export function typeProblems(conflicts: readonly string[]): string[] {
   return [`TYPE_CONFLICT: names in use as several types: ${names}`];
 }
 
-/** Whether a seed is the address of a member that has left or was evicted, and of no present one. */
+/** Whether the seed's address belongs only to members that have left (`closed`) or were evicted. */
 function wasRemoved({ url }: SeedStatus, members: readonly MemberStatus[]): boolean {
   const atAddress = members.filter(({ addresses }) =>
     addresses.some((other) => withoutScheme(other) === withoutScheme(url)),

@@ -1,4 +1,7 @@
-/** Collects the status of a node (status.ts). */
+/**
+ * Builds the status of a node, which `/status` returns; status.ts documents its fields. Figures about the data come
+ * from the engine (the store). The node passes everything else as a `StatusSource`.
+ */
 import { getHeapStatistics } from 'node:v8';
 import type { Engine } from '../store/engine.js';
 import type { MemoryUse } from './memory/process-memory.js';
@@ -37,9 +40,9 @@ type Copied =
 export interface StatusSource extends Pick<NodeStatus, Copied> {
   readonly memory: MemoryUse;
   readonly connectionMemory: ConnectionMemoryStatus;
-  /** Memory for clients, documents and peers, in bytes. */
+  /** Memory for clients, shared Yjs documents and peers, in bytes. */
   readonly connectionMemoryParts: Readonly<Record<Purpose, number>>;
-  /** Undefined without a listener. */
+  /** Undefined if the node listens on no port. */
   readonly clients: NodeStatus['clients'] | undefined;
   /** All problems that do not concern peers, conflicts or the disk. */
   readonly problems: readonly string[];
@@ -64,7 +67,9 @@ const NO_CLIENTS: NodeStatus['clients'] = {
 export function nodeStatus(engine: Engine, source: StatusSource): NodeStatus {
   const { replica, dot } = engine;
   const { memory, connectionMemory, connectionMemoryParts, clients, ...copied } = source;
+  // The names that exist with more than one type.
   const conflicts = [...replica.conflicts];
+  // The counters to which nodes have concurrently given different scales (numbers of decimal places).
   const { disputed } = replica.scaleConflicts;
   const problems = [
     ...clusterProblems(source),
@@ -126,6 +131,7 @@ function cachesOf({ caches }: Engine['replica']): CachesStatus | undefined {
 }
 
 function snapshotsOf({ beforeImages, snapshotCopies, clock }: Engine['replica']): SnapshotsStatus {
+  // The open snapshots, oldest first. Before-images are the old states of changed cells, kept for these snapshots.
   const { open } = beforeImages;
   const bytes = beforeImages.bytes + snapshotCopies.bytes;
   const [oldest] = open;

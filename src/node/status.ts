@@ -31,7 +31,7 @@ export interface MemoryParts {
   readonly other: number;
 }
 
-/** The purposes of connections. The status shows the memory for each. */
+/** The fields of `MemoryParts` to which the memory of a connection can be charged. */
 export type Purpose = 'clients' | 'documents' | 'peers';
 
 export interface NodeMemory {
@@ -86,7 +86,7 @@ export interface SeedStatus {
   readonly code: string | undefined;
   /** The reason why the last connection ended or failed. */
   readonly trouble: string | undefined;
-  /** Whether it accepts connections without answering: its process may be busy or suspended. */
+  /** Whether the seed accepts connections without answering: its process may be busy or suspended. */
   readonly isSilent: boolean;
 }
 
@@ -105,8 +105,9 @@ export const REPORT_DIAL_FAILURE_AFTER_MS = 3_000;
 export interface DialFailure {
   /** The URL that this node dials. */
   readonly url: string;
-  /** CONNECT_FAILED if the peer cannot be reached; otherwise the reason why one of the two refuses the connection. */
+  /** CONNECT_FAILED if the peer cannot be reached; otherwise the reason why either node refuses the connection. */
   readonly code: string;
+  /** The failure as a message for operators. */
   readonly trouble: string;
   /** Milliseconds since the first of the failed attempts. */
   readonly forMs: number;
@@ -124,7 +125,7 @@ export interface StorageStatus extends JournalStatus {
   readonly fsync: FsyncPolicy;
 }
 
-/** The reason in `stopping` of a node that only waits for its restart. */
+/** The value of `NodeStatus.stopping` once a node has handed over its clients and data, and can be restarted. */
 export const DRAINED = 'drained: it serves no clients, and another node has all data';
 
 /** The certificate as operators see it. */
@@ -162,8 +163,8 @@ export interface NodeStatus {
   /** The reason why the stopping node still runs. */
   readonly stopping: string | undefined;
   /**
-   * Whether the node knows every node that has ever written to its cluster. Until then, the initial rights of bounded
-   * counters cannot be used.
+   * Whether the node knows every node that has ever written to its cluster. Until then, it cannot use its part of the
+   * quota (the initial rights) with which each bounded counter begins.
    */
   readonly complete: boolean;
   /** Whether `problems` is empty. */
@@ -176,7 +177,7 @@ export interface NodeStatus {
   /** Undefined: the data is in memory only. */
   readonly storage: StorageStatus | undefined;
   readonly keys: number;
-  /** Number of keys that expire. */
+  /** Number of keys with an expiry time. */
   readonly expiringKeys: number;
   /** Number of keys that have expired since the node started. */
   readonly expiredKeys: number;

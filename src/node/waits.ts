@@ -42,6 +42,7 @@ export interface Replication extends Copies {
   /** Asks all members for their version vectors. The barrier is over once this node has all writes that they name. */
   beginBarrier(): Barrier;
   endBarrier(barrier: Barrier): void;
+  /** Requests a comparison of replicas with every member. Each gets its `outcome` when it ends. */
   compareAll(repair: boolean): readonly RequestedComparison[];
   withdrawComparisons(comparisons: readonly RequestedComparison[]): void;
   /** Whether every linked peer has acknowledged everything. */
@@ -157,7 +158,7 @@ export class Waits {
       }
     };
     // At the timeout, make one last attempt and let its error reach the caller. With `timeoutMs: 0`, `Collection.take`
-    // no longer waits for the first document of its query.
+    // stops waiting for an earlier document at another node, and may take a later one here.
     const onTimeout = (): void => {
       result = this.#store.asWaiter({ id, timeoutMs: 0 }, work);
     };
@@ -173,6 +174,7 @@ export class Waits {
     const level = copies === 'disk' ? ON_DISK : copies;
     if (!Number.isInteger(level) || level < 0)
       throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions or 'disk', not ${copies}`);
+    // Fail at once if the wait could never end: the cluster has too few regions, or the node uses no disk.
     const refusal = unreachableDurability(level, this.#replication);
     if (refusal !== undefined) throw refusal;
     // The number of the last write of this node.
@@ -258,7 +260,7 @@ export class Waits {
     for (const { fail } of this.#waiting) fail(stoppingError());
   }
 
-  /** Like `rejectPending`, but also rejects later waits, because the driver has stopped and no longer checks conditions. */
+  /** Like `rejectPending`, but also rejects later waits, because the stopped driver no longer checks conditions. */
   close(): void {
     this.#isClosed = true;
     this.rejectPending();
@@ -307,7 +309,7 @@ export class Waits {
       };
       this.#waiting.add(waiting);
       const removeAbortListener = signal && onAbort(signal, () => waiting.fail(signal.reason));
-    }).catch(throwFromCaller);
+    }).catch(rethrowWithCallerStack);
   }
 }
 
@@ -315,7 +317,7 @@ export class Waits {
  * Rethrows the error of a wait with a new stack trace that leads to the application's `await`. The original trace shows
  * only the timer or driver step in which the error was created.
  */
-function throwFromCaller(error: unknown): never {
+function rethrowWithCallerStack(error: unknown): never {
   throw error instanceof MerganserError && OWN_CODES.has(error.code) ? error.withNewStack() : error;
 }
 

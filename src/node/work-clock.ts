@@ -1,14 +1,18 @@
 /**
- * Some background work gets a *share* of each turn of the event loop, which grows with the time of the other work. If
- * two kinds of background work counted each other as other work, both shares would grow to their limits, even on an
- * idle node. So they measure the other work with a clock that stands still during background work.
+ * A clock that measures only foreground work, such as serving clients.
  *
- * Example: a million keys expire. Their removal takes 5 ms in a turn, and sending the removals takes 6 ms. Neither
- * gets more time in the next turn.
+ * Background work must keep up with the load. So its time budget per turn of the event loop, its *share*, grows with
+ * the time that the other work has taken. If two kinds of background work counted each other as other work, both shares
+ * would grow to their limits, even on an idle node. So they measure the other work with a clock that stands still
+ * during background work.
+ *
+ * Example: a million keys expire. Their removal takes 5 ms in a turn, and sending the removals takes 6 ms. With a
+ * normal clock, each task would take the other for load, and claim more time. With this clock, both see 0 ms of load.
  *
  * All nodes of a process use the same clock, as they use the same event loop.
  */
 
+/** The longest share per turn for work that is not urgent. */
 const MAX_SHARE_MS = 25;
 const URGENT_FACTOR = 3;
 

@@ -4,7 +4,15 @@
  * (administrator-proof.ts).
  *
  * A credential ends when its token expires or is revoked, or when its secret is removed. Connections that were opened
- * with it, its dependants, then end too (dependants.ts).
+ * with the credential are called its *dependants*, and are closed when it ends (dependants.ts).
+ *
+ * Each kind of caller has its entry point:
+ *
+ *   SDK, Redis     `identify` checks an access token
+ *   HTTP           `identifyRequest` checks the headers; `recheckRequest` follows once the body has arrived
+ *   S3             `identifySigner` checks the signature of the request
+ *   other nodes    prove the secret elsewhere. This class has only their TLS rules (`peerTls`, `admitCertificate`)
+ *   new machines   obtain the secret with a one-time code from `invite`
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -68,12 +76,17 @@ export interface AccessOptions {
 }
 
 export class AccessControl {
+  /** This node's cluster secret and TLS certificates. */
   readonly credentials: Credentials;
+  /** The access tokens of the cluster, which are replicated through the store. */
   readonly tokens: Tokens;
+  /** Warns the operator before a token expires. */
   readonly expiring: ExpiringTokens;
+  /** Slows down guessing, by delaying the answers to wrong credentials. */
   readonly failures: FailedAttempts;
   readonly timers: Timers;
   readonly invitations: Invitations;
+  /** Verifies the `Authorization` headers that prove knowledge of the secret. */
   readonly #proofs = new AdministratorProofs();
   /** The connections that were opened with access tokens. */
   readonly #dependants = new Dependants();
@@ -126,6 +139,7 @@ export class AccessControl {
       );
   }
 
+  /** Undefined at an open node. Has one fingerprint per current secret: usually one, and two during a rotation. */
   get secret(): ClusterSecret | undefined {
     return this.credentials.secret;
   }
@@ -136,8 +150,8 @@ export class AccessControl {
     if (secret === undefined) return { ...certificates?.context };
     return {
       ...certificates?.context,
-      // Nodes authenticate each other by proving the secret. So skip the host name check, and verify the issuer only if
-      // the operator has configured an authority (`tlsCa`).
+      // Nodes authenticate each other by proving the secret. So skip the host name check, and verify the issuer only
+      // with mutual TLS, which the operator turns on by configuring an authority (`tlsCa`).
       rejectUnauthorized: certificates?.isMutual === true,
       checkServerIdentity: () => undefined,
       // The proof is bound to the keys of the TLS session. In older versions of TLS, a man in the middle can give two
@@ -180,10 +194,8 @@ export class AccessControl {
     const certificate = peer.authorized ? peer.getPeerX509Certificate() : undefined;
     if (certificate === undefined || !certificates.hasIssued(certificate))
       throw new MerganserError('BAD_CERTIFICATE', 'other nodes need a certificate from the authority of this cluster');
-    socket.once(
-      'close',
-      certificates.followAuthority(() => socket.destroy()),
-    );
+    const stopFollowing = certificates.followAuthority(() => socket.destroy());
+    socket.once('close', stopFollowing);
     return nodesIn(certificate);
   }
 
@@ -203,26 +215,27 @@ export class AccessControl {
     const valid = this.tokens.find(text);
     if (valid === undefined)
       throw new MerganserError('NOT_AUTHENTICATED', 'the access token is unknown, expired or revoked');
-    return this.#identityWith(valid);
+    return this.#identityOfToken(valid);
   }
 
-  #identityWith(valid: ValidToken): Identity {
+  #identityOfToken(valid: ValidToken): Identity {
     const { name, hash, permissions } = valid;
     return {
       name,
       permissions,
       credential: hash,
       isValid: () => this.tokens.valid(name, hash) !== undefined,
+      // All dependants of a token share one watcher, which `add` starts for the first of them.
       follow: (dependant, end) => this.#dependants.add(hash, dependant, end, () => this.#watchToken(valid)),
     };
   }
 
   /**
    * Authenticates an HTTP request, and returns its permissions. Remembers the identity for `recheckRequest`,
-   * `followRequest`, `invite` and `requesterOf`, which must be called afterwards. Errors: NOT_AUTHENTICATED.
+   * `followRequest`, `invite` and `requesterOf`, which rely on this call. Errors: NOT_AUTHENTICATED.
    */
   identifyRequest(request: IncomingMessage): Permissions {
-    const identity = this.#identityOf(request);
+    const identity = this.#authenticateRequest(request);
     // An open node skips this bookkeeping, which would take about 3% of the time of a GET request.
     if (identity !== EVERYONE) this.#noteRequester(request, identity);
     return identity.permissions;
@@ -250,12 +263,13 @@ export class AccessControl {
     isPresigned: boolean,
   ): Signer {
     if (this.isOpen) return { permissions: UNLIMITED, secretKey: undefined };
+    // One name can have several valid tokens, as after a rotation. Each token has one S3 key per cluster secret.
     const candidates = name === undefined ? [] : this.tokens.signers(name);
     for (const { valid, secretKeys } of candidates) {
       const secretKey = secretKeys.find(isSignedWith);
       if (secretKey === undefined) continue;
-      if (isPresigned) this.#requesters.set(request, this.#identityWith(valid));
-      else this.#noteRequester(request, this.#identityWith(valid));
+      if (isPresigned) this.#requesters.set(request, this.#identityOfToken(valid));
+      else this.#noteRequester(request, this.#identityOfToken(valid));
       return { permissions: valid.permissions, secretKey };
     }
     throw new MerganserError('NOT_AUTHENTICATED', 'the signature is missing or wrong, or its access token has ended');
@@ -303,7 +317,8 @@ export class AccessControl {
     return (this.#requesters.get(request) ?? EVERYONE).permissions.owner;
   }
 
-  #identityOf(request: IncomingMessage): Identity {
+  /** Checks the `Authorization` header: a bearer token, or a proof of the secret. Errors: NOT_AUTHENTICATED. */
+  #authenticateRequest(request: IncomingMessage): Identity {
     const { secret } = this;
     if (secret === undefined) return EVERYONE;
     const { authorization } = request.headers;

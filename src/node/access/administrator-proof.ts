@@ -4,6 +4,8 @@
  *
  *   Authorization: Merganser TIME NONCE PORT BODY_DIGEST FINGERPRINT PROOF [FINGERPRINT PROOF]
  *
+ * A FINGERPRINT identifies the secret with which the PROOF after it was made.
+ *
  * A proof covers one request, is valid for a minute, and is accepted only once. While a node is stopped, another
  * program on the machine can take its port and capture requests. That program cannot misuse their proofs:
  *
@@ -69,35 +71,36 @@ export class AdministratorProofs {
     const channel = channelId(socket);
     const covered = [method, url, channel, time, nonce, port, digest];
     // In `proofs`, each fingerprint is followed by its proof.
-    const proven = secret.fingerprints.find((fingerprint) => {
+    const provenFingerprint = secret.fingerprints.find((fingerprint) => {
       const proof = proofs[proofs.indexOf(fingerprint) + 1] ?? '';
       return secret.isProof(proof, 'administrator', covered, fingerprint);
     });
-    if (proven === undefined)
+    if (provenFingerprint === undefined)
       throw refusal(
         'the command does not have the secret of this cluster, or a proxy relays its request: then use an access token',
       );
     const now = Date.now();
-    const apart = Math.abs(now - Number(time));
+    const skewMs = Math.abs(now - Number(time));
     // Negated, so that a time that is not a number is refused too.
-    if (!(apart <= PROOF_MS))
+    if (!(skewMs <= PROOF_MS))
       throw refusal(
-        `the clock of the command and that of the node differ by ${Math.round(apart / 1000)} s; synchronise them`,
+        `the clock of the command and that of the node differ by ${Math.round(skewMs / 1000)} s; synchronise them`,
       );
     if (port !== NOT_COVERED && port !== String(socket.localPort))
       throw refusal(
         `the request was sent to port ${port}, and another program relays it to port ${socket.localPort}: use an address with https://, or an access token`,
       );
-    // A restart loses `#usedNonces`, so refuse proofs from before the start. TLS needs no such check, because the proof
-    // is bound to the session. A proof dated more than PROOF_MS before the start is accepted: since it has passed the
-    // time check above, `#startedAt` must come from a clock that was wrong.
+    // A restart loses `#usedNonces`, so a proof from before the start may be a replay. Refuse it, with two exceptions:
+    // - With TLS (`channel` is not empty), the proof is bound to its session, so it cannot be replayed.
+    // - The proof is dated more than PROOF_MS before the start. It has passed the time check above, so the start lies
+    //   in the future: the clock was set back since, and `#startedAt` is meaningless.
     const msBeforeStart = this.#startedAt - Number(time);
     const predatesStart = msBeforeStart >= 0 && msBeforeStart <= PROOF_MS;
     if (channel === '' && predatesStart) throw refusal('this request was sent before the node started');
     this.#forgetOldNonces(now);
     if (this.#usedNonces.has(nonce)) throw refusal('this request was sent before');
     this.#usedNonces.set(nonce, now + NONCE_MS);
-    return proven;
+    return provenFingerprint;
   }
 
   /** Deletes expired nonces from the front of `#usedNonces`, up to the first one that is still needed. */
@@ -136,6 +139,7 @@ function words(authorization = ''): string[] {
   return authorization.split(' ');
 }
 
+/** The BODY_DIGEST of a body. An empty body has no hash, and uses the placeholder NOT_COVERED. */
 function digestOf(body: string | Uint8Array): string {
   return body.length === 0 ? NOT_COVERED : createHash('sha256').update(body).digest('base64url');
 }

@@ -3,8 +3,9 @@
  * derived from the secret of the cluster. Every node therefore has the same authority without any exchange, and a
  * client that trusts it can connect to all nodes, including nodes that are added later.
  *
- * While an operator replaces the secret, the secret file has two of them. Nodes then use the authority of the last
- * secret in the file, which clients know already.
+ * To rotate the secret, an operator puts the new secret above the old one in the secret file. Nodes sign with the last
+ * (old) secret until it is removed, because clients already trust its authority. A `ClusterSecret` holds all secrets of
+ * the file, and identifies each by a public *fingerprint*.
  */
 import { createECDH, createPrivateKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import type { ClusterSecret } from './secret.js';
@@ -13,7 +14,7 @@ const DAY_MS = 86_400_000;
 /** The validity of a node's certificate. A running node renews it every day. */
 const VALID_DAYS = 90;
 /** Certificates are valid from the day before, for clients whose clocks are behind. */
-const EARLIER_DAYS = 1;
+const BACKDATED_DAYS = 1;
 const CURVE = 'prime256v1';
 
 /** A certificate and its private key, both in PEM format. */
@@ -46,7 +47,7 @@ export async function issueCertificate(secret: ClusterSecret, hosts: readonly st
     issuer: authorityName(fingerprint),
     signedBy: authorityKey(secret, fingerprint),
     key: privateKey,
-    from: new Date(now - EARLIER_DAYS * DAY_MS),
+    from: new Date(now - BACKDATED_DAYS * DAY_MS),
     until: new Date(now + VALID_DAYS * DAY_MS),
     hosts,
   });
@@ -62,6 +63,7 @@ function authorityKey(secret: ClusterSecret, fingerprint: string): KeyObject {
   const scalar = secret.derive('authority', fingerprint);
   // A private key must be below the order of the curve. That order is above 2^255, so clearing the top bit suffices.
   scalar.writeUInt8(scalar.readUInt8(0) & 0x7f, 0);
+  // ECDH serves only to compute the public key, which the JWK format requires along with the private key.
   const pair = createECDH(CURVE);
   pair.setPrivateKey(scalar);
   // The public key is the byte 4, followed by the coordinates x and y with 32 bytes each.

@@ -2,17 +2,20 @@
  * The certificate of a node and its key. They come from files, or the node issues them by itself (authority.ts). They
  * can be renewed at any time: new connections then use the new certificate, and open ones continue.
  *
- * The command line uses TLS even on the node's own machine, because another program could have taken the port or a
- * similar address. It requests the server name `NODE_NAME` (SNI), for which every node with a secret issues itself a
- * second certificate. That certificate is not restricted to local connections, because in a container the connections
- * from the host look remote. It therefore proves that a node of the cluster answers, but not which one. Administrative
- * requests name their intended node for this reason (recipient.ts).
+ * A node has up to two certificates:
+ *
+ *   `context`          the main certificate, for clients and other nodes
+ *   `commandContext`   for the command line, which requests the server name `NODE_NAME` (SNI). The node issues this
+ *                      certificate itself if it has the *cluster secret*, the key that all nodes share
+ *
+ * The command line uses TLS even on the node's own machine, because another program could have taken the port. The
+ * second certificate is offered to remote connections too, because in a container the connections from the host look
+ * remote. So it proves that a node of the cluster answers, but not which one. Administrative requests therefore name
+ * their intended node (recipient.ts).
  *
  * Two nodes with the same cluster secret accept any certificate of each other, because their proof of the secret is
  * bound to the TLS session (peers/peer-proof.ts). If the operator gives the cluster an authority (`tlsCa`), each node
- * also needs a certificate from that authority, which can be limited to certain node names (`nodesIn`). `hasIssued`
- * checks the issuer again after the TLS handshake: the handshake uses other authorities for `NODE_NAME`, and may have
- * used an authority that was replaced since.
+ * also needs a certificate from that authority, which can be limited to certain node names (`nodesIn`).
  */
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -43,11 +46,11 @@ interface Source {
   readonly files: readonly string[];
   /** Whether all connections need TLS. If not, only the command line uses it. */
   readonly isRequired: boolean;
-  readContent(): Promise<PemFiles>;
+  readPem(): Promise<PemFiles>;
 }
 
 /** The certificates that are in use. */
-interface Content {
+interface LoadedCertificates {
   /** The TLS options with the node's main certificate and key. */
   readonly context: SecureContextOptions;
   /** The certificates in `tlsCa`. */
@@ -85,15 +88,15 @@ export class Certificates {
   readonly isMutual: boolean;
   readonly #source: Source;
   readonly #secret: ClusterSecret | undefined;
-  /** Links with other nodes, by the authority that has issued their certificates. */
-  readonly #dependants = new Dependants();
-  #content: Content;
+  /** The callbacks that close links to other nodes, grouped by the authority that was trusted when each link opened. */
+  readonly #linksByAuthority = new Dependants();
+  #loaded: LoadedCertificates;
 
-  private constructor(source: Source, secret: ClusterSecret | undefined, content: Content) {
-    this.isMutual = content.context.ca !== undefined;
+  private constructor(source: Source, secret: ClusterSecret | undefined, loaded: LoadedCertificates) {
+    this.isMutual = loaded.context.ca !== undefined;
     this.#source = source;
     this.#secret = secret;
-    this.#content = content;
+    this.#loaded = loaded;
   }
 
   /**
@@ -105,21 +108,31 @@ export class Certificates {
     secret: ClusterSecret | undefined,
     listen: ListenAddress | undefined,
   ): Promise<Certificates | undefined> {
-    const source = fileSource(options) ?? issuerSource(options, secret, listen);
-    return source && new Certificates(source, secret, await read(source, secret));
+    const source = fileSource(options) ?? selfIssuedSource(options, secret, listen);
+    return source && new Certificates(source, secret, await loadCertificates(source, secret));
   }
 
-  /** Reads or issues the certificate again. Errors: BAD_CERTIFICATE; the node then keeps the previous one. */
+  /**
+   * Reads or issues the certificates again. If the authority has changed, closes the links that relied on the old one.
+   * Errors: BAD_CERTIFICATE; the node then keeps the previous certificates.
+   */
   async renew(): Promise<void> {
     const before = this.#authority;
-    this.#content = await read(this.#source, this.#secret);
+    this.#loaded = await loadCertificates(this.#source, this.#secret);
     if (this.#authority !== before)
-      this.#dependants.end(before, new MerganserError('BAD_CERTIFICATE', 'the authority of the cluster was replaced'));
+      this.#linksByAuthority.end(
+        before,
+        new MerganserError('BAD_CERTIFICATE', 'the authority of the cluster was replaced'),
+      );
   }
 
-  /** Whether the present authority in `tlsCa` has issued a certificate, directly or through intermediate ones. */
+  /**
+   * Whether the current authority in `tlsCa` has issued a certificate, directly or through intermediate ones. A
+   * successful TLS handshake does not prove that: a handshake for `NODE_NAME` trusts other authorities, and `tlsCa` may
+   * have been replaced since the handshake.
+   */
   hasIssued(certificate: X509Certificate): boolean {
-    const { authorities } = this.#content;
+    const { authorities } = this.#loaded;
     // Walk up the chain until it reaches a trusted authority. Fail at a missing issuer, a foreign root or a bad
     // signature.
     for (let current = certificate; ;) {
@@ -133,13 +146,14 @@ export class Certificates {
 
   /** Calls `end` when the authority in `tlsCa` is replaced. Returns a function that cancels the call. */
   followAuthority(end: () => void): () => void {
-    // No watcher is needed (the last argument), because `renew` itself ends these links.
-    return this.#dependants.add(this.#authority, 'link', end, () => () => undefined);
+    // `add` expects a function that starts watching the authority. `renew` detects the change itself, so pass a no-op.
+    const noWatcher = (): (() => void) => () => undefined;
+    return this.#linksByAuthority.add(this.#authority, 'link', end, noWatcher);
   }
 
   /** The content of the `tlsCa` file, which serves as the identity of the authority. */
   get #authority(): string {
-    return String(this.#content.context.ca);
+    return String(this.#loaded.context.ca);
   }
 
   get files(): readonly string[] {
@@ -152,7 +166,7 @@ export class Certificates {
   }
 
   get status(): CertificateStatus {
-    return this.#content.status;
+    return this.#loaded.status;
   }
 
   /**
@@ -160,29 +174,29 @@ export class Certificates {
    * dials them. This is not fatal, because they can still dial this node.
    */
   get usageProblem(): string | undefined {
-    const { usages, status } = this.#content;
+    const { usages, status } = this.#loaded;
     if (!this.isMutual || usages === undefined || usages.includes(CLIENT_AUTH)) return undefined;
     const cause = `the certificate ${status.file} lacks the extended key usage clientAuth`;
     return `${cause}, so this node cannot dial nodes with --tls-ca; issue it for serverAuth and clientAuth`;
   }
 
   /**
-   * Whether the certificates that the node has issued itself are expired or not yet valid. They are all issued
-   * together, so checking the one for `NODE_NAME` is enough.
+   * Whether the self-issued certificates are expired or not yet valid, for example because the clock was corrected
+   * after they were issued. They are issued together, so checking the one for `NODE_NAME` is enough.
    */
   get areIssuedInvalid(): boolean {
-    const { commandContext } = this.#content;
+    const { commandContext } = this.#loaded;
     return commandContext !== undefined && !isValidNow(new X509Certificate(String(commandContext.cert)));
   }
 
   /** The options of TLS, for both sides of a connection. */
   get context(): SecureContextOptions {
-    return this.#content.context;
+    return this.#loaded.context;
   }
 
   /** The options of TLS for connections to `NODE_NAME`. */
   get commandContext(): SecureContextOptions | undefined {
-    return this.#content.commandContext;
+    return this.#loaded.commandContext;
   }
 }
 
@@ -195,7 +209,7 @@ function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Source | unde
   return {
     files: [tlsCert, tlsKey, ...(tlsCa === undefined ? [] : [tlsCa])],
     isRequired: true,
-    async readContent() {
+    async readPem() {
       const [cert, key] = await Promise.all([readFile(tlsCert), readFile(tlsKey)]);
       return { cert, key, ...(tlsCa !== undefined && { ca: await readFile(tlsCa) }) };
     },
@@ -206,7 +220,7 @@ function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Source | unde
  * A source that issues certificates from the cluster secret; undefined if the node has no listener or TLS is off. TLS
  * is on by default if the node has a secret. Errors: BAD_CONFIG.
  */
-function issuerSource(
+function selfIssuedSource(
   { tls, advertise = [], allowHosts = [] }: NodeOptions,
   secret: ClusterSecret | undefined,
   listen: ListenAddress | undefined,
@@ -217,8 +231,9 @@ function issuerSource(
   const others = [...allowHosts, ...advertise.map((url) => new URL(peerAddress(url)).hostname)];
   return {
     files: [],
+    // By default, a node that only its own machine can reach also accepts plain connections.
     isRequired: tls ?? !isLoopback(listen.host),
-    async readContent() {
+    async readPem() {
       // Strip the brackets around IPv6 addresses.
       const hosts = [...hostsOf(listen), ...others].map((host) => host.replaceAll(/[[\]]/g, ''));
       return issueCertificate(secret, [...new Set(hosts)].filter(isHost), Date.now());
@@ -272,10 +287,10 @@ export function explainVerification(code: string): string {
 }
 
 /** Reads or issues the certificates, and checks them. Errors: BAD_CERTIFICATE. */
-async function read(source: Source, secret: ClusterSecret | undefined): Promise<Content> {
+async function loadCertificates(source: Source, secret: ClusterSecret | undefined): Promise<LoadedCertificates> {
   const [file] = source.files;
   try {
-    const context = { ...(await source.readContent()), ...SECURE_TLS } as const;
+    const context = { ...(await source.readPem()), ...SECURE_TLS } as const;
     // Throws if the key does not belong to the certificate.
     createSecureContext(context);
     const certificate = new X509Certificate(context.cert);

@@ -2,6 +2,9 @@
  * The credentials of a node: the secret of its cluster and its certificate. Their files are read again after each
  * change. If the new content is wrong, the node keeps the previous credentials, logs the error, and reports it in its
  * status until the file is corrected.
+ *
+ * There can be several secrets at a time. The status and the log show only their *fingerprints*. The certificate either
+ * comes from a file, or the node issues it by itself.
  */
 import { constants, unwatchFile, watchFile } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
@@ -39,7 +42,8 @@ export class Credentials {
   readonly #log: NodeLog;
   /** The error of the last reload, for each kind of credential that failed to reload. */
   readonly #failures = new Map<CredentialKind, string>();
-  readonly #reload = (): void => void this.reload();
+  /** The callback of timers and file watchers. It is a field, because `unwatchFile` needs the same function object. */
+  readonly #reloadInBackground = (): void => void this.reload();
   #timers: readonly NodeJS.Timeout[] = [];
 
   private constructor(
@@ -66,7 +70,7 @@ export class Credentials {
     if (secretFile !== undefined) await warnIfPublic(secretFile, options.log);
     if (secret === undefined && listen !== undefined && insecure !== true) checkLoopback(listen);
     const credentials = new Credentials(options, secret, await Certificates.open(options, secret, listen));
-    credentials.#warnOfUsage();
+    credentials.#warnOfKeyUsage();
     return credentials;
   }
 
@@ -88,16 +92,20 @@ export class Credentials {
     return problems;
   }
 
-  #warnOfUsage(): void {
+  /**
+   * Warns if the certificate cannot serve as a client certificate. Other nodes would refuse it when this node dials.
+   */
+  #warnOfKeyUsage(): void {
     const problem = this.certificates?.usageProblem;
     if (problem !== undefined) this.#log.warn({ code: 'BAD_CERTIFICATE' }, problem);
   }
 
   /** Begins to watch the files. A certificate that the node issues by itself is renewed every day. */
   watch(): void {
-    for (const file of this.#files) watchFile(file, { interval: CHECK_MS, persistent: false }, this.#reload);
+    for (const file of this.#files)
+      watchFile(file, { interval: CHECK_MS, persistent: false }, this.#reloadInBackground);
     this.#timers = [
-      setInterval(this.#reload, DAY_MS).unref(),
+      setInterval(this.#reloadInBackground, DAY_MS).unref(),
       setInterval(() => this.#reloadIfInvalid(), VALIDITY_CHECK_MS).unref(),
     ];
   }
@@ -107,17 +115,17 @@ export class Credentials {
    * while its clock was wrong, and that became invalid when the clock was corrected.
    */
   #reloadIfInvalid(): void {
-    if (this.certificates?.areIssuedInvalid === true || this.#failures.size > 0) this.#reload();
+    if (this.certificates?.areIssuedInvalid === true || this.#failures.size > 0) this.#reloadInBackground();
   }
 
   unwatch(): void {
     for (const timer of this.#timers) clearInterval(timer);
-    for (const file of this.#files) unwatchFile(file, this.#reload);
+    for (const file of this.#files) unwatchFile(file, this.#reloadInBackground);
   }
 
   /** Reads the files again. */
   async reload(): Promise<void> {
-    await this.#reloadKind('secret', async () => {
+    await this.#tryReload('secret', async () => {
       if (this.secret === undefined || this.#secretFile === undefined) return;
       const before = String(this.secret.fingerprints);
       this.secret.replace(await secretsIn(this.#secretFile));
@@ -125,22 +133,22 @@ export class Credentials {
       if (String(fingerprints) !== before)
         this.#log.info({ audit: 'secret', fingerprints }, 'the secret of the cluster was replaced');
     });
-    await this.#reloadKind('certificate', async () => {
+    await this.#tryReload('certificate', async () => {
       if (this.certificates === undefined) return;
       const before = this.certificates.status;
       await this.certificates.renew();
       // Call this even if the file is unchanged, because `renew` reissues the separate certificate for the command
       // line.
       this.renewed();
-      this.#warnOfUsage();
+      this.#warnOfKeyUsage();
       const { fingerprint, file } = this.certificates.status;
       if (file !== undefined && fingerprint !== before.fingerprint)
         this.#log.info({ audit: 'certificate', fingerprint }, 'the certificate was replaced');
     });
   }
 
-  /** Keeps the previous secret or certificate if the new one cannot be read. */
-  async #reloadKind(kind: CredentialKind, read: () => Promise<void>): Promise<void> {
+  /** Runs `read`, and records its outcome in `#failures`. After an error, the previous credential stays in use. */
+  async #tryReload(kind: CredentialKind, read: () => Promise<void>): Promise<void> {
     try {
       await read();
       this.#failures.delete(kind);

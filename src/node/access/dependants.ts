@@ -38,15 +38,16 @@ export class Dependants {
   readonly #groups = new Map<string, Group>();
 
   /**
-   * Calls `end` when the credential ends. Returns a function that cancels the call.
-   * @param watch begins to watch the credential. Called for its first dependant; returns a function that stops watching
+   * Registers a dependant, with the callback `end` that closes it. Returns a function that unregisters it.
+   * @param watch called for the first dependant of a credential. It starts a watcher, which calls `Dependants.end` when
+   *   the credential ends, and returns a function that stops the watcher
    */
   add(credential: string, dependant: Dependant, end: End, watch: () => () => void): () => void {
-    const group = this.#groups.get(credential) ?? { ends: new Map(), unwatch: watch() };
-    this.#groups.set(credential, group);
+    const group = this.#groups.get(credential) ?? this.#openGroup(credential, watch);
     group.ends.set(end, dependant);
     return () => {
-      if (group.ends.delete(end) && group.ends.size === 0) this.#remove(credential, group);
+      const wasRegistered = group.ends.delete(end);
+      if (wasRegistered && group.ends.size === 0) this.#closeGroup(credential, group);
     };
   }
 
@@ -54,7 +55,7 @@ export class Dependants {
   end(credential: string, error: MerganserError): Readonly<Partial<Record<Dependant, number>>> {
     const group = this.#groups.get(credential);
     if (group === undefined) return {};
-    this.#remove(credential, group);
+    this.#closeGroup(credential, group);
     const counts: Partial<Record<Dependant, number>> = {};
     for (const [end, dependant] of group.ends) {
       counts[dependant] = (counts[dependant] ?? 0) + 1;
@@ -63,8 +64,15 @@ export class Dependants {
     return counts;
   }
 
-  #remove(credential: string, group: Group): void {
-    // `end` may have removed this group already, before its last dependant unregisters.
+  #openGroup(credential: string, watch: () => () => void): Group {
+    const unwatch = watch();
+    const group: Group = { ends: new Map(), unwatch };
+    this.#groups.set(credential, group);
+    return group;
+  }
+
+  #closeGroup(credential: string, group: Group): void {
+    // `Dependants.end` may have removed this group already, before its last dependant unregisters.
     if (this.#groups.get(credential) !== group) return;
     this.#groups.delete(credential);
     group.unwatch();

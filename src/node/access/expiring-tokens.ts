@@ -59,10 +59,12 @@ export class ExpiringTokens {
     this.#found = new Set(expiring.map(({ name }) => name));
   }
 
+  /** Whether the token is in its warning period. `until` is its expiry time; undefined if it never expires. */
   #isExpiring({ created, until }: TokenStatus): boolean {
-    const validMs = lifetimeOf(created, until);
-    if (until === undefined || validMs === undefined || validMs < DAY_MS) return false;
-    return Math.abs(until - this.#wall()) < Math.min(LONGEST_WARNING_MS, validMs / 10);
+    const lifetimeMs = lifetimeOf(created, until);
+    if (until === undefined || lifetimeMs === undefined || lifetimeMs < DAY_MS) return false;
+    const warningMs = Math.min(LONGEST_WARNING_MS, lifetimeMs / 10);
+    return Math.abs(until - this.#wall()) < warningMs;
   }
 }
 

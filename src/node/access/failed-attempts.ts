@@ -51,11 +51,7 @@ export class FailedAttempts {
   noteFailure(address: string, code: string, audit?: string): number {
     const now = this.#now();
     const network = networkOf(address);
-    // Forgets quiet networks, and the oldest ones if there are too many.
-    for (const [oldest, { at }] of this.#bursts) {
-      if (at > now - QUIET_MS && this.#bursts.size < MAX_NETWORKS) break;
-      this.#bursts.delete(oldest);
-    }
+    this.#forgetOldBursts(now);
     const { count: before = 0, codes = new Set<string>() } = this.#bursts.get(network) ?? {};
     const count = before + 1;
     const isNewCode = !codes.has(code);
@@ -66,7 +62,16 @@ export class FailedAttempts {
     if (isNewCode || isPowerOfTen)
       this.#logAttempt({ ...(audit !== undefined && { audit }), code, from: address, count }, now);
     if (count <= FREE_ATTEMPTS) return 0;
-    return Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** Math.min(count - FREE_ATTEMPTS - 1, 16));
+    const doublings = count - FREE_ATTEMPTS - 1;
+    return Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** doublings);
+  }
+
+  /** Forgets quiet networks, and the oldest ones if there are too many. */
+  #forgetOldBursts(now: number): void {
+    for (const [oldest, { at }] of this.#bursts) {
+      if (at > now - QUIET_MS && this.#bursts.size < MAX_NETWORKS) break;
+      this.#bursts.delete(oldest);
+    }
   }
 
   #logAttempt(fields: Readonly<Record<string, unknown>>, now: number): void {

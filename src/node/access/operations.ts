@@ -2,6 +2,9 @@
  * Decides whether a client may execute an operation. Most operations concern one key, which the caller passes.
  * Operations of the store itself, such as transactions and queries, name their keys in their operands.
  *
+ * `permissions.check` requires a permission for one key, and `permissions.checkAll` for all keys with a prefix. Each
+ * document is a key that begins with the `documentPrefix` of its collection, so that prefix stands for the collection.
+ *
  * Invariant: the keys that are checked are the ones that the operation uses.
  */
 import { checkBucket } from '../../base/bucket-name.js';
@@ -16,7 +19,7 @@ import { readTransaction } from '../../protocol/transaction.js';
 import { permissionKey } from '../http/objects/permission-key.js';
 import type { Permissions } from './permissions.js';
 
-const NOTHING = new Uint8Array();
+const NO_BYTES = new Uint8Array();
 
 /** Errors: NOT_ALLOWED; MALFORMED_MESSAGE if the operands cannot be read. */
 export function checkOperation(permissions: Permissions, key: string, operation: Operation): void {
@@ -28,14 +31,14 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
   const { code, value, expiry } = operation;
   switch (code) {
     case Op.store.transaction: {
-      const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? NOTHING));
+      const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? NO_BYTES));
       // A condition needs the permission to read: its outcome reveals whether the key has changed.
       for (const [name] of conditions) permissions.check('read', name);
       for (const write of writes) checkKeys(permissions, write.target.key, write.operation);
       return;
     }
     case Op.store.snapshotRead: {
-      const read = readSnapshotRead((value as Uint8Array | undefined) ?? NOTHING);
+      const read = readSnapshotRead((value as Uint8Array | undefined) ?? NO_BYTES);
       checkKeys(permissions, read.target.key, read.operation);
       return;
     }
@@ -84,6 +87,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       // Everyone may execute these, because they reveal no data. Each read from a snapshot is checked by itself.
       return;
     default:
+      // An operation on `key`. Its *effect* is the permission that it needs, such as `read` or `write`.
       permissions.check(effectOf(code), key);
       // An expiry needs the permission to delete, because a key can be set to expire at once.
       if (expiry !== undefined) permissions.check('delete', key);

@@ -40,12 +40,12 @@ export class ClusterSecret {
 
   /** Errors: BAD_CONFIG. */
   constructor(texts: readonly string[]) {
-    this.#secrets = secretsIn(texts);
+    this.#secrets = parseSecrets(texts);
   }
 
   /** Replaces all secrets. Errors: BAD_CONFIG; the previous secrets then stay. */
   replace(texts: readonly string[]): void {
-    this.#secrets = secretsIn(texts);
+    this.#secrets = parseSecrets(texts);
     for (const changed of this.#listeners) changed();
   }
 
@@ -56,20 +56,22 @@ export class ClusterSecret {
   }
 
   /**
-   * Registers `end` as a callback for the removal of the secret with this fingerprint. Returns a function that
-   * unregisters it.
+   * Ties a connection to the secret that authenticated it: calls `end` once the secret with this fingerprint is
+   * removed. Returns a function that cancels the call.
    * @param dependant the kind of connection that `end` closes
    */
   follow(fingerprint: string, dependant: Dependant, end: (error: MerganserError) => void): () => void {
-    const check = (): void => {
+    const endIfRemoved = (): void => {
       const replaced = new MerganserError('NOT_AUTHENTICATED', 'the secret of the cluster was replaced');
       if (!this.fingerprints.includes(fingerprint)) this.#dependants.end(fingerprint, replaced);
     };
-    return this.#dependants.add(fingerprint, dependant, end, () => {
+    // All connections with this fingerprint share one watcher: `add` calls this function only for the first of them.
+    const startWatching = (): (() => void) => {
       // Run a first check, because the secret may have been replaced since the node accepted the proof.
-      setImmediate(check);
-      return this.watch(check);
-    });
+      setImmediate(endIfRemoved);
+      return this.watch(endIfRemoved);
+    };
+    return this.#dependants.add(fingerprint, dependant, end, startWatching);
   }
 
   /** The secrets themselves. */
@@ -120,7 +122,7 @@ function sign(key: Buffer, parts: readonly string[]): string {
 }
 
 /** Validates the secrets, and computes their fingerprints. Errors: BAD_CONFIG. */
-function secretsIn(texts: readonly string[]): readonly Secret[] {
+function parseSecrets(texts: readonly string[]): readonly Secret[] {
   const remedy = 'merganser secret prints a new one';
   if (texts.length === 0) throw new MerganserError('BAD_CONFIG', `there is no cluster secret; ${remedy}`);
   return texts.map((text) => {
@@ -138,7 +140,7 @@ function secretsIn(texts: readonly string[]): readonly Secret[] {
 export function secretsOfFile(file: string, content: string): string[] {
   const texts = splitSecrets(content);
   try {
-    secretsIn(texts);
+    parseSecrets(texts);
   } catch (error) {
     throw new MerganserError('BAD_CONFIG', `${file}: ${(error as Error).message}`);
   }

@@ -3,6 +3,9 @@
  * is not enough: nodes usually accept any certificate, so a man in the middle could read and replace the slices.
  *
  *   encrypted slice = IV (12 bytes), authentication tag (16 bytes), the bytes encrypted with AES-256-GCM
+ *
+ * While the secret is being rotated, a `ClusterSecret` holds several secrets, each identified by its *fingerprint*. An
+ * encrypted slice does not name its secret, so the receiver tries each one.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import type { ClusterSecret } from './secret.js';
@@ -11,8 +14,8 @@ const IV_BYTES = 12;
 const TAG_BYTES = 16;
 /** The overhead that encryption adds to a slice. */
 export const ENCRYPTION_BYTES: number = IV_BYTES + TAG_BYTES;
-/** The label under which the encryption key is derived from the secret. */
-const USE = 'slices';
+/** An input of the key derivation, so that this key differs from the other keys derived from the same secret. */
+const KEY_PURPOSE = 'slices';
 
 /**
  * Encrypts bytes that are given in pieces. The first piece of the result has the IV and the tag. Without a secret,
@@ -28,7 +31,7 @@ export function encryptSlice(
 ): readonly Buffer[] {
   if (secret === undefined || fingerprint === undefined) return pieces;
   const iv = randomBytes(IV_BYTES);
-  const cipher = createCipheriv('aes-256-gcm', secret.derive(USE, fingerprint), iv).setAAD(Buffer.from(label));
+  const cipher = createCipheriv('aes-256-gcm', secret.derive(KEY_PURPOSE, fingerprint), iv).setAAD(Buffer.from(label));
   const encrypted = pieces.map((piece) => cipher.update(piece));
   // In GCM, `final` only computes the tag, and returns no further bytes.
   cipher.final();
@@ -40,7 +43,7 @@ export function decryptSlice(secret: ClusterSecret | undefined, label: string, e
   if (secret === undefined) return encrypted;
   for (const fingerprint of secret.fingerprints) {
     try {
-      const key = secret.derive(USE, fingerprint);
+      const key = secret.derive(KEY_PURPOSE, fingerprint);
       const decipher = createDecipheriv('aes-256-gcm', key, encrypted.subarray(0, IV_BYTES), {
         authTagLength: TAG_BYTES,
       })

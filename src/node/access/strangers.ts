@@ -44,17 +44,17 @@ type Connection = object & { readonly _parent?: object | null };
 /** The part of an identity (access-control.ts) that decides whether, and how long, an HTTP connection is a client. */
 interface RequestCredentials {
   readonly permissions: { readonly isAdmin: boolean };
-  /** Registers `end` as a callback for the end of the credentials. Returns a function that unregisters it. */
+  /** Calls `end` when the credentials expire or are revoked. Returns a function that unregisters the callback. */
   follow(dependant: 'HTTP connection', end: () => void): () => void;
 }
 
-/** Records that the node has accepted credentials on this connection. */
+/** Makes a connection a client, after the node has accepted its credentials. Undone by `noteCredentialsEnd`. */
 export function noteCredentials(connection: Connection): void {
   const socket = (connection._parent ?? connection) as Socket;
   strangerSockets.get(socket)?.strangers.accept(socket);
 }
 
-/** Like `noteCredentials`, for the credentials of one HTTP request. */
+/** Like `noteCredentials`, for an HTTP request. Needs a free place, and undoes itself when the credentials end. */
 export function noteRequestCredentials(connection: Connection, credentials: RequestCredentials): void {
   const socket = (connection._parent ?? connection) as Socket;
   strangerSockets.get(socket)?.strangers.acceptUntilEnd(socket, credentials);
@@ -83,17 +83,17 @@ export class Strangers {
 
   /**
    * @param places the number of connections that the node can have
-   * @param closed called for each stranger that is closed to make room
+   * @param onEvicted called for each stranger that is closed to make room
    */
-  constructor(places: number, closed: (reason: MerganserError) => void) {
+  constructor(places: number, onEvicted: (reason: MerganserError) => void) {
     this.#places = places;
-    this.#onEvicted = closed;
+    this.#onEvicted = onEvicted;
   }
 
   /** Adds a new TCP connection, and closes a stranger if there are too many. */
   add(socket: Socket): void {
     socket.once('close', () => {
-      this.#remove(socket);
+      this.#removeStranger(socket);
       this.#clients.delete(socket);
     });
     this.#addStranger(socket);
@@ -101,7 +101,7 @@ export class Strangers {
 
   /** Makes a stranger a client. */
   accept(socket: Socket): void {
-    this.#remove(socket);
+    this.#removeStranger(socket);
     this.#clients.add(socket);
     clientSockets.set(socket, this);
   }
@@ -127,9 +127,9 @@ export class Strangers {
     const network = networkOf(socket.remoteAddress ?? '');
     const crowd = this.#byNetwork.get(network) ?? new Set();
     this.#byNetwork.set(network, crowd);
-    this.#change(crowd, () => crowd.add(socket));
+    this.#resizeCrowd(crowd, () => crowd.add(socket));
     strangerSockets.set(socket, { crowd, strangers: this });
-    while (this.#strangerCount > this.#maxStrangers) this.#closeOne();
+    while (this.#strangerCount > this.#maxStrangers) this.#evictOne();
   }
 
   get #maxStrangers(): number {
@@ -137,27 +137,27 @@ export class Strangers {
   }
 
   /** Evicts the oldest stranger of the largest crowd. */
-  #closeOne(): void {
+  #evictOne(): void {
     const [largest] = this.#bySize.at(-1) as Set<Crowd>;
     const [oldest] = largest as Crowd;
     const socket = oldest as Socket;
     const message = `too many connections have shown no credentials: closed the oldest ones from ${socket.remoteAddress}`;
     // Remove the socket now. Its `close` event comes later, and more connections may have arrived by then.
-    this.#remove(socket);
+    this.#removeStranger(socket);
     socket.destroy();
     this.#onEvicted(new MerganserError('OVER_BUDGET', message));
   }
 
-  #remove(socket: Socket): void {
+  #removeStranger(socket: Socket): void {
     const crowd = strangerSockets.get(socket)?.crowd;
     if (crowd === undefined) return;
     strangerSockets.delete(socket);
-    this.#change(crowd, () => crowd.delete(socket));
+    this.#resizeCrowd(crowd, () => crowd.delete(socket));
     if (crowd.size === 0) this.#byNetwork.delete(networkOf(socket.remoteAddress ?? ''));
   }
 
   /** Runs `change`, which adds or removes one stranger of `crowd`, and updates `#bySize` and `#strangerCount`. */
-  #change(crowd: Crowd, change: () => unknown): void {
+  #resizeCrowd(crowd: Crowd, change: () => unknown): void {
     this.#bySize[crowd.size - 1]?.delete(crowd);
     this.#strangerCount -= crowd.size;
     change();

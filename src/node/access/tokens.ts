@@ -18,6 +18,13 @@
  * therefore ends all tokens, including any that the thief has created. In a planned replacement, nodes have the old and
  * the new secret for a while, and sign the tokens with both (`sign`).
  *
+ * The versions of a record are narrowed down in this order:
+ *
+ *   `#storedVersions`             all well-formed versions
+ *   `#versionsOfLastGeneration`   without earlier generations, and without unsigned versions if others exist
+ *   `#effectiveVersions`          none if any of these versions is a revocation; otherwise newest first
+ *   `#signedTexts`                the texts of the effective versions, merged into one list
+ *
  * Finding a token costs one look-up by its name. Listing them reads all keys.
  */
 import { createHash, randomBytes } from 'node:crypto';
@@ -45,7 +52,10 @@ interface TokenText {
   readonly hash: string;
   /** The end of its validity; undefined for never. */
   readonly until?: number;
-  /** Signatures, by the fingerprint of the cluster secret. May be missing if restored from an unsigned backup. */
+  /**
+   * The signatures (HMACs) of the text, one per cluster secret, under the *fingerprint* that identifies that secret.
+   * May be missing if the record was restored from an unsigned backup.
+   */
   readonly proofs?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -114,6 +124,7 @@ export class Tokens {
       throw new MerganserError('BAD_ARGUMENT', `there is a token ${name} already; rotate or revoke it`);
     const created = this.now();
     const until = ttl === undefined ? {} : { until: created + ttl };
+    // There is no effective version, so any version that remains belongs to a revoked token of this name.
     const [revoked] = this.#versionsOfLastGeneration(name);
     const generation = revoked === undefined ? 0 : generationOf(revoked) + 1;
     const { text, hash, proofs } = this.#newText(name, { allow, generation });
@@ -130,11 +141,11 @@ export class Tokens {
     const [newest] = this.#effectiveVersions(name);
     if (newest === undefined) throw new MerganserError('NOT_FOUND', `there is no token ${name}`);
     const created = this.now();
-    const end = created + overlapMs;
+    const overlapEnd = created + overlapMs;
     // The texts that have not expired stay valid until the end of the overlap at the latest.
     const earlier = this.#signedTexts(name)
-      .filter(({ until = end }) => until > created)
-      .map((previous) => ({ ...previous, until: Math.min(previous.until ?? end, end) }));
+      .filter(({ until = overlapEnd }) => until > created)
+      .map((previous) => ({ ...previous, until: Math.min(previous.until ?? overlapEnd, overlapEnd) }));
     const { text, hash, proofs } = this.#newText(name, newest);
     const validMs = ttl ?? lifetimeOf(newest.created, newest.secrets[0]?.until);
     const until = validMs === undefined ? {} : { until: created + validMs };
@@ -152,22 +163,22 @@ export class Tokens {
   /** Adds missing signatures, so that every valid token is signed with every current cluster secret. Scans all keys. */
   sign(): void {
     const { fingerprints = [] } = this.#secret ?? {};
-    for (const name of this.#names()) {
+    for (const name of this.#scanNames()) {
       const texts = this.#signedTexts(name);
       const isFullySigned = texts.every(({ proofs = {} }) => fingerprints.every((one) => one in proofs));
       if (isFullySigned) continue;
       const newest = this.#effectiveVersions(name)[0] as TokenRecord;
-      const secrets = texts.map((text) => ({ ...text, proofs: this.#proofs(name, newest, text.hash) }));
+      const secrets = texts.map((text) => ({ ...text, proofs: this.#newProofs(name, newest, text.hash) }));
       this.#write(name, { ...newest, secrets });
     }
   }
 
   list(): TokenStatus[] {
-    return this.#names().flatMap((name) => this.status(name) ?? []);
+    return this.#scanNames().flatMap((name) => this.status(name) ?? []);
   }
 
   /** Scans the store for the names of all tokens, including revoked ones. */
-  #names(): string[] {
+  #scanNames(): string[] {
     const { cells } = this.#store.replica;
     const names = new Set<string>();
     cells.forEach((cell) => {
@@ -192,9 +203,9 @@ export class Tokens {
 
   /** The token with this text; undefined if there is none, or if it has expired or was revoked. */
   find(text: string): ValidToken | undefined {
-    const dot = text.lastIndexOf('.');
-    if (!isToken(text) || dot < TEXT_PREFIX.length || text.length > MAX_CHARACTERS) return undefined;
-    return this.valid(text.slice(TEXT_PREFIX.length, dot), hashOf(text));
+    const separatorAt = text.lastIndexOf('.');
+    if (!isToken(text) || separatorAt < TEXT_PREFIX.length || text.length > MAX_CHARACTERS) return undefined;
+    return this.valid(text.slice(TEXT_PREFIX.length, separatorAt), hashOf(text));
   }
 
   /** The token with this name and hash, if it is still valid. */
@@ -203,7 +214,7 @@ export class Tokens {
     for (const record of records) {
       const text = record.secrets.find((one) => constantTimeEqual(one.hash, hash));
       if (text === undefined || !this.#isSigned(name, record, text)) continue;
-      const until = endOf(text, records);
+      const until = earliestExpiry(text, records);
       if (until !== undefined && until <= this.now()) return undefined;
       return { name, hash, until, permissions: new Permissions(`the token ${name}`, record.allow) };
     }
@@ -232,12 +243,12 @@ export class Tokens {
 
   /** The concurrent versions of the token's last generation, newest first. Empty if the token is unknown or revoked. */
   #effectiveVersions(name: string): readonly TokenRecord[] {
-    return unlessRevoked(this.#versionsOfLastGeneration(name));
+    return newestFirstUnlessRevoked(this.#versionsOfLastGeneration(name));
   }
 
   /** The versions with the highest generation, including revocations. Signed versions take precedence over unsigned. */
   #versionsOfLastGeneration(name: string): readonly TokenRecord[] {
-    const versions = this.#versions(name);
+    const versions = this.#storedVersions(name);
     const signed = this.#withoutUnsigned(name, versions);
     // If the cluster secret was replaced without an overlap, no version is signed. Fall back to the unsigned versions,
     // so that operators can still list and rotate the token.
@@ -252,7 +263,7 @@ export class Tokens {
   }
 
   /** All concurrent versions of a record, as the store has them. */
-  #versions(name: string): readonly TokenRecord[] {
+  #storedVersions(name: string): readonly TokenRecord[] {
     return this.#store
       .reservedRegister<TokenRecord>(KEY_PREFIX + name)
       .values()
@@ -270,7 +281,7 @@ export class Tokens {
     const texts = records.flatMap(({ secrets }) => secrets).filter((text) => this.#isSigned(name, newest, text));
     const distinct = texts.filter(({ hash }, i) => texts.findIndex((text) => text.hash === hash) === i);
     return distinct.flatMap((text) => {
-      const until = endOf(text, records);
+      const until = earliestExpiry(text, records);
       if (until === ENDED) return [];
       return until === undefined ? text : { ...text, until };
     });
@@ -283,17 +294,17 @@ export class Tokens {
     const covered = signedContent(name, record, hash);
     return secret.fingerprints.some((fingerprint) => {
       const proof = String(proofs[fingerprint]);
-      const checked = JSON.stringify([fingerprint, proof, covered]);
-      if (this.#verifiedSignatures.has(checked)) return true;
+      const cacheKey = JSON.stringify([fingerprint, proof, covered]);
+      if (this.#verifiedSignatures.has(cacheKey)) return true;
       if (!secret.isProof(proof, 'access token', covered, fingerprint)) return false;
       if (this.#verifiedSignatures.size >= MAX_CACHED_SIGNATURES) this.#verifiedSignatures.clear();
-      this.#verifiedSignatures.add(checked);
+      this.#verifiedSignatures.add(cacheKey);
       return true;
     });
   }
 
   /** Signs a text with each current cluster secret. */
-  #proofs(name: string, record: SignedFields, hash: string): TokenText['proofs'] {
+  #newProofs(name: string, record: SignedFields, hash: string): TokenText['proofs'] {
     const secret = this.#secret;
     if (secret === undefined) return {};
     const covered = signedContent(name, record, hash);
@@ -304,7 +315,7 @@ export class Tokens {
   #newText(name: string, record: SignedFields): Omit<TokenText, 'until'> & { readonly text: string } {
     const text = `${TEXT_PREFIX}${name}.${randomBytes(32).toString('base64url')}`;
     const hash = hashOf(text);
-    return { text, hash, proofs: this.#proofs(name, record, hash) };
+    return { text, hash, proofs: this.#newProofs(name, record, hash) };
   }
 
   /** Replaces all concurrent versions with `record`. Every earlier text that `record` omits is added to `ended`. */
@@ -316,7 +327,7 @@ export class Tokens {
       const { generation = 0, created } = record;
       return register.set({ generation, allow: [], created, secrets: [], isRevoked: true });
     }
-    const known = this.#versions(name).flatMap(({ secrets, ended = [] }) => [
+    const known = this.#storedVersions(name).flatMap(({ secrets, ended = [] }) => [
       ...secrets.map(({ hash }) => hash),
       ...ended,
     ]);
@@ -344,7 +355,7 @@ function isTokenRecord(value: unknown): boolean {
 }
 
 /** The earliest end of a text in all versions of its token; undefined for never. */
-function endOf({ hash }: TokenText, records: readonly TokenRecord[]): number | undefined {
+function earliestExpiry({ hash }: TokenText, records: readonly TokenRecord[]): number | undefined {
   if (records.some(({ ended = [] }) => ended.includes(hash))) return ENDED;
   const texts = records.flatMap(({ secrets }) => secrets).filter((text) => text.hash === hash);
   const end = Math.min(...texts.map(({ until = Infinity }) => until));
@@ -357,7 +368,7 @@ function lastGeneration(records: readonly TokenRecord[]): readonly TokenRecord[]
 }
 
 /** The versions of a token, the one with the newest text first; none if one of them revokes it. */
-function unlessRevoked(records: readonly TokenRecord[]): readonly TokenRecord[] {
+function newestFirstUnlessRevoked(records: readonly TokenRecord[]): readonly TokenRecord[] {
   if (records.some(({ isRevoked }) => isRevoked === true)) return [];
   return records.toSorted((a, b) => b.created - a.created);
 }

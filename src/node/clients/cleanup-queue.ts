@@ -18,6 +18,7 @@ export class CleanupQueue {
   readonly #turns: TurnQueue;
   readonly #internalErrors: InternalErrors;
   readonly #cleanups: Cleanup[] = [];
+  /** Whether `#drainInBackground` is scheduled or running. */
   #isScheduled = false;
 
   constructor(turns: TurnQueue, internalErrors: InternalErrors) {
@@ -30,7 +31,7 @@ export class CleanupQueue {
     this.#cleanups.push(cleanup);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    runInTurns(this.#turns, this.#freeAll());
+    runInTurns(this.#turns, this.#drainInBackground());
   }
 
   /** Frees queued items now, until at least `bytes` are freed or the queue is empty. */
@@ -48,12 +49,13 @@ export class CleanupQueue {
    */
   *drain(): Generator<undefined, void> {
     while (this.#cleanups.length > 0) {
+      // Requesting a single byte frees one item. An exception is reported, and does not stop the loop.
       this.#internalErrors.run(() => this.free(1));
       yield;
     }
   }
 
-  *#freeAll(): Generator<void, void> {
+  *#drainInBackground(): Generator<void, void> {
     yield* this.drain();
     this.#isScheduled = false;
   }

@@ -1,4 +1,10 @@
-/** Executes the operations of clients on collections and documents (protocol/collections.ts). */
+/**
+ * Executes the operations of clients on collections and documents (protocol/collections.ts).
+ *
+ * An operation on a whole collection has one operand with the collection's name and all arguments
+ * (`readCollectionOperand`). A write of one document names it by its key, which contains the collection and the id.
+ * Long work is returned as `Steps`, a generator that the caller runs with pauses for other clients.
+ */
 import { documentKey, documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
@@ -107,6 +113,7 @@ function* writeAfter(preparation: Steps<void>, write: () => boolean): Steps<bool
   return write();
 }
 
+/** Writes without a pause. `checkDocumentWrite` throws VALUE_TOO_LARGE if the write is too large for that. */
 function writeNow(store: Engine, collection: Collection, id: string, operation: Operation): boolean {
   const key = documentKey(documentPrefix(collection.name), id);
   const fields = readFields(operation);
@@ -129,8 +136,8 @@ function writeNow(store: Engine, collection: Collection, id: string, operation: 
  * collection and of `keep`; MALFORMED_MESSAGE.
  * @param keep saves the result for the client. Receives the document (undefined if none matches) and the key prefix of
  *   the collection
- * @param waiter identifies the caller across retries, if this node does the retrying. The SDK retries by itself, and
- *   sends its waiter in the operation
+ * @param waiter a take is retried while its document must first be handed over by another node. `waiter` identifies the
+ *   caller across the retries, if this node makes them. The SDK retries by itself, and sends a waiter in the operation
  */
 export function takeDocument<R>(
   store: Engine,
@@ -144,12 +151,8 @@ export function takeDocument<R>(
   // Use a transaction, so that the take is rolled back if `keep` throws because the document is too large.
   const complete = (take: () => Entry<AnyDocument> | undefined): R =>
     store.transaction<R>(() => keep(take(), documentPrefix(name)));
-  return collection.takeInSteps(
-    query,
-    options,
-    complete,
-    sdkWaiter === undefined ? waiter : { id: sdkWaiter[0], timeoutMs: sdkWaiter[1] },
-  );
+  const caller = sdkWaiter === undefined ? waiter : { id: sdkWaiter[0], timeoutMs: sdkWaiter[1] };
+  return collection.takeInSteps(query, options, complete, caller);
 }
 
 /** The changes in the form of `Collection.update`: a field with the value `undefined` is removed. */

@@ -14,15 +14,22 @@
  * and while the node stops.
  *
  *   a message arrives            `receive`: executes it, or adds it to `#waitingMessages`
- *   the outlet is ready again    `#continue`: resumes the work that waits
+ *   the outlet is ready again    `#resume`: continues the work that waits
  *   a subscribed value changes   `requestPush`, and `push` in the next step of the driver
  *   the process was suspended    `requirePong`, then `receivePong`
  *   the node ends a connection   `fail` (with an error for the client), `terminate` (without)
  *   the socket has closed        `closed`
  *
  * Example: a client sends the messages [read a large set, increment] and [get]. After 5 ms, the unfinished read is
- * `#interruptedOperation`, and `#waitingMessages` has the rest of the first message and the whole second one. They
+ * `#longOperation`, and `#waitingMessages` has the rest of the first message and the whole second one. They
  * continue in this order. If changed values of subscriptions also wait, values and messages alternate.
+ *
+ * The connection pings its client for three purposes:
+ *
+ *   method          question                                        without a pong
+ *   `probe`         is the client alive?                            the gateway terminates a silent client
+ *   `requirePong`   has it failed over while the node was frozen?   its requests keep waiting
+ *   `challenge`     does its browser tab still exist?               the connection ends at the caller's deadline
  *
  * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`requirePong`).
  *
@@ -45,6 +52,7 @@ import { TurnShare } from './turn-share.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {
+  /** Schedules work for later turns of the event loop. It `isFull` once all clients together have used up this turn. */
   readonly turns: TurnQueue;
   /** Receives the duration of each message, in seconds; undefined until metrics are first requested. */
   readonly durations: { observe(seconds: number): void } | undefined;
@@ -72,25 +80,27 @@ interface ReceivedMessage {
 
 export class ClientConnection implements RequestConnection {
   readonly address: string;
+  /** The buffer of encoded answers, which `push` sends. */
   readonly answers: AnswerWriter;
-  // The owner of the TCP socket sets these two callbacks, to track whether the socket is authenticated.
+  /** Set by the owner of the TCP socket. `#requests` calls it after accepting the client's credentials. */
   onCredentials: (() => void) | undefined;
+  /** Like `onCredentials`, but called when the credentials have expired or were revoked. */
   onCredentialsEnd: (() => void) | undefined;
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
   readonly #turnShare: TurnShare;
-  /** The long operation that is running or was interrupted. */
-  #interruptedOperation: SteppedOperation | undefined;
+  /** The multi-step operation (a generator) that is running or was interrupted. There is at most one. */
+  #longOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
   #waitingMessages: ReceivedMessage[] = [];
   /** Set after sending a changed value, so that a waiting message goes next. Neither kind can starve the other. */
   #isMessageNext = false;
   /** Whether `#pushLater` has scheduled a call of `push`. */
-  #isPushWaiting = false;
+  #isPushScheduled = false;
   /** Set by `fail` or `closed`. No further message is executed, although the socket may still be open. */
   #isClosed = false;
-  /** The callback of `closed`, until it is called. */
+  /** The callback that was passed to `closed`. `#dropWork` calls and clears it. */
   #onEnded: (() => void) | undefined;
   /** The arrival time of the message that is being executed; undefined between two messages. */
   #arrivedAt: number | undefined;
@@ -103,9 +113,9 @@ export class ClientConnection implements RequestConnection {
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
-  #requiredPongs = 0;
+  #lastPongLabel = 0;
   /** Set by `challenge`, and cleared when the client answers with a pong. */
-  #isChallenged = false;
+  #isChallengeUnanswered = false;
   /** Whether the function that `challenge` last returned has yet to be called. */
   #hasChallengeDeadline = false;
 
@@ -115,10 +125,12 @@ export class ClientConnection implements RequestConnection {
     this.#turnShare = new TurnShare(gateway.turns);
     this.address = address;
     this.#outlet = new Outlet(socket, gateway.turns, gateway.readPace, {
+      // The client has read some of its answers, which proves that it is alive.
       progressed: () => {
         this.isActive = true;
       },
-      ready: () => this.#continue(),
+      ready: () => this.#resume(),
+      // A message with answers is about to be sent. The session token lets the client read its own writes elsewhere.
       finishing: () => this.#requests.addSessionToken(),
     });
     this.answers = this.#outlet.answers;
@@ -151,13 +163,15 @@ export class ClientConnection implements RequestConnection {
   }
 
   /**
-   * Keeps the connection alive while a long message arrives over a slow link: the client's pings and pongs wait behind
-   * it. Called for each chunk from the socket, after the messages that the chunk has completed.
+   * Keeps the connection alive while a long message arrives over a slow link. The client's pings and pongs are stuck
+   * behind that message, so its chunks count as signs of life instead. Called for each chunk from the socket, after
+   * `receive` for any messages that the chunk has completed.
    */
   noteChunk(length: number): void {
     // A chunk this short may be just a ping or pong, rather than a part of a long message.
     if (length <= CONTROL_FRAME_BYTES || this.#isClosed || !this.hasSession) return;
-    if (this.#sendSignOfLife()) this.requestPush();
+    const hasQueuedPong = this.#queueSignOfLife();
+    if (hasQueuedPong) this.requestPush();
   }
 
   /** Lets other clients go first if this one has used up its time, or if its message is long and the node is busy. */
@@ -176,16 +190,16 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Continues everything that waits, until the client has used up its time or does not read its answers. */
-  #continue(): void {
+  #resume(): void {
     this.#gateway.checkSuspension();
     while (!this.#outlet.isPaused) {
-      const operation = this.#interruptedOperation;
+      const operation = this.#longOperation;
       if (operation !== undefined) {
         if (!this.#mayContinue(operation)) break;
         this.#runAndAnswer(() => {
           // Throws if another node has executed this write during the pause.
           operation.write?.checkNotMoved();
-          this.#continueOperation(operation);
+          this.#advanceOperation(operation);
         });
         continue;
       }
@@ -196,8 +210,9 @@ export class ClientConnection implements RequestConnection {
       this.#runAndAnswer(() => this.#execute(message));
       this.#pauseIfTimeIsUp();
     }
+    // A closed connection may have been completing a half-done write. Try again to clean up.
     if (this.#isClosed) return this.#dropWork();
-    if (this.#outlet.isPaused) this.#sendSignOfLife();
+    if (this.#outlet.isPaused) this.#queueSignOfLife();
     this.push();
   }
 
@@ -206,6 +221,7 @@ export class ClientConnection implements RequestConnection {
     // After a suspension, a write waits for the client's pong. The client may have left and repeated the write at
     // another node, and the changes of that node may not have arrived here yet.
     if (write !== undefined && this.#expectedPong !== undefined) return false;
+    // If the connection has closed or the node stops, only a write that has already changed data goes on.
     const isEnding = this.#isClosed || this.#outlet.isStopping;
     return !isEnding || write?.mustComplete() === true;
   }
@@ -214,12 +230,12 @@ export class ClientConnection implements RequestConnection {
   #execute(message: ReceivedMessage): void {
     this.#arrivedAt = message.arrivedAt;
     // Decoding and executing are one pass: the decoder calls a method of `#requests` for each operation.
-    const rest = message.rest === undefined ? this.#begin(message) : message.rest.read(this.#requests);
+    const rest = message.rest === undefined ? this.#executeFromStart(message) : message.rest.read(this.#requests);
     if (rest !== undefined) this.#waitingMessages.unshift({ ...message, rest });
   }
 
   /** Begins to execute a message. Returns its rest if it was interrupted. */
-  #begin({ bytes, isBinary }: ReceivedMessage): UnreadItems | undefined {
+  #executeFromStart({ bytes, isBinary }: ReceivedMessage): UnreadItems | undefined {
     if (!isBinary) throw new MerganserError('MALFORMED_MESSAGE', 'messages are binary; use the SDK');
     if (bytes.length > MAX_CLIENT_MESSAGE_BYTES) {
       throw new MerganserError('MESSAGE_TOO_LARGE', `${bytes.length} bytes; the limit is ${MAX_CLIENT_MESSAGE_BYTES}`);
@@ -252,7 +268,7 @@ export class ClientConnection implements RequestConnection {
 
   /** Reports the duration of the message, if it is done. */
   #reportDuration(): void {
-    const isInterrupted = this.#interruptedOperation !== undefined || this.#waitingMessages[0]?.rest !== undefined;
+    const isInterrupted = this.#longOperation !== undefined || this.#waitingMessages[0]?.rest !== undefined;
     if (this.#arrivedAt === undefined || isInterrupted) return;
     this.#gateway.durations?.observe((performance.now() - this.#arrivedAt) / 1000);
     this.#arrivedAt = undefined;
@@ -261,7 +277,8 @@ export class ClientConnection implements RequestConnection {
   /** Called after each operation of a message. Returns false if the message must be interrupted here. */
   finishItem(): boolean {
     this.#outlet.sendIfMany();
-    if (this.#turnShare.countOperation()) this.#pauseIfTimeIsUp();
+    const isTimeCheckDue = this.#turnShare.countOperation();
+    if (isTimeCheckDue) this.#pauseIfTimeIsUp();
     return !this.#outlet.isBusy;
   }
 
@@ -275,14 +292,14 @@ export class ClientConnection implements RequestConnection {
     if (this.#turnShare.renewIfUsedUp()) this.#outlet.pauseForOthers();
   }
 
-  /** Starts a long operation. If it is interrupted, `#continue` resumes it before any further request. */
+  /** Starts a long operation. If it is interrupted, `#resume` continues it before any further request. */
   runInSteps(operation: SteppedOperation): void {
-    this.#interruptedOperation = operation;
-    this.#continueOperation(operation);
+    this.#longOperation = operation;
+    this.#advanceOperation(operation);
   }
 
   /** Executes steps until the operation is done or the connection is paused. Back-pressure does not stop it. */
-  #continueOperation({ steps, done, failed }: SteppedOperation): void {
+  #advanceOperation({ steps, done, failed }: SteppedOperation): void {
     try {
       for (;;) {
         const step = steps.next();
@@ -303,8 +320,8 @@ export class ClientConnection implements RequestConnection {
   }
 
   #endOperation(): void {
-    const operation = this.#interruptedOperation;
-    this.#interruptedOperation = undefined;
+    const operation = this.#longOperation;
+    this.#longOperation = undefined;
     operation?.ended?.();
   }
 
@@ -313,7 +330,7 @@ export class ClientConnection implements RequestConnection {
    * it sees neither the client's pings nor its pongs. It therefore queues an unsolicited pong, at most once per
    * SIGN_OF_LIFE_MS, and counts the client as active. Returns whether it queued a pong.
    */
-  #sendSignOfLife(): boolean {
+  #queueSignOfLife(): boolean {
     const now = performance.now();
     if (now - this.#aliveAt < SIGN_OF_LIFE_MS) return false;
     this.#aliveAt = now;
@@ -322,6 +339,7 @@ export class ClientConnection implements RequestConnection {
     return true;
   }
 
+  /** Schedules `push` for the next step of the driver. */
   requestPush(): void {
     this.#gateway.requestPush(this);
   }
@@ -330,7 +348,7 @@ export class ClientConnection implements RequestConnection {
   push(): void {
     if (this.#isClosed) return;
     this.#turnShare.beginWork();
-    while (!this.#outlet.isBusy && this.#interruptedOperation === undefined) {
+    while (!this.#outlet.isBusy && this.#longOperation === undefined) {
       if (this.#isMessageNext && this.#waitingMessages.length > 0) break;
       if (this.#gateway.turns.isFull && this.#requests.hasChangedValue) {
         this.#pushLater();
@@ -350,10 +368,10 @@ export class ClientConnection implements RequestConnection {
 
   /** Calls `push` in a later turn of the event loop. */
   #pushLater(): void {
-    if (this.#isPushWaiting) return;
-    this.#isPushWaiting = true;
+    if (this.#isPushScheduled) return;
+    this.#isPushScheduled = true;
     this.#gateway.turns.add(() => {
-      this.#isPushWaiting = false;
+      this.#isPushScheduled = false;
       this.push();
     });
   }
@@ -367,7 +385,7 @@ export class ClientConnection implements RequestConnection {
   /** Memory used for this connection beyond the socket's buffers. */
   usedBytes(): number {
     const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, 0);
-    return this.#outlet.usedBytes + waiting + this.#requests.bytes + (this.#interruptedOperation?.usedBytes?.() ?? 0);
+    return this.#outlet.usedBytes + waiting + this.#requests.bytes + (this.#longOperation?.usedBytes?.() ?? 0);
   }
 
   /**
@@ -389,7 +407,7 @@ export class ClientConnection implements RequestConnection {
    * seconds, because the client may meanwhile have failed over and retried its writes at another node.
    */
   requirePong(): void {
-    this.#expectedPong = `${++this.#requiredPongs}`;
+    this.#expectedPong = `${++this.#lastPongLabel}`;
     this.#outlet.probe(this.#expectedPong);
   }
 
@@ -399,9 +417,9 @@ export class ClientConnection implements RequestConnection {
    * it did. Returns undefined if an earlier challenge is still pending.
    */
   challenge(): (() => boolean) | undefined {
-    if (this.#isChallenged && this.#hasChallengeDeadline) return undefined;
+    if (this.#isChallengeUnanswered && this.#hasChallengeDeadline) return undefined;
     this.#hasChallengeDeadline = true;
-    this.#isChallenged = true;
+    this.#isChallengeUnanswered = true;
     // Sample the backlog now: only answers that were sent before the ping can delay it.
     const { hasBacklog } = this.#outlet;
     this.#outlet.probe();
@@ -410,7 +428,7 @@ export class ClientConnection implements RequestConnection {
       // A missing pong proves nothing if the ping is stuck behind a backlog, or if the outlet is busy, because the node
       // then does not read the socket.
       const mayBeLate = hasBacklog || this.#outlet.isBusy;
-      const isDead = this.#isChallenged && (this.#isClosed || !mayBeLate);
+      const isDead = this.#isChallengeUnanswered && (this.#isClosed || !mayBeLate);
       if (isDead) this.terminate();
       return isDead;
     };
@@ -423,13 +441,16 @@ export class ClientConnection implements RequestConnection {
     // The outlet sends progress pings by itself, between answers. Their pongs satisfy neither `challenge` nor
     // `requirePong`.
     if (label === PROGRESS_PING) return;
-    this.#isChallenged = false;
+    this.#isChallengeUnanswered = false;
     if (label !== this.#expectedPong) return;
     this.#expectedPong = undefined;
-    this.#continue();
+    this.#resume();
   }
 
-  /** Ends the connection with an error that the client receives. Its remaining requests are not executed. */
+  /**
+   * Ends the connection with an error that the client receives. Its remaining requests are not executed.
+   * @param delayMs postpones the error, to slow down a client that guesses access tokens
+   */
   fail(error: MerganserError, delayMs = 0): void {
     if (this.#isClosed) return;
     this.#dropWork();
@@ -465,14 +486,14 @@ export class ClientConnection implements RequestConnection {
 
   /**
    * Drops all work, and calls `#onEnded` if the socket has closed. If a write must be completed first, only the waiting
-   * messages are dropped, and `#continue` calls this method again later.
+   * messages are dropped, and `#resume` calls this method again later.
    */
   #dropWork(): void {
     this.#isClosed = true;
     this.#waitingMessages = [];
-    const operation = this.#interruptedOperation;
+    const operation = this.#longOperation;
     if (operation !== undefined && this.#mayContinue(operation)) return;
-    this.#interruptedOperation = undefined;
+    this.#longOperation = undefined;
     // The generator cleans up in its `finally` blocks.
     operation?.steps.return(undefined);
     const onEnded = this.#onEnded;

@@ -8,8 +8,10 @@
  * Example: a batch with `durable: 1` ends with dot 17 of this node. It is answered as soon as one other region has
  * acknowledged dot 17 or a later one.
  *
- * Invariant: each waiter has at most MAX_PENDING_ANSWERS entries; adjacent ranges that wait for the same dot share one
- * entry.
+ * A *waiter* is a client connection. The client numbers its writes too, independently of the dots. Each *entry* of the
+ * queue holds a range of these numbers, and the dot for which the range waits.
+ *
+ * Invariant: each waiter has at most MAX_PENDING_ANSWERS entries.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_PENDING_ANSWERS } from '../../base/limits.js';
@@ -58,7 +60,7 @@ export interface DurabilityWaiter {
 }
 
 /** The writes `from` to `to`, in the client's numbering. They wait until the node's `dot` has the required copies. */
-interface Waiting {
+interface Entry {
   readonly dot: number;
   readonly waiter: DurabilityWaiter;
   from: number;
@@ -67,7 +69,7 @@ interface Waiting {
 
 export class DurabilityQueue {
   /** Waiting entries by the required copies (`durable`), oldest first. */
-  readonly #queues = new Map<number, Waiting[]>();
+  readonly #queues = new Map<number, Entry[]>();
   /** The number of entries of each waiter. */
   readonly #counts = new Map<DurabilityWaiter, number>();
   readonly #copies: Copies;
@@ -97,7 +99,7 @@ export class DurabilityQueue {
     queue.push({ dot, waiter, from, to });
   }
 
-  /** Answers the writes that have become durable. The gateway calls this after each step of the driver. */
+  /** Answers the writes that have become durable. Polled after each step of the node's main loop (driver.ts). */
   answerDurable(): void {
     for (const [durable, queue] of this.#queues) {
       const firstPending = queue.findIndex(({ dot }) => !isDurable(this.#copies, durable, dot));
@@ -115,7 +117,7 @@ export class DurabilityQueue {
   forget(waiter: DurabilityWaiter): void {
     this.#counts.delete(waiter);
     for (const [durable, queue] of this.#queues) {
-      const others = queue.filter((waiting) => waiting.waiter !== waiter);
+      const others = queue.filter((entry) => entry.waiter !== waiter);
       if (others.length === 0) this.#queues.delete(durable);
       else this.#queues.set(durable, others);
     }

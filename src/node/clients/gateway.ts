@@ -10,8 +10,11 @@
  *   all peers refuse the node    `refuseClients`, and `resume` if one accepts it again
  *   the node stops               `stopExecuting`, `stop`, `waitForClients`
  *
- * Invariants: sessions are accepted only after the node is ready, because only then does the store have their exact
- * state. A changed value is sent once, however often it has changed since the driver last notified the watchers.
+ * A *session* outlives its connections. Its replicated *record* notes which of the client's writes were executed, so
+ * that the client can retry them safely, even at another node.
+ *
+ * Invariants: sessions are accepted only after the node is ready, because until then the store may lack their latest
+ * records. A changed value is sent once, however often it has changed since the driver last notified the watchers.
  */
 import type { WebSocket } from 'ws';
 import type { AccessControl, Identity } from '../access/access-control.js';
@@ -49,6 +52,7 @@ export interface GatewayOptions {
   readonly internalErrors: InternalErrors;
   /** Reports how far this node's writes have reached other regions and the disk. */
   readonly copies: Copies;
+  /** Serves the requests that must wait for replication or for a backing store. */
   readonly waits: NodeWaits;
   readonly isReady: () => boolean;
   /** Whether the node became ready so recently that the record of a session may still be on its way from a peer. */
@@ -72,11 +76,13 @@ export class Gateway implements ConnectionGateway {
   readonly internalErrors: InternalErrors;
   readonly access: AccessControl;
   readonly slowLog: SlowLog;
+  /** Tracks half-done multi-step writes, which must complete even if their client leaves. */
   readonly longWrites: LongWrites;
   readonly topics: Topics;
   readonly waits: NodeWaits;
   /** Backpressure for reads with large answers. */
   readonly readPace: ReadPace;
+  /** The work of clients that was postponed to later turns of the event loop. */
   readonly turns: TurnQueue = new TurnQueue();
   /** The Yjs docs that are edited over /doc/KEY. Their connections are called editors. */
   readonly rooms: Rooms;
@@ -90,6 +96,7 @@ export class Gateway implements ConnectionGateway {
   readonly #suspension = new SuspensionDetector(() => {
     for (const connection of this.#connections) connection.requirePong();
   });
+  /** Cancels the timer for the next `#probeClients`. */
   #stopProbing: () => void;
   #isStopping = false;
   /** True between `refuseClients` and `resume`, while all peers refuse this node. */
@@ -202,8 +209,9 @@ export class Gateway implements ConnectionGateway {
   openSession(hello: ClientHello, connection: SessionConnection, { name: owner }: Identity): FoundSession {
     const error = this.refusal;
     if (error !== undefined) throw error;
-    // `isCurrent`: this process was the last one to serve the session.
+    // `isCurrent`: this process was the last one to serve the session. `session.isStored`: its record has been here.
     const { session, isCurrent } = this.sessions.find(hello.session, hello.acked, hello.lastProcess);
+    // Throws if the session belongs to another access token.
     session.bindOwner(owner);
     session.checkOpen();
     // Throws if the node closed the previous connection without being able to deliver the reason.
@@ -215,10 +223,11 @@ export class Gateway implements ConnectionGateway {
     if (hello.isResumed && isUnknown && this.#options.isSettling()) {
       throw new MerganserError('NOT_READY', 'the node has just started and has not received this session yet');
     }
+    // `page` identifies a browser tab across reloads, so that the presences of the tab's earlier session can end early.
     this.sessions.attach(session, connection, hello.page);
     // The client may still wait for writes from its previous node to become durable, but this node tracks
-    // acknowledgements only for its own writes. So save the session, which is such a write. It causally follows the
-    // session's earlier writes, so a region that acknowledges it has those too.
+    // acknowledgements only for its own writes. So make an own write, by saving the record. This write causally follows
+    // the session's earlier writes, so a region that acknowledges it has the earlier writes too.
     const hasMovedHere = !isCurrent && session.isStored;
     if (hasMovedHere) session.save();
     return { session, isCurrent };
@@ -234,7 +243,10 @@ export class Gateway implements ConnectionGateway {
     this.sessions.detach(session, connection);
   }
 
-  /** Returns an error if the option `durable` cannot be met, because there are too few regions or no disk. */
+  /**
+   * Returns an error if the option `durable` cannot be met, because there are too few regions or no disk.
+   * @param durable the number of other regions that must have a write, or ON_DISK
+   */
   checkDurability(durable: number): MerganserError | undefined {
     return unreachableDurability(durable, this.#options.copies);
   }

@@ -1,8 +1,9 @@
 /**
  * Tracks which multi-step writes are *half done*: they have changed data, and have further steps. A half-done write is
- * completed even if its client leaves or the node begins to stop. A paused write that has changed nothing is abandoned
- * instead: its client may retry it at another node, and a `take` would remove a document that the client never
- * receives.
+ * completed even if its client leaves or the node begins to stop.
+ *
+ * A paused write that has changed nothing is abandoned instead, for two reasons. Its client may retry it at another
+ * node. And a write that removes and returns data, such as `Collection.take`, would lose that data.
  *
  * Example: `assign` with 10,000 fields first checks all values, and then writes them in portions. It is half done from
  * the first portion on. A transaction writes only in its last step, so it is not half done.
@@ -27,7 +28,7 @@ export class LongWrites {
     return this.#halfDone.has(writer);
   }
 
-  /** Waits until a write that is half done has ended. */
+  /** Waits until the writer's half-done write, if any, has ended. Yielding LATER lets other work run first. */
   *waitFor(writer: object): Steps<void> {
     while (this.isHalfDone(writer)) yield LATER;
   }

@@ -1,6 +1,9 @@
 /**
  * Executes the reads, writes and transactions of clients on the store, which validates their operands. A result may be
  * a generator of steps, which the caller runs with pauses for other clients.
+ *
+ * An `Operation` is a decoded method call: its `code`, its operands and an optional `expiry`. Its `Target` is the key
+ * with its type and options. `target.name` returns the key after validating it, and so can throw.
  */
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { describeValue } from '../../base/argument.js';
@@ -29,7 +32,7 @@ interface Write {
   readonly operation: Operation;
 }
 
-/** How a transaction treats the update of a missing document: skip the update, or fail as a whole. */
+/** How a transaction treats the update of a missing document: skip the update (SDK), or fail as a whole (HTTP). */
 type IfMissing = 'ignore' | 'refuse';
 
 /**
@@ -80,6 +83,7 @@ function deleteKey(store: Engine, target: Target): unknown {
   const exists = store.type(target.name) !== undefined;
   const steps = target.delete(store);
   if (exists) return steps;
+  // Run the deletion of a missing key right here, so that the result can be false instead of steps.
   finish(steps);
   return false;
 }
@@ -90,10 +94,10 @@ function deleteKey(store: Engine, target: Target): unknown {
  */
 export function writeAfterExpiry(store: Engine, target: Target, write: () => unknown): unknown {
   const removal = store.removeBeforeCreation([target.name]);
-  return removal === undefined ? write() : writeAfter(removal, write);
+  return removal === undefined ? write() : removeThenWrite(removal, write);
 }
 
-function* writeAfter(removal: Steps<void>, write: () => unknown): Steps<unknown> {
+function* removeThenWrite(removal: Steps<void>, write: () => unknown): Steps<unknown> {
   yield* removal;
   const result = write();
   return isSteps(result) ? yield* result as Steps<unknown> : result;
@@ -131,7 +135,7 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   }
   // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  store.transaction(() => performTogether(store, prepared, ifMissing), options);
+  store.transaction(() => performWithinLimits(store, prepared, ifMissing), options);
 }
 
 /** Whether a write of a transaction creates its key if that does not exist. */
@@ -144,8 +148,9 @@ function createsKey(operation: Operation): boolean {
  * completion, and each of its steps counts as ITEMS_PER_STEP changes. Errors: NOT_FOUND; BAD_ARGUMENT if a limit is
  * exceeded.
  */
-function performTogether(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
+function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
   let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
+  // `uniqueLookups` is the store's running total of look-ups in unique indexes.
   const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
   const checkSize = (): void => {
     if (store.uniqueLookups > maxLookups)
@@ -176,8 +181,8 @@ export function concernsSnapshots({ code }: Operation): boolean {
 }
 
 /**
- * Executes a read, for a request or a subscription. requests.ts handles requests for snapshots and waits itself, so
- * these operations get here only if a client tries to subscribe to them.
+ * Executes a read, for a request or a subscription. Snapshots and waits for replication are handled by requests.ts,
+ * so they get here only if a client tries to subscribe to them.
  * Errors: those of the read; MALFORMED_MESSAGE for a subscription to a snapshot, or to a wait for replication.
  */
 export function performRead(store: Engine, target: Target, operation: Operation): unknown {

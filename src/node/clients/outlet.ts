@@ -1,12 +1,19 @@
 /**
- * The sending side of a client's connection, with its back-pressure. Answers are collected into messages of about
+ * The sending side of a client's connection, with its backpressure. Answers are collected into messages of about
  * `MESSAGE_BYTES`. Messages of more than twice that size are sent in fragments, as fast as the client reads. While the
  * socket is full, nothing is read from it, so a client that sends requests without reading the answers has to wait and
  * costs no memory.
  *
- * One read of a socket can return megabytes, and executing requests takes longer than reading them. After `TURN_BYTES`
- * the socket therefore pauses until all other clients were served. It also pauses within a long answer, because a fast
- * client never lets the socket fill.
+ * One read of a socket can return megabytes, and executing requests takes longer than reading them. After
+ * `TURN_READ_BYTES` the socket therefore pauses until all other clients were served. It also pauses within a long
+ * answer, because a fast client never lets the socket fill.
+ *
+ * No request is read or executed in these states, which can overlap:
+ *
+ *   state      begins when                                   ends when
+ *   full       too many unsent bytes are in the socket       they have fallen below half of the limit
+ *   paused     the client has used up its turn               the other clients were served
+ *   stopping   the node stops (`stopExecuting`)              never
  */
 import type { WebSocket } from 'ws';
 import { isErrorCode, type MerganserError } from '../../base/error.js';
@@ -18,7 +25,7 @@ import { UnsentMessages } from '../memory/unsent-messages.js';
 /** Approximate size of the messages. */
 const MESSAGE_BYTES = 64 * 1024;
 /** The socket pauses after this many bytes were read in one turn of the event loop. */
-const TURN_BYTES = 64 * 1024;
+const TURN_READ_BYTES = 64 * 1024;
 /** The socket also pauses after this many bytes were sent in fragments, which takes a few milliseconds. */
 const TURN_FRAGMENT_BYTES = 2 << 20;
 /** Maximum length of the reason in a close frame. */
@@ -52,7 +59,7 @@ export interface Turns {
 }
 
 export interface OutletEvents {
-  /** Called when the client proves to be alive by reading: from a full socket, or a part of a long answer. */
+  /** Called when the client proves to be alive: a full socket has flushed a message, or a long answer has advanced. */
   progressed(): void;
   /** Called when the next request can be executed, after `isBusy` was true. */
   ready(): void;
@@ -73,17 +80,17 @@ export class Outlet {
   /** The fragments of a large message that were not sent yet. Later answers wait behind them. */
   #unsentFragments: Iterator<Uint8Array, void> | undefined;
   /** The size of the unsent fragments. */
-  #unsentBytes = 0;
+  #unsentFragmentBytes = 0;
   // No request is executed while one of the next three is true.
-  /** Set when too many unsent bytes have piled up in the socket. `#noteSent` clears it. */
+  /** Set when too many unsent bytes have piled up in the socket. `#onFlushed` clears it. */
   #isFull = false;
   /** Set by `pauseForOthers`, until this client's next turn. */
   #isPaused = false;
   /** Set by `stopExecuting`, and never cleared. */
   #isStopping = false;
   /** Bytes read, and bytes sent in fragments, since the last pause. */
-  #readBytes = 0;
-  #fragmentBytes = 0;
+  #readBytesInTurn = 0;
+  #fragmentBytesInTurn = 0;
   /** The total number of bytes sent. */
   #sentBytes = 0;
   /** The value of `#sentBytes` at the last ping. */
@@ -96,10 +103,10 @@ export class Outlet {
     this.#turns = turns;
     this.#socket = socket;
     this.#events = events;
-    this.#messages = new UnsentMessages(socket, () => this.#noteSent());
+    this.#messages = new UnsentMessages(socket, () => this.#onFlushed());
   }
 
-  /** Whether other clients are served first. `ready` is called after that. */
+  /** Whether this client is waiting for its next turn. `ready` is called when that turn comes. */
   get isPaused(): boolean {
     return this.#isPaused;
   }
@@ -111,7 +118,7 @@ export class Outlet {
 
   /** The memory of answers, besides the bytes in the socket. */
   get usedBytes(): number {
-    return this.#unsentBytes + this.answers.size + this.#messages.overheadBytes;
+    return this.#unsentFragmentBytes + this.answers.size + this.#messages.overheadBytes;
   }
 
   /** Whether no request may be executed now. `ready` is called when that ends, unless the node stops. */
@@ -125,10 +132,10 @@ export class Outlet {
     this.#socket.pause();
   }
 
-  /** Counts received bytes, and pauses the client after `TURN_BYTES`. */
+  /** Counts received bytes, and pauses the client after `TURN_READ_BYTES`. */
   noteReceived(bytes: number): void {
-    this.#readBytes += bytes;
-    if (this.#readBytes >= TURN_BYTES) this.pauseForOthers();
+    this.#readBytesInTurn += bytes;
+    if (this.#readBytesInTurn >= TURN_READ_BYTES) this.pauseForOthers();
   }
 
   /** Pauses this client until all others were served. */
@@ -138,8 +145,8 @@ export class Outlet {
     this.#socket.pause();
     this.#turns.add(() => {
       this.#isPaused = false;
-      this.#readBytes = 0;
-      this.#fragmentBytes = 0;
+      this.#readBytesInTurn = 0;
+      this.#fragmentBytesInTurn = 0;
       // A long answer continues before further requests, whose answers would pile up behind it.
       if (this.#unsentFragments !== undefined) this.send();
       this.#resume();
@@ -159,7 +166,7 @@ export class Outlet {
     while (this.#socket.readyState === this.#socket.OPEN) {
       if (this.#unsentFragments !== undefined) {
         if (this.#isFull) return;
-        if (this.#fragmentBytes >= TURN_FRAGMENT_BYTES) {
+        if (this.#fragmentBytesInTurn >= TURN_FRAGMENT_BYTES) {
           this.#events.progressed();
           return this.pauseForOthers();
         }
@@ -173,27 +180,27 @@ export class Outlet {
       if (bytes <= 2 * MESSAGE_BYTES) this.#transmit(joinBytes(message));
       else {
         this.#unsentFragments = fragmentsOf(message);
-        this.#unsentBytes = bytes;
+        this.#unsentFragmentBytes = bytes;
       }
       // Report a long answer to `#pace`, which delays other long reads while too many such answers are unsent.
-      if (bytes >= LONG_ANSWER_BYTES) this.#pace.noteUnsent(this, () => this.#unreceivedBytes);
+      if (bytes >= LONG_ANSWER_BYTES) this.#pace.noteUnsent(this, () => this.#bufferedBytes);
       if (this.#unsentFragments === undefined) return;
     }
   }
 
   /** The bytes that this process still holds for the client: unsent fragments, and the socket's buffer. */
-  get #unreceivedBytes(): number {
-    return this.#socket.readyState === this.#socket.OPEN ? this.#unsentBytes + this.#socket.bufferedAmount : 0;
+  get #bufferedBytes(): number {
+    return this.#socket.readyState === this.#socket.OPEN ? this.#unsentFragmentBytes + this.#socket.bufferedAmount : 0;
   }
 
   #sendFragment(fragments: Iterator<Uint8Array, void>): void {
     const { done, value } = fragments.next();
     if (done === true) {
       this.#unsentFragments = undefined;
-      this.#unsentBytes = 0;
+      this.#unsentFragmentBytes = 0;
     } else {
-      this.#unsentBytes -= value.length - 1; // without the byte that marks a fragment
-      this.#fragmentBytes += value.length;
+      this.#unsentFragmentBytes -= value.length - 1; // without the byte that marks a fragment
+      this.#fragmentBytesInTurn += value.length;
       this.#transmit(value);
     }
   }
@@ -210,12 +217,12 @@ export class Outlet {
 
   /** Sends the error and closes the connection. */
   fail(error: MerganserError): void {
-    // Abandon a partly sent large message; the client ignores the fragments that it has. Discard the answers behind it
-    // too, because they may confirm a write that had its error or result in the abandoned message. The node sends
-    // errors and results again when the client reconnects.
+    // Abandon a partly sent large message; the client ignores the fragments that it has. Discard the later answers too
+    // (`take`). They could acknowledge a write whose error or result was in the abandoned message, and the client would
+    // miss that outcome. The node sends errors and results again when the client reconnects.
     if (this.#unsentFragments !== undefined) this.answers.take();
     this.#unsentFragments = undefined;
-    this.#unsentBytes = 0;
+    this.#unsentFragmentBytes = 0;
     this.answers.closingError(error.code, error.message);
     this.send();
     this.#socket.close(
@@ -249,7 +256,7 @@ export class Outlet {
   }
 
   /** Called when the socket has flushed a message. Ends the backpressure once the socket has drained. */
-  #noteSent(): void {
+  #onFlushed(): void {
     // The callback also runs when the connection closes.
     if (!this.#isFull || this.#socket.readyState !== this.#socket.OPEN) return;
     this.#events.progressed();

@@ -24,7 +24,7 @@ import { isDocumentWrite } from './collections.js';
 const MAX_COLLECTIONS = 100;
 
 interface Refusal {
-  /** The write number of the refused declaration. */
+  /** The sequence number of the refused declaration among the client's writes. */
   readonly number: number;
   /** Recognises a later declaration of the same policy. */
   readonly policyHash: number;
@@ -35,10 +35,13 @@ export class RefusedPolicies {
   /** By the name of the collection. */
   readonly #refusals = new Map<string, Refusal>();
 
-  /** Must be called before each write. If the policy of the write's collection was refused, throws that error again. */
+  /**
+   * Must be called before each write. If the policy of the write's collection was refused, throws that error again. If
+   * the write is itself a declaration, it may end the refusal instead.
+   */
   check(key: string, operation: Operation): void {
     if (this.#refusals.size === 0) return;
-    if (operation.code === Op.store.declareCollection) this.#noteDeclaration(operation);
+    if (operation.code === Op.store.declareCollection) this.#endRefusalIfRedeclared(operation);
     const refusal = this.#refusals.get(collectionWrittenBy(key, operation) ?? '');
     if (refusal !== undefined) throw refusal.error;
   }
@@ -56,7 +59,7 @@ export class RefusedPolicies {
   }
 
   /** Ends a refusal if the client retries or replaces the policy. If that fails too, `noteRefusal` records it anew. */
-  #noteDeclaration(operation: Operation): void {
+  #endRefusalIfRedeclared(operation: Operation): void {
     const declared = declarationIn(operation);
     if (declared === undefined) return;
     const { name, policyHash, replaces } = declared;
@@ -71,7 +74,7 @@ function collectionWrittenBy(key: string, operation: Operation): string | undefi
   return isDocumentWrite(code) || code === Op.store.delete ? readDocumentKey(key)?.[0] : undefined;
 }
 
-/** Undefined if the declaration is invalid. */
+/** Decodes a declaration; undefined if it is invalid. `replaces` is true if it comes from `configure`. */
 function declarationIn(operation: Operation): { name: string; policyHash: number; replaces: boolean } | undefined {
   try {
     const { name, indexes, unique, ttl, backing, replaces = false } = readCollectionOperand(operation);

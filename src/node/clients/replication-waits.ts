@@ -51,23 +51,23 @@ export function isWait({ code }: Operation): boolean {
 }
 
 export class ReplicationWaits {
-  readonly #waits: NodeWaits;
+  readonly #nodeWaits: NodeWaits;
   readonly #store: Engine;
   readonly #closed = new AbortController();
   /** The pending waits for replication, by request id. `length` is the length of the session token. */
-  readonly #open = new Map<number, { readonly abort: AbortController; readonly length: number }>();
+  readonly #pending = new Map<number, { readonly controller: AbortController; readonly length: number }>();
   /** The total length of these tokens. */
-  #characters = 0;
+  #tokenCharacters = 0;
   #backingRequests = 0;
 
   constructor(waits: NodeWaits, store: Engine) {
-    this.#waits = waits;
+    this.#nodeWaits = waits;
     this.#store = store;
   }
 
   /** Approximate memory of the waits. */
   get bytes(): number {
-    return (this.#open.size + this.#backingRequests) * WAIT_BYTES + this.#characters * CHARACTER_BYTES;
+    return (this.#pending.size + this.#backingRequests) * WAIT_BYTES + this.#tokenCharacters * CHARACTER_BYTES;
   }
 
   /**
@@ -77,20 +77,22 @@ export class ReplicationWaits {
   async wait(id: number, operation: Operation): Promise<unknown> {
     if (operation.code === Op.store.backing) return this.#useBacking(operation);
     const token = operation.code === Op.store.waitFor ? (operation.value as string) : undefined;
+    // Answer at once if this node already has all writes of the token.
     if (token !== undefined && this.#store.coverageOf(token).check() === 'yes') return undefined;
     // Replace any pending wait with the same id. Only a faulty client reuses an id.
     this.cancel(id);
     const length = token?.length ?? 0;
-    if (this.#open.size >= MAX_WAITS || this.#characters + length > MAX_CHARACTERS)
-      throw queueFull(this.#open.size, 'the writes of other nodes');
-    const abort = new AbortController();
-    const { signal } = abort;
-    this.#open.set(id, { abort, length });
-    this.#characters += length;
+    if (this.#pending.size >= MAX_WAITS || this.#tokenCharacters + length > MAX_CHARACTERS)
+      throw queueFull(this.#pending.size, 'the writes of other nodes');
+    const controller = new AbortController();
+    const { signal } = controller;
+    this.#pending.set(id, { controller, length });
+    this.#tokenCharacters += length;
+    // A wait for a token has practically no timeout here. It ends through `cancel` if the client gives up.
     const waiting: Promise<unknown> =
       token === undefined
-        ? this.#waits.fresh({ timeoutMs: FRESH_MS, signal })
-        : this.#waits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
+        ? this.#nodeWaits.fresh({ timeoutMs: FRESH_MS, signal })
+        : this.#nodeWaits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
     return unlessAborted(signal, waiting).finally(() => this.#remove(id));
   }
 
@@ -102,7 +104,10 @@ export class ReplicationWaits {
     const { signal } = this.#closed;
     this.#backingRequests++;
     try {
-      return await unlessAborted(signal, this.#waits.useBacking(readBackingRequest(operation), signal, encodeResult));
+      return await unlessAborted(
+        signal,
+        this.#nodeWaits.useBacking(readBackingRequest(operation), signal, encodeResult),
+      );
     } finally {
       this.#backingRequests--;
     }
@@ -110,19 +115,19 @@ export class ReplicationWaits {
 
   /** Ends a wait for replication that the client has given up. Does nothing if there is none with this id. */
   cancel(id: number): void {
-    this.#open.get(id)?.abort.abort();
+    this.#pending.get(id)?.controller.abort();
     this.#remove(id);
   }
 
   /** Ends all waits, because the connection is closed. */
   close(): void {
     this.#closed.abort();
-    for (const id of this.#open.keys()) this.cancel(id);
+    for (const id of this.#pending.keys()) this.cancel(id);
   }
 
   #remove(id: number): void {
-    this.#characters -= this.#open.get(id)?.length ?? 0;
-    this.#open.delete(id);
+    this.#tokenCharacters -= this.#pending.get(id)?.length ?? 0;
+    this.#pending.delete(id);
   }
 }
 
@@ -139,6 +144,7 @@ function queueFull(count: number, awaited: string): MerganserError {
   );
 }
 
+/** Encodes the result of a `backing` request, with pauses so that a large result does not block the node. */
 function* encodeResult(result: unknown): Steps<EncodedValue> {
   return new EncodedValue(yield* joinInSteps(yield* new ValueEncoder().encode(result)));
 }

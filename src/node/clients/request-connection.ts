@@ -6,6 +6,7 @@ import type { DurabilityWaiter } from './durability.js';
 
 /** An operation that may take longer than one turn of the event loop. */
 export interface SteppedOperation {
+  /** A generator that does the work, and yields where it may be paused. */
   readonly steps: Steps<unknown>;
   /** Receives the result of the steps. */
   readonly done: (result: unknown) => void;
@@ -18,11 +19,18 @@ export interface SteppedOperation {
   readonly write?: {
     /** Whether the write has already changed data, and must finish even if its client has left or the node stops. */
     mustComplete(): boolean;
-    /** Called after each pause. Errors: NOT_READY if another node has executed the write meanwhile. */
+    /**
+     * Called after each pause. Throws NOT_READY if the client has moved to another node meanwhile, and that node has
+     * executed the retried write.
+     */
     checkNotMoved(): void;
   };
 }
 
+/**
+ * A client sends *batches*: messages with several *items*, such as reads and writes. The inherited `becameDurable` is
+ * called when writes have reached the durability that the client requested.
+ */
 export interface RequestConnection extends DurabilityWaiter {
   /** The IP address of the client. */
   readonly address: string;
@@ -34,7 +42,7 @@ export interface RequestConnection extends DurabilityWaiter {
   readonly onCredentialsEnd?: (() => void) | undefined;
   /**
    * Call this after each item of a batch. Sends the answers if they fill a message, and pauses a client that has used
-   * up its time (turn-share.ts). Returns whether the next item may be executed now.
+   * up its time slice (turn-share.ts). Returns whether the next item may be executed now.
    */
   finishItem(): boolean;
   /** Executes an operation, with pauses in which other clients are served. The next request waits for its end. */
@@ -43,7 +51,7 @@ export interface RequestConnection extends DurabilityWaiter {
   checkTimeNext(): void;
   /** Sends the buffered answers and changed subscription values now. Must not be called while a message is executed. */
   push(): void;
-  /** Schedules `push` for the next step of the driver. */
+  /** Schedules `push` for the next step of the driver, the node's main loop. */
   requestPush(): void;
   /**
    * Pings the client. Returns a function to call at the deadline: it ends the connection if the client is dead, and

@@ -5,6 +5,10 @@
  * The decoder (protocol/request.ts) calls one method of this class for each item of a message. Example: the first
  * message after `hello` with an increment and a read calls `batch`, `define` for the key, `write` and `read`.
  *
+ * A *session* numbers the client's writes and remembers their outcomes. It outlives the connection, so that a write
+ * that the client resends after a reconnect is not executed twice. There are two unrelated kinds of tokens: an *access
+ * token* authenticates the client, and a *session token* encodes which writes the client has seen.
+ *
  * A failing operation fails alone, even with an unexpected exception. A message that no SDK sends throws
  * MALFORMED_MESSAGE, which ends the connection.
  */
@@ -44,8 +48,10 @@ export interface GatewayIdentity {
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
 export interface RequestGateway extends WriteGateway {
   readonly identity: GatewayIdentity;
+  /** The watched values. Each is encoded once for all its subscribers. */
   readonly topics: Topics;
   readonly waits: NodeWaits;
+  /** Backpressure for large reads: delays them while long answers take too much memory. */
   readonly readPace: ReadPace;
   readonly log: NodeLog;
   readonly access: AccessControl;
@@ -64,8 +70,8 @@ const LONG_READ_MS = 1;
 const NO_KEY = '';
 /** The request id for the wait in `#answerProbe`. It cannot collide with a client's ids, which start at 1. */
 const PROBE_ID = 0;
-/** The polling interval of `#disconnectWhenRoomIsBack`. */
-const ROOM_CHECK_MS = 1000;
+/** The polling interval of `#disconnectWhenMemoryIsFree`. */
+const MEMORY_CHECK_MS = 1000;
 
 export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #gateway: RequestGateway;
@@ -76,9 +82,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #permissions: Permissions = NO_PERMISSIONS;
   /** The session with its writes; undefined before HELLO and after the end of the session. */
   #writes: ClientWrites | undefined;
+  /** This client's pending requests to wait until certain writes have been replicated to this node. */
   readonly #waits: ReplicationWaits;
   /** The last session token that was sent; '' before the first, undefined if the client wants none. */
-  #sentToken: string | undefined;
+  #sentSessionToken: string | undefined;
   /**
    * The last value that `#sendPartsIfChanged` has sent. It starts as undefined, so that the first call always sends:
    * the client may still have a value from its previous node.
@@ -86,10 +93,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #sentParts: PartSet | undefined;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
-  /** Cancels the timer of `#disconnectWhenRoomIsBack`; undefined if that was never started. */
-  #cancelRoomCheck: (() => void) | undefined;
+  /** Cancels the timer of `#disconnectWhenMemoryIsFree`; undefined if that was never started. */
+  #cancelMemoryCheck: (() => void) | undefined;
   /** Cancels the callback that closes the connection when its access token expires or is revoked. */
-  #unfollowToken: (() => void) | undefined;
+  #unfollowAccessToken: (() => void) | undefined;
 
   constructor(gateway: RequestGateway, connection: RequestConnection) {
     this.#gateway = gateway;
@@ -109,6 +116,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     return this.#targets.bytes + this.#subscriptions.bytes + this.#waits.bytes + (this.session?.snapshots.bytes ?? 0);
   }
 
+  /** Called by the decoder after each item of a message. Returns false if the client must pause before the next. */
   finishItem(): boolean {
     return this.#connection.finishItem();
   }
@@ -119,16 +127,18 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const identity = this.#identify(hello.token);
     if (identity === undefined) return;
     if (hello.probe !== undefined) return void this.#answerProbe(hello.probe);
+    // From now on, the connection no longer counts towards the limit on unauthenticated connections.
     this.#connection.onCredentials?.();
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
     this.#permissions = identity.permissions;
-    this.#sentToken = hello.wantsTokens === true ? '' : undefined;
+    this.#sentSessionToken = hello.wantsTokens === true ? '' : undefined;
     // A connection can open another session after `bye`, so unregister the callback for the previous access token.
-    this.#unfollowToken?.();
-    this.#unfollowToken = identity.follow('SDK client', (error) => {
+    this.#unfollowAccessToken?.();
+    this.#unfollowAccessToken = identity.follow('SDK client', (error) => {
       this.#connection.fail(error);
       this.#connection.onCredentialsEnd?.();
     });
+    // Forget the outcomes of the writes for which the client has received an answer.
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
     const welcome = (): void => this.#welcome(session, isCurrent);
@@ -158,12 +168,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * token encodes this node's version vector, so it covers every write that the answers reflect.
    */
   addSessionToken(): void {
-    if (this.#sentToken === undefined) return;
+    if (this.#sentSessionToken === undefined) return;
     // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
     const { vv, actors } = this.#gateway.store.replica;
     const token = writeToken(vv, actors);
-    if (token !== this.#sentToken) this.#connection.answers.sessionToken(token);
-    this.#sentToken = token;
+    if (token !== this.#sentSessionToken) this.#connection.answers.sessionToken(token);
+    this.#sentSessionToken = token;
   }
 
   /**
@@ -179,6 +189,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#sendPartsIfChanged();
     this.#connection.answers.welcome({
       ...this.#gateway.identity,
+      // The number of the last write that was executed or refused.
       done: session.done,
       isKnown: isCurrent,
       failures: session.unacknowledgedFailures(),
@@ -186,8 +197,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   }
 
   /**
-   * Document ids are divided into *parts* (partitions), each of which has one home node. Sends this node's parts to the
-   * client, so that its `add` can generate ids for which this node is the home.
+   * Document ids are hashed into *parts* (partitions). Each part has a home node, which can hand out its documents
+   * through `take` without asking other nodes. Sends this node's parts to the client, so that the client's `add` can
+   * generate ids for which this node is the home.
    */
   #sendPartsIfChanged(): void {
     const parts = this.#gateway.store.rights.partsForNewIds;
@@ -220,10 +232,15 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#gateway.closeSession(session, this);
   }
 
+  /**
+   * Pings the client to test whether it is alive. Returns a function to call at the deadline, which disconnects a dead
+   * client and returns whether it did. Returns undefined if an earlier test is still pending.
+   */
   challenge(): (() => boolean) | undefined {
     return this.#connection.challenge();
   }
 
+  /** Called when the client has resumed this session on another connection. */
   superseded(): void {
     this.#connection.fail(new MerganserError('SESSION_TAKEN', 'another connection continues this session'));
   }
@@ -231,8 +248,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** Cleans up after the connection has closed. */
   closed(): void {
     this.#waits.close();
-    this.#cancelRoomCheck?.();
-    this.#unfollowToken?.();
+    this.#cancelMemoryCheck?.();
+    this.#unfollowAccessToken?.();
     this.#subscriptions.closeAll();
     if (this.#writes !== undefined) this.#gateway.loseSession(this.#writes.session, this);
     this.#writes = undefined;
@@ -271,6 +288,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#writes.finishTurn();
   }
 
+  /**
+   * Executes a read, and answers it under the request number `id`. A small result is answered at once, and a large one
+   * is encoded in steps. A wait for replication also arrives as a read, and is answered when it is over.
+   */
   read(id: number, operation: Operation): void {
     const { internalErrors, slowLog } = this.#gateway;
     const { address, answers } = this.#connection;
@@ -286,7 +307,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     let isLong = false;
     try {
       checkOperation(this.#permissions, target.key, operation);
-      const value = this.#perform(target, operation);
+      const value = this.#executeRead(target, operation);
+      // A read is long if it returns a generator with the remaining work, many items, or many bytes.
       isLong =
         isSteps(value) ||
         (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
@@ -303,7 +325,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (!isLong) slowLog.note(operation.code, target.key, ms, address);
   }
 
-  #perform(target: Target, operation: Operation): unknown {
+  #executeRead(target: Target, operation: Operation): unknown {
     return concernsSnapshots(operation)
       ? this.#writesOfSession().session.snapshots.perform(operation)
       : performRead(this.#gateway.store, target, operation);
@@ -332,7 +354,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const encoder = new ValueEncoder();
     const began = performance.now();
     this.#connection.runInSteps({
-      steps: readPace.run(encodingOf(value, encoder), () => encodingOf(this.#perform(target, operation), encoder)),
+      steps: readPace.run(encodingOf(value, encoder), () => encodingOf(this.#executeRead(target, operation), encoder)),
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
       failed: (error) => answers.readFailed(id, error.code, error.message),
       ended: () => slowLog.note(operation.code, target.key, performance.now() - began, address),
@@ -360,6 +382,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#waits.cancel(id);
   }
 
+  /** Whether a subscription has a new value that the client has not been sent yet. */
   get hasChangedValue(): boolean {
     return this.#subscriptions.hasChanged;
   }
@@ -369,6 +392,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const changed = this.#subscriptions.takeChanged();
     return (
       changed && {
+        // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
         steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
         done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
         failed: (error) => this.#connection.fail(error),
@@ -389,7 +413,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       else session.writeShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
-      if (code === 'OUT_OF_MEMORY' && this.#cancelRoomCheck === undefined) this.#disconnectWhenRoomIsBack();
+      if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
         this.#gateway.log.warn(
@@ -404,13 +428,13 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * Recovers shares that were refused for lack of memory. A client resends its shares only when it connects, so this
    * polls until memory is available, and then forces a reconnect. Meanwhile, the client can still read and delete.
    */
-  #disconnectWhenRoomIsBack(): void {
-    this.#cancelRoomCheck = this.#gateway.access.timers.after(ROOM_CHECK_MS, () => {
+  #disconnectWhenMemoryIsFree(): void {
+    this.#cancelMemoryCheck = this.#gateway.access.timers.after(MEMORY_CHECK_MS, () => {
       try {
         // Throws while the memory is full.
         this.#gateway.store.withCheckedMemory(() => undefined);
       } catch {
-        return this.#disconnectWhenRoomIsBack();
+        return this.#disconnectWhenMemoryIsFree();
       }
       const message = 'the node had no room for the shares of this session; the next connection restores them';
       this.#connection.fail(new MerganserError('OUT_OF_MEMORY', message));

@@ -1,10 +1,10 @@
 /**
- * The result window is the replicated record of a client session (session.ts): how many of its writes are done, which
- * of them failed, and what they returned. The record replicates together with those writes, so another node that
- * continues the session executes no write again that it has already received.
+ * The *result window* is the replicated record of a client session: how many of its writes are done, which of them
+ * failed, and what they returned. It makes retries idempotent after a failover. The window replicates together with the
+ * writes, so a node that has received a write also knows not to execute it again.
  *
- * Example: `{ done: 9, acked: 7, failures: [[8, 8, 'NOT_ALLOWED']] }`. The client may repeat the writes 8 and 9. It
- * then receives the error of the first and the confirmation of the second, and nothing is executed.
+ * Example: `{ done: 9, acked: 7, failures: [[8, 8, 'NOT_ALLOWED']] }`. If the client retries the writes 8 and 9, it
+ * receives the error of write 8 and the confirmation of write 9, and nothing is executed.
  *
  * Normally the process that served the session last deletes the window. If that process has died, another node deletes
  * the window one hour after `until`. A node never deletes the window of another running process, because its own clock
@@ -24,6 +24,7 @@ export interface ResultWindow {
   readonly done: number;
   /** The client has received the answers up to this write. */
   readonly acked: number;
+  /** The refused writes, as ranges: first number, last number, error code. */
   readonly failures: readonly FailureRun[];
   /** Results of writes by number (write-results.ts). */
   readonly results?: readonly ResultEntry[];

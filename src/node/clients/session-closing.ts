@@ -1,15 +1,18 @@
 /**
- * Ends sessions with `exactlyOnce`. While such a session is open, each counter keeps the session's increments as a
- * separate sum (store/handles/session-sums.ts). When the session ends, one node folds each sum into its own part of
- * that counter, and deletes the session's record (result-window.ts).
+ * Ends client sessions that have the option `exactlyOnce`. While such a session is open, each counter keeps the
+ * session's increments as a separate sum (store/handles/session-sums.ts). The session also has a *record*: a replicated
+ * register with its progress, which `ClientSession` calls its window (result-window.ts).
  *
- * This must happen exactly once, and after the last write of the session. So a node first marks the record of the
- * session as closed. From then on, every node that has received the mark refuses writes of the session. Once all
- * members have the mark, and their writes up to that moment have arrived, this node has all writes of the session.
+ * When the session ends, one node must transfer each sum into its own part of that counter. This must happen exactly
+ * once, and after the last write of the session:
  *
- * Several nodes can close a session at the same time, and yet another node may still serve it. The record keeps
- * concurrent versions. A session counts as closed only if all versions say so, and the node that wrote the latest
- * version is responsible for the sums. After the wait above, all nodes that closed the session see the same versions.
+ *   1. Mark the record as closed. Every node that has received the mark refuses further writes of the session.
+ *   2. Wait until all members have the mark, and their writes up to that moment have arrived here. This node then has
+ *      all writes of the session.
+ *   3. Check that this node is responsible. Other nodes may have closed or served the session concurrently, and the
+ *      record keeps all concurrent versions. This node is responsible if every version is marked, and it wrote the
+ *      latest one. After step 2, all closing nodes see the same versions, so at most one of them continues.
+ *   4. Transfer the sums, and delete the record.
  *
  * Example: the client closes its session at `us`. `us` writes the mark, and `eu` acknowledges it together with its own
  * last writes. Then `us` adds the session's sum of 12 to its own sum, and deletes the record.
@@ -44,8 +47,9 @@ export class SessionClosing {
   readonly #timers: Timers;
   readonly #internalErrors: InternalErrors;
   readonly #onRemoved: (session: ClientSession) => void;
-  /** Closed sessions, oldest first. */
-  #closings: Closing[] = [];
+  /** The sessions that are past step 1. Only the head is worked on; a failed or postponed one moves to the back. */
+  #queue: Closing[] = [];
+  /** Cancels the scheduled call of `#finishClosings`; undefined if none is scheduled. */
   #cancelNext: (() => void) | undefined;
 
   /** @param onRemoved called when this node has removed a session, or has left its removal to another node */
@@ -64,7 +68,7 @@ export class SessionClosing {
   /** Marks a session as closed, and queues the transfer of its sums and the deletion of its record. */
   close(session: ClientSession): void {
     session.close();
-    this.#closings.push({ session, dot: this.#store.dot, steps: undefined });
+    this.#queue.push({ session, dot: this.#store.dot, steps: undefined });
     this.#runAfter(0);
   }
 
@@ -81,8 +85,8 @@ export class SessionClosing {
       } catch (error) {
         this.#internalErrors.reportTask(error);
         // The session at the head of the queue has failed. Move it to the back, so that it does not block the others.
-        const { session, dot } = this.#closings.shift() as Closing;
-        this.#closings.push({ session, dot, steps: undefined });
+        const { session, dot } = this.#queue.shift() as Closing;
+        this.#queue.push({ session, dot, steps: undefined });
         this.#runAfter(INTERVAL_MS);
       }
     });
@@ -92,26 +96,32 @@ export class SessionClosing {
   #finishClosings(): void {
     const { cluster } = this.#store.replica;
     const end = performance.now() + SLICE_MS;
-    for (let first = this.#closings[0]; first !== undefined; first = this.#closings[0]) {
+    for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
       // Wait while the store refuses writes (it is fenced: the node stops or was evicted), and until all members have
       // the mark and their earlier writes have arrived here.
       if (this.#store.isFenced || !cluster.isKnownToAll(first.dot)) return this.#runAfter(INTERVAL_MS);
       if (first.isPostponed === true) {
         // The queue has come round to a postponed session. Pause once, and then retry all postponed sessions.
-        for (const closing of this.#closings) closing.isPostponed = false;
+        for (const closing of this.#queue) closing.isPostponed = false;
         return this.#runAfter(INTERVAL_MS);
       }
-      // If another node has written a later version of the record meanwhile, that node is responsible for the sums.
-      const outcome = first.session.isClosedHere ? this.#removeRemains(first, end) : 'done';
+      // Steps 3 and 4. `isClosedHere` tells whether this node is responsible. If not, it has nothing left to do.
+      const outcome = first.session.isClosedHere ? this.#transferSumsAndDelete(first, end) : 'done';
       if (outcome === 'paused') return this.#runAfter(SLICE_PAUSE_MS);
-      this.#closings.shift();
+      this.#queue.shift();
       if (outcome === 'done') this.#onRemoved(first.session);
-      else this.#closings.push({ ...first, steps: undefined, isPostponed: true });
+      else this.#queue.push({ ...first, steps: undefined, isPostponed: true });
     }
   }
 
-  /** Takes over the session's sums and deletes its record. Pauses at the time `end`. */
-  #removeRemains(closing: Closing, end: number): 'done' | 'paused' | 'postponed' {
+  /**
+   * Begins or continues step 4. Returns:
+   *
+   *   done        all sums are transferred
+   *   paused      the time `end` has come, or the transfer must wait for other work (LATER). Call again to continue
+   *   postponed   the sum of an expired counter is left, so the transfer must be repeated later
+   */
+  #transferSumsAndDelete(closing: Closing, end: number): 'done' | 'paused' | 'postponed' {
     const { session } = closing;
     closing.steps ??= this.#store.takeOverSums(session.id);
     let step = closing.steps.next();
@@ -121,6 +131,7 @@ export class SessionClosing {
     }
     const areAllTransferred = step.value;
     if (!areAllTransferred) return 'postponed';
+    // Reload the record first, because `deleteWindow` keeps a record that lists more writes than `session` knows of.
     session.refresh();
     session.deleteWindow();
     return 'done';

@@ -1,6 +1,7 @@
 /**
- * Limits how many sessions with `exactlyOnce` an access token can have at a node. Each takes memory in every region for
- * an hour after its client was lost, and this memory cannot be freed earlier. Clients without a token share one limit.
+ * Limits how many sessions with `exactlyOnce` an access token can have at a node. Clients without a token share one
+ * limit. The option makes each increment count once even if the client fails over to another node. For that, the
+ * session takes memory in every region until an hour after its client was lost, and cannot be freed earlier.
  *
  * sessions.ts calls `add` when a connection opens or resumes such a session, and `delete` when it has finally closed
  * the session. A lost session still counts.
@@ -33,6 +34,8 @@ export class SessionQuota {
   /** Removes a session that takes no more memory. */
   delete({ owner, id }: ClientSession): void {
     const sessions = this.#sessions.get(owner);
-    if (sessions?.delete(id) === true && sessions.size === 0) this.#sessions.delete(owner);
+    if (sessions === undefined) return;
+    const wasCounted = sessions.delete(id);
+    if (wasCounted && sessions.size === 0) this.#sessions.delete(owner);
   }
 }

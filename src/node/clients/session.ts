@@ -66,7 +66,12 @@ export class ClientSession {
   readonly #context: SessionContext;
   readonly #window: Register<ResultWindow>;
   readonly #shares: Shares;
+  /** The error codes of failed writes, kept until the client acknowledges them. */
   readonly failures: FailureRuns = new FailureRuns();
+  /**
+   * The return values of writes, kept until the client acknowledges them. A result that is too large for the window is
+   * stored in *parts*, under hidden keys of their own.
+   */
   readonly results: WriteResults;
   readonly snapshots: ClientSnapshots;
   /** Undefined while the client is not connected to this process. */
@@ -106,9 +111,10 @@ export class ClientSession {
    * process has written the window since this process did.
    */
   refresh(): boolean {
-    let isFromOther = false;
+    let hasOtherWriter = false;
     for (const { region, process, done, acked, failures, results = [], owner = '', sums } of this.#window.values()) {
       this.isStored = true;
+      // Only the window of a session with `exactlyOnce` has the field `sums`, which is 'open' or 'closed'.
       if (sums !== undefined) this.countsOnce = true;
       this.#owner ||= owner;
       this.done = Math.max(this.done, done);
@@ -116,10 +122,10 @@ export class ClientSession {
       if (region !== this.#context.region) this.doneElsewhere = Math.max(this.doneElsewhere, done);
       this.failures.join(failures);
       this.results.join(results);
-      if (process !== this.#context.process) isFromOther = true;
+      if (process !== this.#context.process) hasOtherWriter = true;
     }
     this.#forgetAcknowledged();
-    return isFromOther;
+    return hasOtherWriter;
   }
 
   /** Remembers why a connection was closed, because the client could not receive the reason. */
@@ -227,7 +233,10 @@ export class ClientSession {
     this.save('closed');
   }
 
-  /** Writes the window to the store. Must run in the same turn as the writes that it covers. */
+  /**
+   * Writes the window to the store. Must run in the same turn as the writes that it covers.
+   * @param state stored only for a session with `exactlyOnce`; see `isOpen`
+   */
   save(state: 'open' | 'closed' = 'open'): void {
     const { region, process, newExpiry } = this.#context;
     const failures = this.failures.toRuns();
@@ -250,8 +259,8 @@ export class ClientSession {
   }
 
   /**
-   * Deletes the window after the client has closed the session. If the session continued at another node, that node
-   * deletes it.
+   * Deletes the window after the client has closed the session. If the window has a higher `done` than this object, the
+   * session has continued at another node, and that node deletes the window instead.
    */
   deleteWindow(): void {
     this.#deleteWindowIf((window) => window.done <= this.done);
@@ -279,7 +288,8 @@ export class ClientSession {
   /** Changes the session's share of a key, or sets its sum of a counter. Errors: those of the type. */
   writeShare(target: Target, operation: Operation): void {
     const { type, key } = target;
-    if (operation.code === Op.store.stateSum) return this.#stateSum(target, operation);
+    if (operation.code === Op.store.stateSum) return this.#setCounterSum(target, operation);
+    // `change` calls `open` if the session has no share of this key yet, and then applies the operation to the share.
     const open = (): Share => target.newShare(this.#context.store);
     this.#shares.change(type, key, open, (share) => void perform(share, operation));
   }
@@ -288,7 +298,7 @@ export class ClientSession {
    * Sets the sum of this session's increments of a counter, up to the write `writeNumber`. A client with `exactlyOnce`
    * reports this sum after a failover, because this node may lack some of the increments.
    */
-  #stateSum(target: Target, { n: sum, at: writeNumber = 0, step }: Operation): void {
+  #setCounterSum(target: Target, { n: sum, at: writeNumber = 0, step }: Operation): void {
     if (target.type !== 'counter') throw new MerganserError('MALFORMED_MESSAGE', 'only counters have sums of sessions');
     this.ensureStored();
     const { store } = this.#context;

@@ -1,15 +1,24 @@
 /**
- * The sessions of all clients that this process serves or has served: finds, continues and ends them. A session's
- * shares are its parts of gauges and presences, and its window is its replicated record of results (session.ts).
+ * Finds, continues and ends the sessions of SDK clients. A session (session.ts) is one run of a client, from `connect`
+ * to `close`. It survives reconnects, and failovers to other nodes. It has:
  *
- *   connected   a connection serves it
- *   lost        it has no connection. Its shares stay for the grace period, because the client may return
- *   ended       its shares are removed, but its results are kept for the retention time, in case the client returns and
- *               repeats writes
+ *   shares   its contributions to gauges and presences, which are removed when it ends
+ *   window   a replicated record of its executed writes and their results, used to deduplicate retries.
+ *            `session.isStored`: a window was written. `session.isOwn`: this process wrote the latest version
+ *   page     the id of its browser tab. A reload keeps the id, but begins a new session
+ *   sums     only with the option `exactlyOnce` (`session.countsOnce`): its increments, kept separately for each
+ *            counter until `#closing` folds them into the counters
  *
- * A lost session ends early if its shares would count twice: when its browser tab (`page`) connects again after a
- * reload, or when another node continues it. A session that its client closes disappears at once. A client that returns
- * from another process resends its shares, so its old shares here are removed.
+ * The life cycle of a session at this node:
+ *
+ *   state       entered by   listed in                         keeps
+ *   connected   `attach`     `#sessions`, `#connectedByPage`   shares and window
+ *   lost        `detach`     `#sessions`, `#lostByPage`        shares and window, for the grace period
+ *   ended       `#end`       `#ended`, unless `exactlyOnce`    the window, for the retention time
+ *
+ * A client that returns makes its lost or ended session connected again. A lost session ends early if its shares would
+ * count twice: when its tab connects again after a reload, or when another node continues the session. A session that
+ * its client closes (`close`) skips the states `lost` and `ended`.
  *
  * Invariant: a session is reloaded from the store whenever its client returns, because another node may have served it
  * meanwhile.
@@ -29,7 +38,7 @@ import type { Timers } from '../timers.js';
 export interface SessionTimes {
   /** How long the shares of a lost client stay. */
   readonly graceMs: number;
-  /** How long the results of an ended session are kept for its return. */
+  /** How long the window of an ended session is kept, in case its client returns and retries writes. */
   readonly retentionMs: number;
 }
 
@@ -62,36 +71,36 @@ const SWEEP_MS = 600_000;
 export class ClientSessions {
   readonly #options: SessionsOptions;
   readonly #context: SessionContext;
-  readonly #removal: ShareRemoval;
+  readonly #shareRemoval: ShareRemoval;
   readonly #closing: SessionClosing;
+  /** Limits the number of `exactlyOnce` sessions per access token. */
   readonly #quota = new SessionQuota();
-  /** Connected and lost sessions. */
+  /** Connected and lost sessions, by id. */
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
-  readonly #lost = new Map<string, Set<ClientSession>>();
-  /** The memory of the lost sessions, with the snapshots that they had when they were lost. */
+  readonly #lostByPage = new Map<string, Set<ClientSession>>();
+  /** The memory of the lost sessions, including the read snapshots that were open when they were lost. */
   #lostBytes = 0;
   /** Page → its newest connected sessions, up to MAX_TABS. */
-  readonly #connected = new Map<string, readonly ClientSession[]>();
+  readonly #connectedByPage = new Map<string, readonly ClientSession[]>();
   /**
-   * Connected session → its last `#challenge`: the check to run at the deadline, and a function to cancel the timer.
+   * The last `#challenge` of each connected session. `disconnectIfSilent` closes the connection if the client has not
+   * answered the ping, and returns whether it did. `cancel` cancels the challenge's timer.
    */
-  readonly #challenges = new Map<ClientSession, { endIfSilent(): boolean; cancel(): void }>();
-  /** Ended sessions without `exactlyOnce`, oldest first → function that deletes their results. */
+  readonly #challenges = new Map<ClientSession, { disconnectIfSilent(): boolean; cancel(): void }>();
+  /** The id of each ended session without `exactlyOnce`, oldest first → a function that deletes its window. */
   readonly #ended = new Map<string, () => void>();
-  /**
-   * The id of a lost or ended session → a function that cancels its grace or retention timer. `#leaveState` calls it.
-   */
-  readonly #stateTimers = new Map<string, () => void>();
+  /** The id of a lost or ended session → the cleanup to run when it leaves that state, such as cancelling its timer. */
+  readonly #stateCleanups = new Map<string, () => void>();
   #stopSweeping: () => void;
   #isStopped = false;
-  /** The cell at which the next search for expired windows begins. */
+  /** Each sweep scans a part of the store for expired windows. The next sweep continues at this cell. */
   #sweepCursor = 0;
 
   constructor(options: SessionsOptions) {
     const { store, identity, timers, times, log, internalErrors } = options;
     this.#options = options;
-    this.#removal = new ShareRemoval(timers, log, internalErrors);
+    this.#shareRemoval = new ShareRemoval(timers, log, internalErrors);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
     this.#context = {
       store,
@@ -100,7 +109,7 @@ export class ClientSessions {
         return `${identity.node}@${identity.incarnation}`;
       },
       newExpiry: () => Math.max(...this.#clocks()) + times.graceMs + times.retentionMs,
-      removal: this.#removal,
+      removal: this.#shareRemoval,
       timers,
     };
     this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
@@ -108,7 +117,7 @@ export class ClientSessions {
 
   /** The shares for a client without a session, such as a Redis client. Call `drop` when its connection ends. */
   newShares(): Shares {
-    return new Shares(this.#removal);
+    return new Shares(this.#shareRemoval);
   }
 
   get size(): number {
@@ -121,27 +130,28 @@ export class ClientSessions {
   }
 
   /**
-   * Called when the memory budget is exceeded. Deletes the results of the older half of the ended sessions. If lost
+   * Called when the memory budget is exceeded. Deletes the windows of the older half of the ended sessions. If lost
    * sessions take more memory than ended ones, first cuts short the grace period of the older half of the lost
    * sessions.
    */
   release(): void {
     if (this.#lostBytes > this.#ended.size * SESSION_BYTES)
-      for (const sessions of olderHalf(this.#lost)) for (const session of sessions) this.#end(session);
+      for (const sessions of olderHalf(this.#lostByPage)) for (const session of sessions) this.#end(session);
     for (const forget of olderHalf(this.#ended)) forget();
   }
 
   /**
-   * Finds or creates a session, and loads its window from the store. Drops its shares if another process has served it
-   * meanwhile. Call `attach` next.
-   * @param acked the client has received the answers up to this write. If that write is not visible here, another node
-   *   has served the session, and its data may still arrive
+   * Finds or creates a session, and loads its window from the store. Call `attach` next. If another process has served
+   * the session meanwhile, its old shares here are dropped; the client resends its shares.
+   * @param acked the sequence number of the last write for which the client has received an answer
    * @param lastProcess the process that has served the session last, if the client names one
    */
   find(id: string, acked: number = 0, lastProcess: string = this.#context.process): FoundSession {
     const session = this.#sessions.get(id);
     if (session === undefined) return { session: new ClientSession(this.#context, id), isCurrent: false };
     const wasWrittenElsewhere = session.refresh();
+    // `done` is the last write that this node knows to be executed. If `acked` is higher, another node has served the
+    // session, and that node's version of the window has not arrived yet.
     const isCurrent = !wasWrittenElsewhere && acked <= session.done && lastProcess === this.#context.process;
     if (!isCurrent) session.dropShares();
     return { session, isCurrent };
@@ -154,16 +164,17 @@ export class ClientSessions {
    */
   attach(session: ClientSession, connection: SessionConnection, page: string = session.id): void {
     if (session.countsOnce) this.#quota.add(session, this.#options.store.replica.isMemoryFull());
-    const previous = session.connection;
-    this.#disconnect(session);
-    this.#leaveState(session);
+    const previousConnection = session.connection;
+    this.#leaveConnected(session);
+    this.#leaveLostOrEnded(session);
     session.page = page;
     this.#sessions.set(session.id, session);
-    for (const earlier of this.#lost.get(page) ?? []) if (earlier.hasSameOwner(session)) this.#end(earlier);
+    // A session can displace only sessions that use the same access token (`hasSameOwner`).
+    for (const earlier of this.#lostByPage.get(page) ?? []) if (earlier.hasSameOwner(session)) this.#end(earlier);
     session.connection = connection;
-    previous?.superseded();
-    const others = this.#connected.get(page) ?? [];
-    this.#connected.set(page, [...others, session].slice(-MAX_TABS));
+    previousConnection?.superseded();
+    const others = this.#connectedByPage.get(page) ?? [];
+    this.#connectedByPage.set(page, [...others, session].slice(-MAX_TABS));
     for (const other of others) if (other.hasShares && other.hasSameOwner(session)) this.#challenge(other);
   }
 
@@ -172,25 +183,25 @@ export class ClientSessions {
    * tells a reloaded tab from a duplicated one: after a reload, the old socket may close late, or never.
    */
   #challenge(session: ClientSession): void {
-    // `endIfSilent` only closes the connection. That leads to `detach`, which ends the session.
-    const endIfSilent = session.connection?.challenge?.();
-    if (endIfSilent === undefined) return;
+    // `disconnectIfSilent` only closes the connection. That leads to `detach`, which ends the session.
+    const disconnectIfSilent = session.connection?.challenge?.();
+    if (disconnectIfSilent === undefined) return;
     this.#challenges.get(session)?.cancel();
     const { timers } = this.#options;
     // Split the timeout over two timers. If this process freezes past the deadline, the second timer gives it time to
     // read a pong that has already arrived.
     let cancel = timers.after(CHALLENGE_MS / 2, () => {
-      cancel = timers.after(CHALLENGE_MS / 2, endIfSilent);
+      cancel = timers.after(CHALLENGE_MS / 2, disconnectIfSilent);
     });
-    this.#challenges.set(session, { endIfSilent, cancel: () => cancel() });
+    this.#challenges.set(session, { disconnectIfSilent, cancel: () => cancel() });
   }
 
   /** Undoes the state `connected`: clears the session's connection and its challenge. Does not close the socket. */
-  #disconnect(session: ClientSession): void {
+  #leaveConnected(session: ClientSession): void {
     session.connection = undefined;
-    const others = this.#connected.get(session.page)?.filter((other) => other !== session) ?? [];
-    if (others.length === 0) this.#connected.delete(session.page);
-    else this.#connected.set(session.page, others);
+    const others = this.#connectedByPage.get(session.page)?.filter((other) => other !== session) ?? [];
+    if (others.length === 0) this.#connectedByPage.delete(session.page);
+    else this.#connectedByPage.set(session.page, others);
     this.#challenges.get(session)?.cancel();
     this.#challenges.delete(session);
   }
@@ -200,26 +211,40 @@ export class ClientSessions {
     // Nothing to do if a newer connection has taken over the session.
     if (session.connection !== connection) return;
     // A connection that closes with an unanswered challenge belonged to a tab that was reloaded.
-    const wasTabReloaded = this.#challenges.get(session)?.endIfSilent() === true;
-    this.#disconnect(session);
+    const wasTabReloaded = this.#challenges.get(session)?.disconnectIfSilent() === true;
+    this.#leaveConnected(session);
     if (this.#isStopped) return;
-    // If the client has moved to another node, it has resent its shares there, so they count twice until the session
-    // ends here. Ignore this if the store is fenced (refuses writes), because the shares could not be removed anyway.
-    const mayCountTwice = (): boolean => session.hasShares && !this.#options.store.isFenced;
-    const hasMoved = (): boolean => mayCountTwice() && session.isStored && !session.isOwn;
-    if (wasTabReloaded || hasMoved()) return this.#end(session);
-    const lost = this.#lost.get(session.page);
-    if (lost === undefined) this.#lost.set(session.page, new Set([session]));
+    if (wasTabReloaded || this.#hasDuplicateShares(session)) this.#end(session);
+    else this.#beginGracePeriod(session);
+  }
+
+  /**
+   * Whether the client has failed over to another node while its shares are still here. The client has resent the
+   * shares there, so they count twice until the session ends here.
+   */
+  #hasDuplicateShares(session: ClientSession): boolean {
+    return this.#hasRemovableShares(session) && session.isStored && !session.isOwn;
+  }
+
+  /** A fenced store refuses all writes, including the removal of shares. */
+  #hasRemovableShares(session: ClientSession): boolean {
+    return session.hasShares && !this.#options.store.isFenced;
+  }
+
+  /** Moves a disconnected session to the state `lost`. */
+  #beginGracePeriod(session: ClientSession): void {
+    const lost = this.#lostByPage.get(session.page);
+    if (lost === undefined) this.#lostByPage.set(session.page, new Set([session]));
     else lost.add(session);
     const bytes = SESSION_BYTES + session.snapshots.bytes;
     this.#lostBytes += bytes;
     const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
-    // The move may become visible only during the grace period, when the other node's version of the window arrives.
+    // A failover may become visible only later, when the other node's version of the window arrives.
     const endIfMoved = (): void => {
-      if (hasMoved()) this.#end(session);
+      if (this.#hasDuplicateShares(session)) this.#end(session);
     };
-    const unwatch = mayCountTwice() ? session.watchWindow(endIfMoved) : undefined;
-    this.#stateTimers.set(session.id, () => {
+    const unwatch = this.#hasRemovableShares(session) ? session.watchWindow(endIfMoved) : undefined;
+    this.#stateCleanups.set(session.id, () => {
       this.#lostBytes -= bytes;
       cancel();
       unwatch?.();
@@ -229,7 +254,7 @@ export class ClientSessions {
   /** Ends a session that its client has closed. Nothing of it is kept. */
   close(session: ClientSession, connection: SessionConnection): void {
     if (session.connection !== connection) return;
-    this.#disconnect(session);
+    this.#leaveConnected(session);
     session.dropShares();
     session.snapshots.end();
     // With `exactlyOnce`, the session's increments are kept as separate sums. `#closing` folds them into the counters
@@ -246,30 +271,30 @@ export class ClientSessions {
   stop(): void {
     this.#isStopped = true;
     this.#stopSweeping();
-    this.#removal.stop();
+    this.#shareRemoval.stop();
     this.#closing.stop();
     for (const session of this.#sessions.values()) session.snapshots.end();
-    for (const cancel of this.#stateTimers.values()) cancel();
-    this.#stateTimers.clear();
+    for (const cleanUp of this.#stateCleanups.values()) cleanUp();
+    this.#stateCleanups.clear();
   }
 
   /** Removes a session from the lists and timers of the states `lost` and `ended`. */
-  #leaveState(session: ClientSession): void {
-    this.#stateTimers.get(session.id)?.();
-    this.#stateTimers.delete(session.id);
+  #leaveLostOrEnded(session: ClientSession): void {
+    this.#stateCleanups.get(session.id)?.();
+    this.#stateCleanups.delete(session.id);
     this.#ended.delete(session.id);
-    const lost = this.#lost.get(session.page);
+    const lost = this.#lostByPage.get(session.page);
     lost?.delete(session);
-    if (lost?.size === 0) this.#lost.delete(session.page);
+    if (lost?.size === 0) this.#lostByPage.delete(session.page);
   }
 
-  /** Moves a session from the state `lost` to `ended`. */
+  /** Moves a disconnected session to the state `ended`. */
   #end(session: ClientSession): void {
-    this.#leaveState(session);
+    this.#leaveLostOrEnded(session);
     session.dropShares();
     session.snapshots.end();
     this.#sessions.delete(session.id);
-    // A session without writes has no results.
+    // A session without writes has no window to retain.
     if (!session.isStored) return this.#quota.delete(session);
     if (session.countsOnce) this.#closeAfterRetention(session);
     else this.#forgetAfterRetention(session);
@@ -283,22 +308,22 @@ export class ClientSessions {
   #closeAfterRetention(session: ClientSession): void {
     const { internalErrors, timers, times } = this.#options;
     const close = (): void => {
-      this.#leaveState(session);
+      this.#leaveLostOrEnded(session);
       if (session.isOwn) internalErrors.run(() => this.#closing.close(session));
       else this.#quota.delete(session);
     };
-    this.#stateTimers.set(session.id, timers.after(Math.max(times.retentionMs, EXACTLY_ONCE_MS), close));
+    this.#stateCleanups.set(session.id, timers.after(Math.max(times.retentionMs, EXACTLY_ONCE_MS), close));
   }
 
   /** Deletes the window of an ended session after the retention time. `release` may do so earlier. */
   #forgetAfterRetention(session: ClientSession): void {
     const { internalErrors, timers, times } = this.#options;
     const forget = (): void => {
-      this.#leaveState(session);
+      this.#leaveLostOrEnded(session);
       // If the store refuses writes for a while, a later sweep deletes the window.
       internalErrors.run(() => session.deleteOwnWindow());
     };
-    this.#stateTimers.set(session.id, timers.after(times.retentionMs, forget));
+    this.#stateCleanups.set(session.id, timers.after(times.retentionMs, forget));
     this.#ended.set(session.id, forget);
   }
 
@@ -318,12 +343,15 @@ export class ClientSessions {
     if (store.isFenced) return;
     for (const session of this.#sessions.values()) if (session.connection !== undefined) this.#extendWindow(session);
     this.#sweepCursor = forgetExpired(store, Math.min(...this.#clocks()), this.#sweepCursor, {
-      isForgotten: (id) => !this.#sessions.has(id) && !this.#stateTimers.has(id),
+      isForgotten: (id) => !this.#sessions.has(id) && !this.#stateCleanups.has(id),
       close: (id) => this.#closing.close(new ClientSession(this.#context, id)),
     });
   }
 
-  /** Saves a window again if it would expire within two sweeps, unless another process has taken over the session. */
+  /**
+   * Postpones the expiry of a window by saving it again, if it would expire within two sweeps. Skips a session that
+   * another process has taken over or that a node has closed.
+   */
   #extendWindow(session: ClientSession): void {
     const wasSavedHere = session.expiresAt !== 0;
     if (!wasSavedHere || session.expiresAt >= Math.max(...this.#clocks()) + 2 * SWEEP_MS) return;

@@ -1,8 +1,9 @@
 /**
- * Removes the shares of ended sessions: their parts of gauges and presences.
+ * Removes the shares of ended sessions: their parts of gauges and presences. Example: a client has added 3 to a gauge.
+ * When its session ends, the gauge must fall by 3.
  *
  * Usually a share is removed at once. But a client can have a hundred thousand shares, and thousands of clients can end
- * at once. So time is divided into slices of a few milliseconds, each slice removes at most SLICE_SHARES, and further
+ * at once. So time is divided into slices of a few milliseconds, each slice removes at most SLICE_QUOTA, and further
  * shares wait for the next slice.
  *
  * Removal can fail if the key was concurrently created as another type elsewhere; it is then retried until the conflict
@@ -14,9 +15,9 @@ import type { NodeLog } from '../log.js';
 import type { Timers } from '../timers.js';
 
 /** The number of small shares that one slice removes. */
-const SLICE_SHARES = 1000;
-/** A large share is removed in parts. Each part counts as this many small shares towards SLICE_SHARES. */
-const PART_SHARES = 250;
+const SLICE_QUOTA = 1000;
+/** A large share is removed in parts. Each part counts as this many small shares towards SLICE_QUOTA. */
+const PART_COST = 250;
 /** Time between two slices. */
 const SLICE_INTERVAL_MS = 5;
 /** The pause after a failed removal. */
@@ -30,10 +31,10 @@ export class ShareRemoval {
   readonly #retries = new Map<Share, () => void>();
   /** Shares for the next slices. */
   #waiting: [key: string, share: Share][] = [];
-  /** The number of shares that the present slice may still remove. */
-  #sharesLeft = 0;
+  /** The unused quota of the current slice. */
+  #quotaLeft = 0;
   /** Cancels the timer that ends the current slice; undefined if no slice is running. */
-  #cancelNextSlice: (() => void) | undefined;
+  #cancelSliceTimer: (() => void) | undefined;
 
   constructor(timers: Timers, log: NodeLog, internalErrors: InternalErrors) {
     this.#timers = timers;
@@ -44,15 +45,15 @@ export class ShareRemoval {
   /** Removes the share of a key, now or as soon as possible. */
   remove(key: string, share: Share): void {
     this.#waiting.push([key, share]);
-    if (this.#cancelNextSlice === undefined) this.#beginSlice();
+    if (this.#cancelSliceTimer === undefined) this.#beginSlice();
     // If no earlier share waits, the present slice may have room for this one.
     else if (this.#waiting.length === 1) this.#continueSlice();
   }
 
   #beginSlice(): void {
-    this.#sharesLeft = SLICE_SHARES;
-    this.#cancelNextSlice = this.#timers.after(SLICE_INTERVAL_MS, () => {
-      this.#cancelNextSlice = undefined;
+    this.#quotaLeft = SLICE_QUOTA;
+    this.#cancelSliceTimer = this.#timers.after(SLICE_INTERVAL_MS, () => {
+      this.#cancelSliceTimer = undefined;
       if (this.#waiting.length > 0) this.#beginSlice();
     });
     this.#continueSlice();
@@ -61,16 +62,17 @@ export class ShareRemoval {
   /** Removes waiting shares until the quota of the current slice is used up. */
   #continueSlice(): void {
     let count = 0;
-    for (; count < this.#waiting.length && this.#sharesLeft > 0; count++)
-      this.#removeNow(...(this.#waiting[count] as [string, Share]));
+    for (; count < this.#waiting.length && this.#quotaLeft > 0; count++)
+      this.#tryToEnd(...(this.#waiting[count] as [string, Share]));
     this.#waiting = this.#waiting.slice(count);
   }
 
-  #removeNow(key: string, share: Share): void {
+  /** Makes one attempt to remove a share, and charges it to the quota. Schedules a retry if the attempt fails. */
+  #tryToEnd(key: string, share: Share): void {
     try {
       // `end` removes only a part of a large share. The rest goes to the end of the queue.
       share.end();
-      this.#sharesLeft -= share.isEmpty ? 1 : PART_SHARES;
+      this.#quotaLeft -= share.isEmpty ? 1 : PART_COST;
       if (!share.isEmpty) this.#waiting.push([key, share]);
     } catch (error) {
       const { code } = this.#internalErrors.report(error);
@@ -88,7 +90,7 @@ export class ShareRemoval {
   }
 
   stop(): void {
-    this.#cancelNextSlice?.();
+    this.#cancelSliceTimer?.();
     for (const cancel of this.#retries.values()) cancel();
   }
 }

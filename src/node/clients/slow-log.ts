@@ -30,7 +30,11 @@ export class SlowLog {
     return this.thresholdMs < SMALL_WRITE_MS;
   }
 
-  /** Adds an operation of the SDK that has just ended, if it was slow. @param code the number of its method */
+  /**
+   * Adds an operation of the SDK that has just ended, if it was slow.
+   * @param code the number of its method
+   * @param from the address of the client
+   */
   note(code: number, key: string, durationMs: number, from: string): void {
     if (durationMs < this.thresholdMs) return;
     const { type = 'store', method = '' } = methodWithCode(code) ?? {};

@@ -2,6 +2,9 @@
  * The subscriptions of one client connection. Each refers to a topic (topics.ts): one watched value, which is encoded
  * once for all connections that subscribe to it.
  *
+ * A closed connection can leave thousands of subscriptions, so a *cleanup queue* (`topics.cleanups`) frees them in the
+ * background. To bound that queue, a subscription that takes more memory first frees as much from the queue.
+ *
  * Invariant: a change only marks a subscription as changed, and queues no value. When the socket has room, the
  * connection calls `takeChanged`, reads the topic's current value, and passes it to `send`.
  */
@@ -71,6 +74,7 @@ export class Subscriptions {
       topic,
       account: this.#account,
       sentVersion: undefined,
+      // The topic's memory is divided among its subscribers. `topic.size` does not include this one yet.
       bytes: SUBSCRIPTION_BYTES + topic.bytes / (topic.size + 1),
       changed: () => {
         this.#changed.add(subscription);
@@ -78,7 +82,6 @@ export class Subscriptions {
       },
     };
     topic.add(subscription);
-    // Free as much memory of ended subscriptions as this one takes, so that the cleanup queue stays bounded.
     this.#topics.cleanups.free(subscription.bytes);
     this.#open.set(id, subscription);
     subscription.changed();

@@ -22,7 +22,7 @@ import type { Operation } from '../../protocol/operands.js';
 
 export class Target {
   readonly type: TypeName;
-  /** The unvalidated key; empty if it was too long. Use `name` to access the store. */
+  /** The unvalidated key; empty if it was too long. The getter `name` returns the same key, but validates it first. */
   readonly key: string;
   readonly options: HandleOptions;
   /** The length of the key as the client sent it. A key that is too long is not kept, and each use of it fails. */
@@ -46,7 +46,7 @@ export class Target {
     return (this.#handle ??= store.open(this.type, this.name, this.options));
   }
 
-  /** Checks the key and its options. Errors: as `handle`. */
+  /** Validates the key and its options by opening the handle. Errors: as `handle`. */
   checkOptions(store: Engine): void {
     this.handle(store);
   }
@@ -90,6 +90,7 @@ export class Target {
       const message = `the key has ${this.#keyLength} characters; the limit is ${MAX_KEY_BYTES} bytes`;
       throw new MerganserError('KEY_TOO_LONG', message);
     }
+    // Keys that begin with U+0000 are reserved for Merganser's own data.
     if (this.key === '' || this.key.startsWith('\u0000'))
       throw new MerganserError('BAD_KEY', 'the key is empty or reserved');
     return this.key;
@@ -115,6 +116,7 @@ const TARGET_BYTES = 300;
 
 /** Approximate memory of a target. */
 export function targetBytes({ key, options }: Target): number {
+  // `decodedBytes` counts the overhead of the objects in the options, and the JSON length their content.
   return TARGET_BYTES + key.length + decodedBytes(options) + JSON.stringify(options).length;
 }
 
@@ -129,7 +131,8 @@ export class Targets {
     if (number >= MAX_TARGETS || number > this.#targets.length)
       throw new MerganserError('MALFORMED_MESSAGE', `target ${number} is out of order`);
     const previous = this.#targets[number];
-    const target = (this.#targets[number] = new Target(type, key, options));
+    const target = new Target(type, key, options);
+    this.#targets[number] = target;
     this.bytes += targetBytes(target) - (previous === undefined ? 0 : targetBytes(previous));
   }
 

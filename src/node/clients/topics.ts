@@ -7,10 +7,17 @@
  * list that is too long can shrink, and a node at its limit of live queries has room again when others end. Subscribers
  * receive the error, and later the value once it can be read again.
  *
- * Invariant: a change only marks the subscribers, and each one reads the value when its socket has room. Nothing is
- * queued in between, so a slow reader costs one mark and skips intermediate values. A value that takes long to read is
- * read again only after a pause of the same length, so that a large value that changes constantly leaves time for
- * other clients. Only a new subscriber does not wait for the end of this pause.
+ * Subscribers pull values, so nothing is queued for a slow client, and it skips intermediate values:
+ *
+ *   1. The store reports a change. `#invalidate` marks the cached answer as stale, and notifies the subscribers.
+ *   2. Each subscriber calls `read` when its socket has room.
+ *   3. The first of them reads the store and caches the *answer*: the encoded value (`Pieces`, a list of buffers) or an
+ *      error. A large value takes several steps. The other subscribers wait for that answer, and share it.
+ *
+ * A long read is followed by a *cooldown* of the same length, during which notifications are deferred. A large value
+ * that changes constantly thus leaves time for other clients. A new subscriber does not wait for the cooldown.
+ *
+ * The memory of a topic is charged to its subscribers in equal parts (`#divideMemory`).
  */
 import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -48,12 +55,14 @@ export interface TopicHost {
   readonly timers: Timers;
 }
 
-/** A read that takes longer than this is followed by a pause of the same length (`#pausedUntil`). */
+/** A read that takes longer than this is followed by a cooldown. */
 const LONG_READ_MS = 5;
 /** Measured memory of a topic with its watcher, and of an error with its stack. */
 const TOPIC_BYTES = 1200;
 const ERROR_BYTES = 2600;
-/** Approximate memory per byte of a topic's id. The id is the encoded read, and the operands are kept as well. */
+/**
+ * Approximate memory of a topic per byte of its id. The id encodes the operands, which the topic also keeps separately.
+ */
 const READ_FACTOR = 3;
 /** Replaces READ_FACTOR for the query of a collection, which is also kept in decoded form. */
 const QUERY_FACTOR = 40;
@@ -72,10 +81,10 @@ export class Topic {
   readonly #subscribers = new Set<Subscriber>();
   /** The number of bytes that this topic has currently added to each subscriber's account. */
   #chargedBytes = 0;
-  /** Stops watching the key. Undefined for the query of a collection, which uses `#follower` instead. */
+  /** Stops watching the key. Undefined for the query of a collection, which uses `#liveQuery` instead. */
   readonly #unwatch: (() => void) | undefined;
   /** The live query that reports changes of a collection's result. Undefined while the store has too many of them. */
-  #follower: Follower | undefined;
+  #liveQuery: Follower | undefined;
   #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
   #lastAnswer: Pieces | MerganserError | undefined;
@@ -85,17 +94,18 @@ export class Topic {
   #isStale = true;
   /** Set by `catchUp`: the next read may see a change that the store has not reported to the existing subscribers. */
   #mayFindUnreported = false;
-  /** The position of the store's changes feed at the start of the last read. Any write advances the feed. */
+  /** The end of the store's changes feed (`changes.seal()`) when the last read began. Any write advances the feed. */
   #feedPosition = 0;
   #isReading = false;
   /** The encoder of the read in progress, for `valueBytes`. */
   #encoder: ValueEncoder | undefined;
-  /** The number of reads that have begun, and the number of the last complete one. */
-  #reads = 0;
+  /** The number of reads from the store that have begun. It is also the sequence number of the latest read. */
+  #startedReads = 0;
+  /** The sequence number of the last read that ran to its end. */
   #lastCompleteRead = 0;
-  /** The end of the pause after a long read, by `performance.now`. Subscribers learn of changes only after it. */
-  #pausedUntil = 0;
-  /** Cancels the notification that `#changed` has deferred until `#pausedUntil`. */
+  /** The end of the cooldown, by `performance.now`. */
+  #cooldownUntil = 0;
+  /** Cancels the notification that `#invalidate` has deferred until `#cooldownUntil`. */
   #cancelNotification: (() => void) | undefined;
   /** The calendar day of the last read, if the value depends on the date. `refresh` uses it to detect midnight. */
   #currentDay: Span | undefined;
@@ -109,10 +119,10 @@ export class Topic {
     // Copy the operand's bytes, because they are a view that would keep the client's whole message in memory.
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
     try {
-      if (isCollectionRead(operation.code)) this.#follow();
-      else this.#unwatch = host.store.watch(target.type, target.key, () => this.#changed());
+      if (isCollectionRead(operation.code)) this.#ensureLiveQuery();
+      else this.#unwatch = host.store.watch(target.type, target.key, () => this.#invalidate());
     } catch (error) {
-      // At the limit of live queries, create the topic anyway. Each read retries `#follow`, and reports the error.
+      // At the limit of live queries, create the topic anyway. Each read tries again, and reports the error.
       if (!(error instanceof MerganserError && error.code === 'TOO_MANY_SUBSCRIPTIONS')) throw error;
     }
   }
@@ -120,13 +130,14 @@ export class Topic {
   /** Approximate memory, without the value. */
   get bytes(): number {
     const errorBytes = this.#lastAnswer instanceof MerganserError ? ERROR_BYTES : 0;
-    return TOPIC_BYTES + this.#ownBytes + errorBytes + (this.#follower?.usedBytes() ?? 0);
+    return TOPIC_BYTES + this.#ownBytes + errorBytes + (this.#liveQuery?.usedBytes() ?? 0);
   }
 
-  /** Starts the live query if necessary. Never starts it after `end`, when a delayed read can still get here. */
-  #follow(): Follower | undefined {
-    if (!this.#hasEnded) this.#follower ??= followCollection(this.#host.store, this.#operation, () => this.#changed());
-    return this.#follower;
+  /** Starts the live query if necessary. A read that is still in flight after `end` must not start it again. */
+  #ensureLiveQuery(): Follower | undefined {
+    if (!this.#hasEnded)
+      this.#liveQuery ??= followCollection(this.#host.store, this.#operation, () => this.#invalidate());
+    return this.#liveQuery;
   }
 
   /**
@@ -137,13 +148,17 @@ export class Topic {
   catchUp(): void {
     const { store } = this.#host;
     const { changes, overlay } = store.replica;
-    // Once the store has reported all writes, `#changed` has already set `#isStale` if necessary.
-    const areAllReported = (): boolean =>
-      !this.#errorMayDisappear && (this.#follower?.catchUp() ?? store.hasNotifiedKeyWatchers);
-    // An overlay is a large frame from a peer that counts as applied, but is still being merged into the cells.
+    // An overlay is a large frame from a peer that counts as applied, but is still being merged into the cells. Neither
+    // the feed nor the watchers know all of its changes yet, so it always requires a new read.
     if (overlay === undefined) {
       const isStoreUnchanged = changes.seal() === this.#feedPosition;
-      if (isStoreUnchanged || areAllReported()) return;
+      if (isStoreUnchanged) return;
+      if (!this.#hasTransientError) {
+        // Make a live query report its pending changes now. It returns false if there are too many.
+        const areAllReported = this.#liveQuery?.catchUp() ?? store.hasNotifiedKeyWatchers;
+        // `#invalidate` has then been called if a write concerned this topic.
+        if (areAllReported) return;
+      }
     }
     this.#isStale = true;
     this.#mayFindUnreported = true;
@@ -168,7 +183,7 @@ export class Topic {
   *read(): Steps<Pieces | MerganserError> {
     // Subscribers share reads. Any read that begins after this call is recent enough, even if the value is stale again
     // when it ends, because the subscriber is notified of those later changes.
-    const earlierReads = this.#reads;
+    const earlierReads = this.#startedReads;
     const isAnswered = (): boolean => this.#lastCompleteRead > earlierReads;
     // Only one read runs at a time, so wait while another subscriber is reading.
     while (this.#isReading && !isAnswered()) yield LATER;
@@ -176,19 +191,19 @@ export class Topic {
     if (last !== undefined && (!this.#isStale || isAnswered())) return last;
     this.#isStale = false;
     this.#isReading = true;
-    this.#reads++;
+    this.#startedReads++;
     this.#feedPosition = this.#host.store.replica.changes.seal();
     const mayFindUnreported = this.#mayFindUnreported;
     this.#mayFindUnreported = false;
     let isComplete = false;
     const began = performance.now();
     try {
-      const next = yield* this.#readAnew();
+      const next = yield* this.#readFromStore();
       isComplete = true;
-      this.#lastCompleteRead = this.#reads;
+      this.#lastCompleteRead = this.#startedReads;
       const now = performance.now();
       const readMs = now - began;
-      if (readMs > LONG_READ_MS) this.#pausedUntil = now + readMs;
+      if (readMs > LONG_READ_MS) this.#cooldownUntil = now + readMs;
       if (last === undefined || !sameAnswer(last, next)) {
         this.#lastAnswer = next;
         this.#version++;
@@ -201,9 +216,9 @@ export class Topic {
       // If the read was abandoned because its subscriber disconnected, the next subscriber must read again.
       if (!isComplete) this.#isStale = true;
       // A read forced by `catchUp` may have seen a change before the store reported it. Notify the other subscribers
-      // here, because the report may never come: `#follower` now tracks the new result, and would miss a document that
-      // has left the old one.
-      if (mayFindUnreported && (!isComplete || this.#lastAnswer !== last)) this.#notify();
+      // here, because the report may never come. Example: a document has left the result. The live query now tracks the
+      // new result, so it considers the change of that document irrelevant.
+      if (mayFindUnreported && (!isComplete || this.#lastAnswer !== last)) this.#notifySubscribers();
     }
   }
 
@@ -217,23 +232,23 @@ export class Topic {
     const { wall } = this.#host.store.replica.clock;
     const isAnotherDay =
       this.#currentDay !== undefined && (wall < this.#currentDay.from || wall >= this.#currentDay.to);
-    if (isAnotherDay || this.#errorMayDisappear) this.#changed();
+    if (isAnotherDay || this.#hasTransientError) this.#invalidate();
   }
 
   /** Whether the last read failed with an error that may be transient, and can go away without any notification. */
-  get #errorMayDisappear(): boolean {
+  get #hasTransientError(): boolean {
     // VALUE_TOO_LARGE is not tried again: only a write makes the value smaller, and encoding takes long.
     return this.#lastAnswer instanceof MerganserError && this.#lastAnswer.code !== 'VALUE_TOO_LARGE';
   }
 
-  *#readAnew(): Steps<Pieces | MerganserError> {
+  *#readFromStore(): Steps<Pieces | MerganserError> {
     const { store, internalErrors } = this.#host;
     try {
-      const answer = isCollectionRead(this.#operation.code)
-        ? readCollection(store, this.#operation, this.#follow())
+      const value = isCollectionRead(this.#operation.code)
+        ? readCollection(store, this.#operation, this.#ensureLiveQuery())
         : performRead(store, this.#target, this.#operation);
       this.#encoder = new ValueEncoder();
-      const encoded = yield* this.#encoder.encode(answer);
+      const encoded = yield* this.#encoder.encode(value);
       this.#currentDay = dayOfRead(this.#operation, store.replica.clock.wall);
       return encoded;
     } catch (error) {
@@ -271,20 +286,21 @@ export class Topic {
 
   end(): void {
     this.#hasEnded = true;
-    this.#follower?.end();
+    this.#liveQuery?.end();
     this.#unwatch?.();
     this.#cancelNotification?.();
   }
 
-  /** Marks the value as stale, and notifies the subscribers: now, or at the end of the pause after a long read. */
-  #changed(): void {
+  /** Marks the value as stale, and notifies the subscribers: now, or at the end of the cooldown. */
+  #invalidate(): void {
     this.#isStale = true;
-    const pause = this.#pausedUntil - performance.now();
-    if (pause > 0) this.#cancelNotification ??= this.#host.timers.after(pause, () => this.#notify());
-    else this.#notify();
+    const cooldownMs = this.#cooldownUntil - performance.now();
+    if (cooldownMs > 0)
+      this.#cancelNotification ??= this.#host.timers.after(cooldownMs, () => this.#notifySubscribers());
+    else this.#notifySubscribers();
   }
 
-  #notify(): void {
+  #notifySubscribers(): void {
     this.#cancelNotification?.();
     this.#cancelNotification = undefined;
     for (const subscriber of this.#subscribers) subscriber.changed();
@@ -334,7 +350,7 @@ export class Topics {
   open(target: Target, operation: Operation): Topic {
     if (operation.code === Op.store.keys || operation.code === Op.store.ids)
       throw new MerganserError('BAD_ARGUMENT', 'a list of keys cannot be subscribed to');
-    const id = queryId(target, operation);
+    const id = topicId(target, operation);
     const existing = this.#topics.get(id);
     existing?.catchUp();
     if (existing !== undefined) return existing;
@@ -351,14 +367,15 @@ export class Topics {
 
   /** Removes a subscriber, and ends the topic if that was the last one. */
   leave(topic: Topic, subscriber: Subscriber): void {
-    if (!topic.remove(subscriber)) return;
+    const wasLast = topic.remove(subscriber);
+    if (!wasLast) return;
     topic.end();
     this.#topics.delete(topic.id);
   }
 }
 
 /** The id of a topic: the encoded key and operation. It omits `targetNumber`, which differs between connections. */
-function queryId(target: Target, operation: Operation): string {
+function topicId(target: Target, operation: Operation): string {
   const writer = new Writer();
   writeTarget(writer, target);
   writer.byte(operation.code);

@@ -1,47 +1,52 @@
 /**
- * Shares the event loop between busy clients. A turn is one round of the event loop. In each turn, the clients that
- * have waited longest continue, until `TURN_MS` have passed. So a new request of any other client is served after some
- * milliseconds, however many clients are busy. If new requests alone fill a turn, further new requests are queued too,
- * but ahead of the busy clients.
+ * Shares the event loop between busy clients, so that a short request is served within milliseconds, however many
+ * clients are busy. A *turn* is one round of the event loop.
+ *
+ * Clients report the time that they use with `countTime`. Work that must wait goes into one of two FIFO queues:
+ *
+ *   `addArrived`   a new request that cannot begin, because other clients have used up the turn (`isFull`)
+ *   `add`          long work that has paused to let other clients run
+ *
+ * Each turn runs the new requests for up to `TURN_MS`, and then the paused work for up to `TURN_MS`.
  */
 
-/**
- * A client pauses after this time, so that others are served. It is also the time that all waiting clients together
- * get in each turn.
- */
+/** The time slice: a client pauses after this time, and each of the two queues gets this time per turn. */
 export const TURN_MS = 5;
 
 /**
- * Resetting `#usedMs` at the end of a turn costs a callback. Below this time, it is carried into the next turn instead.
+ * Resetting `#usedMs` at the end of a turn costs a callback. While `#usedMs` is below this value, the reset is skipped,
+ * and the used time is carried into the next turn.
  */
 const CARRIED_MS = 1;
+/** A turn is full once all clients together have used this much time in it. */
+const FULL_TURN_MS = 2 * TURN_MS;
 
 export class TurnQueue {
   /** New requests that were queued because their turn was full. */
   readonly #arrived: (() => void)[] = [];
   /** Work that has paused for other clients, oldest first. */
-  readonly #waiting: (() => void)[] = [];
-  #isScheduled = false;
+  readonly #paused: (() => void)[] = [];
+  #isRunScheduled = false;
   /**
    * The number of the current turn. It advances only in turns that call `#scheduleTurnEnd`, so idling costs nothing.
    */
-  #number = 0;
+  #turnNumber = 0;
   #isTurnEndScheduled = false;
   /** Time that clients have used in the present turn. */
   #usedMs = 0;
 
-  /** The number of the present turn of the event loop. */
+  /** Identifies the present turn. Reading it schedules its increment, so a later turn sees a higher number. */
   get number(): number {
     this.#scheduleTurnEnd();
-    return this.#number;
+    return this.#turnNumber;
   }
 
-  /** Makes sure that the end of this turn advances `#number` and resets `#usedMs`. */
+  /** Makes sure that the end of this turn advances `#turnNumber` and resets `#usedMs`. */
   #scheduleTurnEnd(): void {
     if (this.#isTurnEndScheduled) return;
     this.#isTurnEndScheduled = true;
     setImmediate(() => {
-      this.#number++;
+      this.#turnNumber++;
       this.#isTurnEndScheduled = false;
       this.#usedMs = 0;
     });
@@ -58,43 +63,43 @@ export class TurnQueue {
    * hundred clients reconnect at once. Long work should then wait for a later turn, so short requests are served.
    */
   get isFull(): boolean {
-    return this.#usedMs >= 2 * TURN_MS;
+    return this.#usedMs >= FULL_TURN_MS;
   }
 
   /** Executes work in the next turn, or a later one. */
   add(work: () => void): void {
-    this.#waiting.push(work);
-    this.#schedule();
+    this.#paused.push(work);
+    this.#scheduleRun();
   }
 
   /** Like `add`, for a request that has not begun. It may be short, so it goes before the work that has paused. */
   addArrived(work: () => void): void {
     this.#arrived.push(work);
-    this.#schedule();
+    this.#scheduleRun();
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#arrived.length + this.#waiting.length === 0) return;
-    this.#isScheduled = true;
+  #scheduleRun(): void {
+    if (this.#isRunScheduled || this.#arrived.length + this.#paused.length === 0) return;
+    this.#isRunScheduled = true;
     setImmediate(() => this.#run());
   }
 
   #run(): void {
-    this.#isScheduled = false;
+    this.#isRunScheduled = false;
     // Work that is added from now on belongs to the next turn.
-    const [arrived, waiting] = [this.#arrived.length, this.#waiting.length];
+    const [arrivedCount, pausedCount] = [this.#arrived.length, this.#paused.length];
     try {
-      this.#runSome(this.#arrived, arrived);
-      this.#runSome(this.#waiting, waiting);
+      this.#drainForOneTurn(this.#arrived, arrivedCount);
+      this.#drainForOneTurn(this.#paused, pausedCount);
     } finally {
-      this.#schedule();
+      this.#scheduleRun();
     }
   }
 
   /** Executes up to `count` entries of a queue, until `TURN_MS` have passed. */
-  #runSome(queue: (() => void)[], count: number): void {
+  #drainForOneTurn(queue: (() => void)[], count: number): void {
     if (count === 0) return;
-    // The waiting clients get their time even if others have used up this turn. Otherwise they might never continue.
+    // Give the queue its time slice even if other clients have used up this turn. Otherwise the queue could starve.
     this.#usedMs = 0;
     const end = performance.now() + TURN_MS;
     let next = 0;
@@ -107,7 +112,7 @@ export class TurnQueue {
   }
 }
 
-/** Runs steps for `TURN_MS` in each turn, beginning with the next one. */
+/** Runs an iterator to its end in the background, for `TURN_MS` per turn, beginning with the next turn. */
 export function runInTurns(turns: TurnQueue, steps: Iterator<unknown>): void {
   turns.add(() => {
     const end = performance.now() + TURN_MS;

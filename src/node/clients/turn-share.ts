@@ -19,7 +19,7 @@
  * the client pauses after 8 operations.
  *
  * A short multi-step Redis command should not be interrupted either, even if the share runs out halfway through it. So
- * after `beginCommand`, the share is extended until the command itself has taken `WHOLE_COMMAND_MS`.
+ * after `beginCommand`, the share is extended until the command itself has taken `COMMAND_GRACE_MS`.
  */
 import { performance } from 'node:perf_hooks';
 import { TURN_MS, type TurnQueue } from './turn-queue.js';
@@ -32,16 +32,17 @@ const SLOW_MS = 1;
 const CHECK_MS = 4;
 /** Number of operations that are timed together. */
 const GROUP_OPERATIONS = 4;
-/** A command in steps runs this long before its first pause. A slow step counts as `SLOW_MS`, like a slow group. */
-const WHOLE_COMMAND_MS = 2;
+/** A multi-step command runs this long before it may pause. Each step counts as at most `SLOW_MS`, as groups do. */
+const COMMAND_GRACE_MS = 2;
 
 export class TurnShare {
   readonly #turns: TurnQueue;
   /** The time used of the current share, excluding the work since `#workBegan`. */
   #usedMs = 0;
+  /** When `beginWork` was last called, or when the share was renewed during that work. */
   #workBegan = 0;
   /** Operations until the next check of the time. */
-  #uncheckedLeft = UNCHECKED_OPERATIONS;
+  #operationsUntilCheck = UNCHECKED_OPERATIONS;
   /** Operations until the end of the group. */
   #groupLeft = GROUP_OPERATIONS;
   #groupBegan = 0;
@@ -51,8 +52,9 @@ export class TurnShare {
    * only mean that the process was suspended.
    */
   #groupsMs = 0;
-  /** The rest of `WHOLE_COMMAND_MS` for the present command; 0 or less if it may pause. */
-  #wholeMsLeft = 0;
+  /** The rest of `COMMAND_GRACE_MS` for the present command; 0 or less if it may pause. */
+  #commandGraceMs = 0;
+  /** When the current step of the command began. */
   #stepBegan = 0;
 
   /** @param turns adds up the time that all clients use in a turn */
@@ -87,7 +89,7 @@ export class TurnShare {
 
   /** Starts a batch, as a part of the current work. */
   beginBatch(): void {
-    this.#uncheckedLeft = UNCHECKED_OPERATIONS;
+    this.#operationsUntilCheck = UNCHECKED_OPERATIONS;
     this.#groupLeft = GROUP_OPERATIONS;
     this.#groupBegan = this.#workBegan;
     this.#groupsMs = 0;
@@ -102,32 +104,34 @@ export class TurnShare {
 
   /** Like `countOperation`, for an operation that is always fast. Skips reading the clock, which would add 10%. */
   countQuickOperation(): boolean {
-    return --this.#uncheckedLeft <= 0;
+    return --this.#operationsUntilCheck <= 0;
   }
 
   /** Makes `countOperation` request a check after the current operation. */
   checkNext(): void {
-    this.#uncheckedLeft = 0;
+    this.#operationsUntilCheck = 0;
   }
 
   /** Starts a command in steps. `renewIfUsedUp` must follow each step, and returns false while the command is short. */
   beginCommand(): void {
-    this.#wholeMsLeft = WHOLE_COMMAND_MS;
+    this.#commandGraceMs = COMMAND_GRACE_MS;
     this.#stepBegan = performance.now();
   }
 
   endCommand(): void {
-    this.#wholeMsLeft = 0;
+    this.#commandGraceMs = 0;
   }
 
   /** If the share is used up, begins a new one and returns true. The caller must then pause the client. */
   renewIfUsedUp(): boolean {
-    this.#uncheckedLeft = UNCHECKED_OPERATIONS;
+    this.#operationsUntilCheck = UNCHECKED_OPERATIONS;
     this.#groupsMs = 0;
     const now = performance.now();
-    if (this.#wholeMsLeft > 0) this.#wholeMsLeft -= Math.min(now - this.#stepBegan, SLOW_MS);
+    if (this.#commandGraceMs > 0) this.#commandGraceMs -= Math.min(now - this.#stepBegan, SLOW_MS);
     this.#stepBegan = now;
-    if (this.#wholeMsLeft > 0 || this.#usedMs + now - this.#workBegan < TURN_MS) return false;
+    if (this.#commandGraceMs > 0) return false;
+    const hasTimeLeft = this.#usedMs + now - this.#workBegan < TURN_MS;
+    if (hasTimeLeft) return false;
     this.#turns.countTime(now - this.#workBegan);
     this.#usedMs = 0;
     this.#workBegan = now;

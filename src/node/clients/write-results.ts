@@ -1,10 +1,17 @@
 /**
- * Keeps the results of a session's writes, such as taken documents, until the client has received them. They replicate,
- * so that a client that continues at another node receives them there.
+ * Keeps the results of a session's writes until the client has received them. An example is the document that `take`
+ * removes from a queue. The results replicate, so a client that fails over to another node still receives them.
  *
  * Results are stored in the session's replicated record, the *window* (result-window.ts). The window is a single value
  * of limited size, and a document can exceed that size. A large result is therefore split into *parts*, which are
  * stored under reserved (hidden) keys. The window lists only the names of these keys.
+ *
+ * The life of a result:
+ *
+ *   1. `keep` adds the result when the write is executed. The session then saves `list()` in its window.
+ *   2. After a failover, `join` loads the results of the window, and `get` returns each of them for resending.
+ *   3. `forget` drops the result once the client has acknowledged it.
+ *   4. `deleteReceivedParts` deletes its parts, after the window was saved without them.
  *
  * Invariant: parts are written in the same turn of the event loop as the window that lists them.
  */
@@ -17,8 +24,12 @@ import type { Engine } from '../../store/engine.js';
 import type { Permissions } from '../access/permissions.js';
 import { type KeptResult, partName, type ResultEntry, type ResultParts } from './result-window.js';
 
-/** Limit for the results in the window, and for each part. */
-const MAX_BYTES = MAX_VALUE_BYTES / 2;
+/** The limit for all results in the window. The window is one value, and needs room for its other fields too. */
+const MAX_BYTES_IN_WINDOW = MAX_VALUE_BYTES / 2;
+/** Large results may fill the window up to this size. The rest is for small results and the names of parts. */
+const MAX_INLINE_BYTES = MAX_BYTES_IN_WINDOW / 2;
+/** The size of a part, which must fit into one value too. */
+const PART_BYTES = MAX_VALUE_BYTES / 2;
 /** A result up to this size is always stored inline, because listing the name of a part would save no room. */
 const SMALL_BYTES = 1 << 10;
 
@@ -26,7 +37,7 @@ export class WriteResults {
   readonly #store: Engine;
   readonly #session: string;
   readonly #process: string;
-  /** By the number of the write. */
+  /** The number of a write → `[number, result, prefix]`. The result is its encoded bytes, or the list of its parts. */
   readonly #kept = new Map<number, ResultEntry>();
   /**
    * The names of parts that the client has received. They are deleted only once the stored window no longer lists them.
@@ -41,8 +52,9 @@ export class WriteResults {
   }
 
   /**
-   * Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, those of a write.
-   * @param prefix if given, `get` requires the permission to read all keys that begin with it
+   * Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, any error of storing it.
+   * @param number the sequence number of the write within the session
+   * @param prefix the key prefix of the document's collection. `get` requires the permission to read these keys
    */
   keep(number: number, result: unknown, prefix?: string): Uint8Array {
     const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
@@ -53,16 +65,15 @@ export class WriteResults {
       inWindow += bytesInWindow(other) + Buffer.byteLength(otherPrefix);
       total += isInParts(other) ? other.bytes : other.length;
     }
-    // Larger results may fill only half of the window. The rest is reserved for small results and the names of parts.
-    const isInline = encoded.length <= SMALL_BYTES || inWindow + encoded.length <= MAX_BYTES / 2;
-    const kept = isInline ? encoded : this.#partsFor(number, encoded.length);
-    if (inWindow + bytesInWindow(kept) > MAX_BYTES || total > MAX_ANSWER_BYTES)
+    const isInline = encoded.length <= SMALL_BYTES || inWindow + encoded.length <= MAX_INLINE_BYTES;
+    const kept = isInline ? encoded : this.#nameParts(number, encoded.length);
+    if (inWindow + bytesInWindow(kept) > MAX_BYTES_IN_WINDOW || total > MAX_ANSWER_BYTES)
       throw new MerganserError(
         'VALUE_TOO_LARGE',
         'the documents that this client takes at the same time are too many or too large; take fewer at once',
       );
-    for (const [i, name] of partsOf(kept).entries())
-      this.#store.reservedRegister(name).set(encoded.subarray(i * MAX_BYTES, (i + 1) * MAX_BYTES));
+    for (const [i, name] of partNamesOf(kept).entries())
+      this.#store.reservedRegister(name).set(encoded.subarray(i * PART_BYTES, (i + 1) * PART_BYTES));
     this.#kept.set(number, prefix === undefined ? [number, kept] : [number, kept, prefix]);
     return encoded;
   }
@@ -79,7 +90,7 @@ export class WriteResults {
     return parts.every((part) => part !== undefined) ? joinBytes(parts) : undefined;
   }
 
-  /** All results, in the form that the window has. */
+  /** All results, in the form in which the window stores them. */
   list(): ResultEntry[] {
     return [...this.#kept.values()];
   }
@@ -94,7 +105,7 @@ export class WriteResults {
     for (const [number, kept] of this.#kept.values()) {
       if (number > last) continue;
       this.#kept.delete(number);
-      this.#receivedParts.push(...partsOf(kept));
+      this.#receivedParts.push(...partNamesOf(kept));
     }
   }
 
@@ -106,10 +117,10 @@ export class WriteResults {
   }
 
   /** Chooses the names for the parts of a result. `keep` writes their content. */
-  #partsFor(number: number, bytes: number): ResultParts {
+  #nameParts(number: number, bytes: number): ResultParts {
     // The name contains the process, because two nodes can execute the same write with different results.
     const nameOf = (i: number): string => partName(this.#session, `${this.#process}:${number}:${i}`);
-    return { bytes, names: Array.from({ length: Math.ceil(bytes / MAX_BYTES) }, (_, i) => nameOf(i)) };
+    return { bytes, names: Array.from({ length: Math.ceil(bytes / PART_BYTES) }, (_, i) => nameOf(i)) };
   }
 }
 
@@ -117,7 +128,7 @@ function isInParts(result: KeptResult): result is ResultParts {
   return 'names' in result;
 }
 
-function partsOf(result: KeptResult): readonly string[] {
+function partNamesOf(result: KeptResult): readonly string[] {
   return isInParts(result) ? result.names : [];
 }
 

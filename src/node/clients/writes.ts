@@ -1,7 +1,7 @@
 /**
  * Executes the writes of one client, and answers them once they are as durable as the client requires.
  *
- * The client numbers the writes of its session, and repeats the unanswered ones after an interruption. The session
+ * The client numbers the writes of its session, and repeats the unanswered ones after a reconnect. The session
  * (session.ts) records `done`, the number of the last executed write, so that no write up to `done` is executed again.
  * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
@@ -11,11 +11,13 @@
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
  * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
  *
+ * The session's record is itself kept in the store, so it replicates to other nodes like any key.
+ *
  * For each *batch*, the writes of one message, requests.ts calls:
  *
  *   1. `beginBatch`
  *   2. `write` for each write. A returned value or an error is sent at once; the confirmation follows in step 3.
- *   3. `finishTurn`, at the end and at each interruption. It saves the session in the store, and confirms the range of
+ *   3. `finishTurn`, at the end and before each pause. It saves the session in the store, and confirms the range of
  *      executed writes with one answer, once they are durable.
  *
  * Invariant: the results of writes are saved in the same turn of the event loop as the writes (`finishTurn`), so that
@@ -106,6 +108,7 @@ export class ClientWrites {
    * Executes the next write of the batch, unless it is a repeated one.
    * Errors: QUEUE_FULL, SESSION_EXPIRED, NOT_READY; NOT_ALLOWED if the client may not read the stored result of a
    * repeated write. These end the connection. Any other error becomes the answer to the write.
+   * @param target the key of the write, with its type and options
    * @param bytes the encoded size of the write
    */
   write(target: Target, operation: Operation, bytes: number): void {
@@ -120,25 +123,31 @@ export class ClientWrites {
       session.checkOpen();
       session.checkNotMoved(session.done + 1);
     }
-    const countsOnce = session.countsOnce && operation.code === Op.counter.increment;
+    // `session.countsOnce` is the client's option `exactlyOnce`.
+    const isExactlyOnce = session.countsOnce && operation.code === Op.counter.increment;
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#gateway.countWrite(operation.code, bytes);
     const isLarge = bytes > LARGE_BYTES;
+    // A large write may use up the client's time slice, so make the connection check the time right after it.
     if (isLarge) this.#connection.checkTimeNext();
     // Small writes are usually not timed, because they are too fast for the slow log.
     const isTimed = isLarge || slowLog.timesSmallWrites;
     const began = isTimed ? performance.now() : 0;
     try {
+      // Create the session's record before the write. If the creation failed after the write, a retry would execute the
+      // write twice.
       session.ensureStored();
       this.#hasUnsavedResults = true;
       if (this.#durabilityError !== undefined) throw this.#durabilityError;
       checkOperation(this.#permissions, target.key, operation);
-      // Throws if the write goes to a collection for which the client has just declared a policy that was refused.
+      // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has
+      // refused that declaration (`noteRefusal` below), it must refuse these writes too.
       this.#refusedPolicies.check(target.key, operation);
-      const result = countsOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
+      const result = isExactlyOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
+      // A long write returns a generator, which runs over several turns.
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
-      this.#noteResult(number, result, operation.code, target.key);
+      this.#completeWrite(number, result, operation.code, target.key);
     } catch (error) {
       const refusal = internalErrors.report(error);
       this.#refusedPolicies.noteRefusal(number, operation, refusal);
@@ -156,18 +165,20 @@ export class ClientWrites {
     if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
     if (this.#lacksDisk) {
       // The client has failed over to a node without a disk. Report TIMEOUT, because NO_DATA_FOLDER would imply that
-      // the writes were not executed. WRITES_AWAITING_DISK addresses all writes that wait for a disk.
+      // the writes were not executed. WRITES_AWAITING_DISK is a special write number that stands for all writes that
+      // wait for a disk.
       const message = 'the write is done, but may not be on a disk: the client is now at a node without --data';
       return this.#connection.answers.writeFailed(WRITES_AWAITING_DISK, 'TIMEOUT', message);
     }
-    // If another region executed these writes, both that region and this one have them, which satisfies `durable: 1`.
+    // Another region has executed the writes up to `doneElsewhere`. Both that region and this one have them, which
+    // satisfies `durable: 1`.
     if (this.#durable === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
     else this.#answerWhenDurable(from, to);
   }
 
   /**
-   * Saves the results of the writes that were executed in this turn, and answers them. Errors: QUEUE_FULL. The writes
-   * then stay unanswered, and the client asks again after it reconnects.
+   * Saves the results of the writes that were executed in this turn, and answers them. Errors: QUEUE_FULL. After this
+   * error the writes stay unanswered, until the client reconnects and requests `confirm`.
    */
   finishTurn(): void {
     const from = this.#firstUnanswered;
@@ -183,8 +194,9 @@ export class ClientWrites {
   #perform(target: Target, operation: Operation): unknown {
     const { store } = this.#gateway;
     if (operation.code === Op.store.take) return this.#take(operation);
-    // A write to a gauge or presence changes the session's *share*, which is removed when the session ends.
     if (!isShare(operation.code)) return performWrite(store, target, operation);
+    // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
+    // session ends. `writeAfterExpiry` first removes a large expired key of the same name, if there is one.
     return writeAfterExpiry(store, target, () => this.session.writeShare(target, operation));
   }
 
@@ -199,12 +211,14 @@ export class ClientWrites {
   }
 
   /**
-   * Claims a document of a collection, and sends it to the client. The session keeps a copy, in case the answer is
-   * lost. Errors: those of the collection, VALUE_TOO_LARGE.
+   * Claims a document of a collection, as from a job queue, and sends it to the client. The session keeps a copy, in
+   * case the answer is lost. Errors: those of the collection, VALUE_TOO_LARGE.
    */
   #take(operation: Operation): Steps<void> {
     const number = this.#next;
     return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
+      // `keep` returns the encoded document. It also stores the collection's key prefix, so that the permission to read
+      // the document can be checked again at a retry.
       if (taken !== undefined)
         this.#connection.answers.writeResult(number, this.session.results.keep(number, taken, prefix));
     });
@@ -219,10 +233,12 @@ export class ClientWrites {
     this.#connection.runInSteps({
       steps: longWrites.track(session, steps),
       write: {
+        // A write that has already changed data must finish even if its client leaves or the node stops. The exception
+        // is a session that has *moved*: the client has failed over, and another node has continued the session.
         mustComplete: () => longWrites.isHalfDone(session) && !session.hasMoved(number),
         checkNotMoved: () => session.checkNotMoved(number),
       },
-      done: (result) => this.#noteResult(number, result, code, key),
+      done: (result) => this.#completeWrite(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
       ended: () => {
         // If the write has paused, `finishTurn` has already saved the session with a `done` that excludes it. Request
@@ -234,21 +250,22 @@ export class ClientWrites {
   }
 
   /** Marks a write as done after it has run without an error. */
-  #noteResult(number: number, result: unknown, code: number, key: string): void {
+  #completeWrite(number: number, result: unknown, code: number, key: string): void {
     const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
-    if (!wasMissing) return this.#noteDone(number);
+    if (!wasMissing) return this.#markDone(number);
     // The key or document did not exist. That is answered as NOT_FOUND, which the SDK turns back into false, because
     // the session keeps an error in less memory than a result.
     this.#refuse(number, new MerganserError('NOT_FOUND', `${describeValue(key)} does not exist`));
   }
 
-  #noteDone(number: number): void {
+  #markDone(number: number): void {
     this.#next = number + 1;
     this.session.done = number;
   }
 
+  /** Marks a write as done, keeps its error code for a retry, and sends the error. */
   #refuse(number: number, { code, message }: MerganserError): void {
-    this.#noteDone(number);
+    this.#markDone(number);
     this.session.failures.add(number, code);
     this.#connection.answers.writeFailed(number, code, message);
   }

@@ -27,10 +27,12 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MerganserError } from '../../base/error.js';
 import type { Compression, Packer } from '../../sync/wire/compressed-message.js';
 
-// The header explains these numbers.
 const LEVEL = 1;
+/** Shorter messages are sent uncompressed. */
 const MIN_MESSAGE_BYTES = 512;
+/** The budget of all links together for one turn of the event loop. */
 const TURN_BYTES = 1 << 20;
+/** If SAMPLES messages shrink by less than the fraction MIN_SAVING, their link skips the next SKIP_COUNT messages. */
 const SAMPLES = 8;
 const MIN_SAVING = 0.1;
 const SKIP_COUNT = 256;
@@ -53,7 +55,7 @@ export class Deflation implements Compression {
     const savings = new Savings();
     return (message) => {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
-      if (savings.skipMessage() || !this.#trySpend(message.length)) return undefined;
+      if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
       const deflated = deflateRawSync(message, { level: LEVEL });
       savings.add(message.length, deflated.length);
       return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;
@@ -79,6 +81,7 @@ export class Deflation implements Compression {
   /** Counts bytes that will be compressed in this turn. Returns false if that would be too many. */
   #trySpend(bytes: number): boolean {
     if (this.#spentBytes + bytes > TURN_BYTES) return false;
+    // The first message of a turn schedules the reset of the budget.
     if (this.#spentBytes === 0) setImmediate(() => (this.#spentBytes = 0));
     this.#spentBytes += bytes;
     return true;
@@ -94,7 +97,7 @@ class Savings {
   #skipsLeft = 0;
 
   /** Returns whether the next message is to be sent uncompressed, and counts it if so. */
-  skipMessage(): boolean {
+  consumeSkip(): boolean {
     if (this.#skipsLeft === 0) return false;
     this.#skipsLeft--;
     return true;

@@ -1,6 +1,15 @@
 /**
  * One attempt to connect to another node: the handshake of the WebSocket, and the proof that both nodes have the secret
  * of their cluster (peer-proof.ts).
+ *
+ * A successful attempt passes through these events of the socket:
+ *
+ *   connect   the TCP connection is open (`#noteReached`)
+ *   upgrade   the other node has answered; `#checkCredentials` verifies its certificate and proof
+ *   open      this node sends its own proof, and calls `events.opened`
+ *
+ * Every attempt ends with `close`, which calls `events.ended`. The *target* stands for the dialled address, and
+ * outlives the attempt. The attempt records its findings there, such as whether later attempts must use TLS.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -90,8 +99,10 @@ export class DialAttempt {
       ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: MEMBER_PROTOCOLS }) }),
       headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
+      // Above the protocol's limit, so that a slightly oversized message can be refused with an error code.
       maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
       handshakeTimeout: HANDSHAKE_MS,
+      // A DNS lookup that skips the IP addresses at which this node has reached itself.
       lookup: ownAddresses.lookup,
       // Turns masking off. It protects proxies from web pages, and only costs time between servers.
       generateMask: (mask) => mask.fill(0),
@@ -126,6 +137,7 @@ export class DialAttempt {
   #noteError(error: Error, credentials: DialCredentials | undefined): void {
     // After a refusal, the error only reports that this node has terminated the socket.
     if (this.#refusalCode === undefined) {
+      // The second argument is the option that the error message recommends for an untrusted certificate.
       const { code, reason } = handshakeFailure(error, '--tls-ca, once every node has a --tls-cert');
       this.#reason = this.#wasOpen ? error.message : reason;
       if (reason === NO_TLS && this.#target.isEncrypted) {

@@ -2,14 +2,17 @@
 import type { SeedStatus } from '../status.js';
 import { OwnAddresses } from './own-addresses.js';
 
-/** After the other node has answered NOT_READY, it counts as starting until this many attempts fail without a code. */
+/**
+ * A node that is starting answers NOT_READY. `code` keeps that value until this many later attempts have failed without
+ * an error code.
+ */
 const GRACE_ATTEMPTS = 3;
 
 export class DialTarget implements SeedStatus {
   readonly url: string;
   /** Whether the other node requires TLS, although the URL does not begin with wss://. */
   isEncrypted = false;
-  /** Whether a member of the cluster has had this address. */
+  /** Whether a member of the cluster has had this address. If so, each attempt announces that to the other node. */
   isMember = false;
   state: SeedStatus['state'] = 'dialling';
   /** Whether all data that the other node had at the first contact has arrived. */
@@ -26,7 +29,10 @@ export class DialTarget implements SeedStatus {
   failingSince: number | undefined;
   /** Whether the present series of failures was logged as a warning. */
   isLogged = false;
-  /** The dialler's count of ended links when the last attempt began. Reveals whether a link has ended since. */
+  /**
+   * The dialler's count of ended links when the last attempt began. After DUPLICATE_LINK, the dialler retries soon if
+   * its count has risen, because the link that made this one a duplicate may be gone.
+   */
   endedLinksBefore = 0;
   /** Resolves the host name of `url`, and avoids IP addresses that have led this node to itself. */
   readonly ownAddresses: OwnAddresses = new OwnAddresses();
@@ -88,6 +94,7 @@ export class DialTarget implements SeedStatus {
     if (this.code !== undefined && code === 'PEER_LEFT') return;
     this.code = code;
     this.trouble = `${code}: ${message}`;
+    // SELF_LINK: the host name has led this node to itself. Avoid that IP address in later attempts.
     if (code === 'SELF_LINK' && this.ipAddress !== undefined) this.ownAddresses.add(this.ipAddress);
   }
 }

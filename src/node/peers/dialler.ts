@@ -11,6 +11,9 @@
  *   connected   the socket is open, and was passed to `opened`
  *   waiting     the attempt has failed or the connection has ended; `#scheduleRedial` has set a timer
  *
+ * A target also records how its last connection ended (the error `code`, and `trouble` as text). Its `cancel` stops the
+ * current attempt or timer. A *link* is a connection to another node, dialled by either side.
+ *
  * If one side refused the other, the error code of the refusal selects the pause (`#pauseMs`). The most common case:
  * two nodes dial each other, and the replicator closes one of the two connections with DUPLICATE_LINK. The node that
  * has dialled the closed connection pauses until the remaining connection ends.
@@ -106,6 +109,7 @@ export class Dialler {
     for (const url of urls) {
       const target = this.#seeds.get(url) ?? this.#members.get(url);
       if (target === undefined) this.#add(url, this.#members);
+      // A seed can be a member too. Attempts then announce to the other node that the cluster counts it as a member.
       else target.isMember = true;
     }
   }

@@ -1,6 +1,7 @@
 /**
  * Spreads eviction orders: an operator's commands to remove a node from the cluster (sync/membership/evictions.ts).
- * `deliverEviction` pushes an order to another node, and `OrderRequests` pulls past orders from the seeds.
+ * `deliverEviction` pushes an order to another node, and `OrderRequests` pulls past orders from the *seeds*, the nodes
+ * that this node was configured to join.
  *
  * Both use the HTTP administration API instead of a replication link, because an order needs the permissions of an
  * administrator.
@@ -14,6 +15,7 @@ import { type ClusterSecret, constantTimeEqual } from '../access/secret.js';
 import { httpUrlAt } from '../config.js';
 import { requestNode } from '../http/node-request.js';
 
+/** The inherited fields identify the process to evict. */
 export interface EvictOrder extends ProcessId {
   /** The process that forwards the order. */
   readonly by: IncarnationId;
@@ -29,8 +31,8 @@ const TIMEOUT_MS = 5_000;
 const MAX_ORDERS_BYTES = MAX_MEMBERS * 2048;
 
 /**
- * Tries the addresses of a node in turn until one accepts the order. Returns whether one did. If not, the order is sent
- * again when the node's member table shows that it has not received it.
+ * Tries the addresses of a node in turn, and returns whether the node has accepted the order. A failed delivery is
+ * retried later, when the node's gossiped member table shows that it still lacks the order.
  */
 export async function deliverEviction(
   addresses: Iterable<string>,
@@ -98,15 +100,18 @@ export function ordersAnswer(
   secret: ClusterSecret | undefined,
 ): Response {
   const text = JSON.stringify(orders);
-  const proofs = secret?.fingerprints.map((one) => secret.prove('eviction orders', [authorization, text], one)) ?? [];
+  // During a rotation, a node has several secrets. A fingerprint identifies each of them.
+  const proofs =
+    secret?.fingerprints.map((fingerprint) => secret.prove('eviction orders', [authorization, text], fingerprint)) ??
+    [];
   return new Response(text, { headers: { 'content-type': 'application/json', [PROOF_HEADER]: proofs.join(' ') } });
 }
 
 /** Whether the response has a valid proof over `parts`, made with any secret that this node accepts. */
 function hasProof({ headers }: Response, parts: readonly string[], secret: ClusterSecret): boolean {
   const proofs = (headers.get(PROOF_HEADER) ?? '').split(' ');
-  return secret.fingerprints.some((one) => {
-    const expected = secret.prove('eviction orders', parts, one);
+  return secret.fingerprints.some((fingerprint) => {
+    const expected = secret.prove('eviction orders', parts, fingerprint);
     return proofs.some((proof) => constantTimeEqual(proof, expected));
   });
 }
@@ -150,7 +155,8 @@ async function requestAsAdministrator(
   const request = {
     ...content,
     headers: { 'content-type': 'application/json' },
-    // The proof is not bound to a port, because a proxy may change the port, and any node may receive this request.
+    // Builds the `Authorization` header, a proof of the secret. The proof covers the request and its connection
+    // (`channel`). It omits the port, because a proxy may change the port, and any node may receive this request.
     authorise: (channel: string) => {
       authorization =
         access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel });

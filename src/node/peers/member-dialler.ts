@@ -11,11 +11,9 @@ import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 
 /** Interval of the checks; members change rarely. */
 const CHECK_MS = 250;
-/**
- * How long the node with the larger name waits for the other one to dial first. Shorter if the nodes were linked
- * before, because the other one may have restarted without knowing this node's address.
- */
+/** How long the node with the larger name waits for the other node to dial, if the two were never linked. */
 const FIRST_WAIT_MS = 2_000;
+/** The wait after a lost link. It is shorter, because the other node may have restarted without this node's address. */
 const LATER_WAIT_MS = 250;
 
 export class MemberDialler {
@@ -41,13 +39,15 @@ export class MemberDialler {
   #addressesToDial(now: number): Set<string> {
     const { own, table, members } = this.#membership;
     if (hasLeftOrWasEvicted(own)) return new Set();
-    // Members that are known only from the data folder are always dialled.
+    // After a restart, some members are known only from this node's data folder. Always dial them.
     const urls = new Set(this.#membership.savedMembers.addresses);
     for (const { node, addresses } of table.all()) {
       const member = members.get(node);
       if (member === undefined || member.linkId !== undefined) continue;
+      // `receivedAt` is the time of the member's last message or, before any message, when the member became known.
       const silentMs = now - member.receivedAt;
       const waitMs = member.wasConnected ? LATER_WAIT_MS : FIRST_WAIT_MS;
+      // If this node advertises no address, the member cannot dial it, so waiting would be pointless.
       const otherDialsFirst = node < own.node && own.addresses.length > 0;
       const waitsForOther = otherDialsFirst && silentMs < waitMs;
       const isGivenUp = isDownFor(member, this.#dropAfterMs, now);

@@ -7,11 +7,12 @@
  * 3. The dialling node checks it, and sends its own proof as the first message.
  *
  * A proof is an HMAC with the secret. It covers both nonces, so that it cannot be replayed, and the role of its sender,
- * so that it cannot be reflected. With TLS it is also bound to the TLS session (channel binding): a man in the middle
- * has two different sessions, so he cannot pass a proof on. The certificate then needs no authority.
+ * so that it cannot be reflected. With TLS it also covers the TLS session (`channelId`): a man in the middle has two
+ * different sessions, and so cannot pass a proof on. Therefore even a self-signed certificate is safe.
  *
- * The connection ends when the secret of its proofs is removed. Otherwise a node that has only a stolen, replaced
- * secret would stay a member. Two nodes that have the new secret connect again at once.
+ * While the secret is being rotated, a node has several secrets. A *fingerprint* identifies a secret without revealing
+ * it. A connection ends when the secret that authenticated it is removed. Otherwise a node with only a stolen, replaced
+ * secret would stay a member. Two nodes that have the new secret reconnect at once.
  */
 import { randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -43,15 +44,15 @@ export function challenge(secret: ClusterSecret): Challenge {
     headers: { [PROOF_HEADER]: [ownNonce, ...secret.fingerprints].join(' ') },
     respond(response, socket) {
       const [theirNonce = '', fingerprint = '', proof = ''] = words(response.headers[PROOF_HEADER]);
-      const covered = [ownNonce, theirNonce, channelId(response.socket)];
+      const transcript = [ownNonce, theirNonce, channelId(response.socket)];
       if (proof === '') throw new MerganserError('WRONG_SECRET', 'the other node has no secret');
-      if (!secret.isProof(proof, 'answering node', covered, fingerprint))
+      if (!secret.isProof(proof, 'answering node', transcript, fingerprint))
         throw new MerganserError(
           'WRONG_SECRET',
           'the other node does not have the secret of this cluster, or another program relays the connection',
         );
       terminateOnSecretRemoval(socket, secret, fingerprint);
-      return secret.prove('dialling node', covered, fingerprint);
+      return secret.prove('dialling node', transcript, fingerprint);
     },
   };
 }
@@ -72,9 +73,9 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
   if (fingerprint === undefined)
     throw new MerganserError('WRONG_SECRET', 'the other node has another secret than this cluster');
   const ownNonce = randomBytes(16).toString('base64url');
-  const covered = [theirNonce, ownNonce, channelId(request.socket)];
+  const transcript = [theirNonce, ownNonce, channelId(request.socket)];
   return {
-    header: [ownNonce, fingerprint, secret.prove('answering node', covered, fingerprint)].join(' '),
+    header: [ownNonce, fingerprint, secret.prove('answering node', transcript, fingerprint)].join(' '),
     await(socket, accepted, refused) {
       let isAccepted = false;
       // Until the other side has proved the secret, limit both the bytes that it may send and the time it may take.
@@ -84,7 +85,7 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
       socket.once('close', () => clearTimeout(timer));
       socket.once('message', (data) => {
         clearTimeout(timer);
-        isAccepted = secret.isProof((data as Buffer).toString(), 'dialling node', covered, fingerprint);
+        isAccepted = secret.isProof((data as Buffer).toString(), 'dialling node', transcript, fingerprint);
         if (isAccepted) {
           terminateOnSecretRemoval(socket, secret, fingerprint);
           accepted();
@@ -103,6 +104,7 @@ export function answer(secret: ClusterSecret, request: IncomingMessage): Answer 
  * meanwhile.
  */
 function terminateOnSecretRemoval(socket: WebSocket, secret: ClusterSecret, fingerprint: string): void {
+  // 'link' names the kind of connection that depends on the secret.
   const stop = secret.follow(fingerprint, 'link', () => socket.terminate());
   socket.once('close', stop);
 }

@@ -1,6 +1,11 @@
 /**
- * Remembers why connections between nodes were refused, and classifies the reasons. `status` shows the recent refusals;
- * the readiness check uses the last exclusion, a refusal that keeps this node out of its cluster.
+ * Remembers why connections between nodes were refused, for three consumers:
+ *
+ *   the node's status     shows the connections that this node has refused: `noteIncoming` → `recent`
+ *   the readiness check   needs the last *exclusion*, a refusal that keeps this node out of its cluster:
+ *                         `note` → `exclusion`. It also needs evidence that the node belongs to a cluster:
+ *                         `noteDiallingMember` → `diallingMember`
+ *   the log               rate-limits its warnings with `needsWarning`
  */
 import type { ErrorCode } from '../../base/error.js';
 import type { Refusal } from '../readiness.js';
@@ -28,10 +33,10 @@ const EXCLUDING_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /** How long `exclusion` and `diallingMember` report an event. Longer than the interval between two dial attempts. */
-const EXCLUSION_MS = 5_000;
+const READINESS_MEMORY_MS = 5_000;
 /** How many refusals `status` shows, and for how long. */
 const MAX_REFUSALS = 8;
-const REFUSAL_MS = 60_000;
+const STATUS_MEMORY_MS = 60_000;
 /** A node that dials again after each refusal is logged once in this time. */
 const LOG_INTERVAL_MS = 600_000;
 /** The most entries of `#loggedAt`. It is limited because any stranger can cause new entries. */
@@ -54,8 +59,9 @@ export class Refusals {
   }
 
   /**
-   * Whether the end of a connection needs a warning in the log. Repeated refusals get one in LOG_INTERVAL_MS: two nodes
-   * that refuse each other for days would otherwise write tens of megabytes.
+   * Returns whether the caller should log a warning for a closed connection, and if so, counts the warning as logged. A
+   * persistent refusal gets one warning per LOG_INTERVAL_MS, because two nodes that refuse each other for days would
+   * otherwise write tens of megabytes.
    * @param now in milliseconds
    */
   needsWarning(code: string, address: string, now: number = performance.now()): boolean {
@@ -80,15 +86,15 @@ export class Refusals {
     this.#diallingMember = { from, at: performance.now() };
   }
 
-  /** The address from the last `noteDiallingMember`, if it is recent. The readiness check then knows of a cluster. */
+  /** The address of a node that has recently dialled this node and knows it as a member of its cluster. */
   get diallingMember(): string | undefined {
     const last = this.#diallingMember;
-    return last !== undefined && performance.now() - last.at < EXCLUSION_MS ? last.from : undefined;
+    return last !== undefined && performance.now() - last.at < READINESS_MEMORY_MS ? last.from : undefined;
   }
 
   /** Describes the recently refused connections of other nodes. */
   recent(): string[] {
-    const since = performance.now() - REFUSAL_MS;
+    const since = performance.now() - STATUS_MEMORY_MS;
     for (const [cause, { at }] of this.#incoming) if (at < since) this.#incoming.delete(cause);
     return [...this.#incoming.values()].map(
       ({ description }) => `refused a connection of another node: ${description}`,
@@ -98,7 +104,7 @@ export class Refusals {
   /** The reason why another node of the cluster and this one cannot link, if they tried recently. */
   get exclusion(): Refusal | undefined {
     const last = this.#exclusion;
-    return last !== undefined && performance.now() - last.at < EXCLUSION_MS ? last : undefined;
+    return last !== undefined && performance.now() - last.at < READINESS_MEMORY_MS ? last : undefined;
   }
 }
 

@@ -3,7 +3,13 @@
  * replicator interprets. The dialler opens links to other nodes, and the listener accepts theirs.
  *
  * Back-pressure: a socket with more than `FULL_BYTES` of unsent data is reported as not writable until half of it has
- * drained. The same holds for a link that has used up its bandwidth limit (throttle.ts).
+ * drained. A link is also not writable while it has used up its bandwidth limit (throttle.ts).
+ *
+ * A `link` is the number of a connection. The replicator learns of links and their messages through `TransportEvents`.
+ *
+ * Duplicate links: if two nodes dial each other, the replicator closes one of the two links with DUPLICATE_LINK. The
+ * dialler then puts off redialling that address, because the other link serves the same node. When the surviving link
+ * ends, this class notifies the dialler, so that it redials soon.
  */
 import { WebSocket } from 'ws';
 import { MAX_STAGED_FRAME_BYTES } from '../../base/limits.js';
@@ -20,7 +26,7 @@ import type { Transport, TransportEvents } from './transport.js';
 
 /** A socket with more unsent data is full. */
 const FULL_BYTES = 1024 * 1024;
-/** A peer with more unread data is disconnected. A working peer reads its messages long before that. */
+/** If more data than this (the largest frame) is queued for a peer, the peer is not reading and is disconnected. */
 const MAX_UNREAD_BYTES = MAX_STAGED_FRAME_BYTES;
 /** WebSocket close codes. */
 const GOING_AWAY = 1001;
@@ -55,6 +61,7 @@ interface Connection {
 
 export class WebSocketTransport implements Transport {
   readonly dialler: Dialler;
+  /** Records why links were closed, for `status`, and limits the rate of the warnings about them. */
   readonly refusals: Refusals = new Refusals();
   readonly #events: TransportEvents;
   readonly #timers: Timers;
@@ -76,7 +83,7 @@ export class WebSocketTransport implements Transport {
       log,
       credentials: options.credentials,
       opened: (socket, target, certifiedNodes) => this.#open(socket, target, target.url, certifiedNodes),
-      hasLinks: () => [...this.#connections.values()].some(mayHaveReplacedDuplicate),
+      hasLinks: () => [...this.#connections.values()].some(mayBeSurvivingLink),
     });
   }
 
@@ -88,7 +95,7 @@ export class WebSocketTransport implements Transport {
     connection.target?.noteSynced();
   }
 
-  /** Logs why this node or the peer closes a link, and remembers it for the next attempt. */
+  /** Logs why this node or the peer closes a link. If this node has dialled, also passes the reason to the dialler. */
   noteRefusal(link: number, code: string, message: string): void {
     const connection = this.#connections.get(link);
     this.refusals.note(code, message);
@@ -99,7 +106,7 @@ export class WebSocketTransport implements Transport {
     if (connection !== undefined) connection.isReasonLogged = true;
   }
 
-  /** Returns the address that this side dialled for a link, with wss:// if it uses TLS; undefined if it did not dial. */
+  /** The URL that this node dialled for a link, with wss:// if it uses TLS; undefined for an incoming link. */
   dialledUrl(link: number): string | undefined {
     return this.#connections.get(link)?.target?.actualUrl;
   }
@@ -110,7 +117,7 @@ export class WebSocketTransport implements Transport {
    * @param certifiedNodes the names of the nodes that its certificate is for; undefined: it is for every node
    */
   accept(socket: WebSocket, from: string, certifiedNodes?: ReadonlySet<string>): void {
-    this.#open(socket, undefined, from, certifiedNodes);
+    this.#open(socket, /* target */ undefined, from, certifiedNodes);
   }
 
   /** Ends the bandwidth limit, for all present and later links. */
@@ -129,7 +136,7 @@ export class WebSocketTransport implements Transport {
     const connection = this.#connections.get(link);
     if (connection === undefined || connection.socket.readyState !== WebSocket.OPEN) return;
     if (connection.socket.bufferedAmount > MAX_UNREAD_BYTES) {
-      this.#noteClose(link, connection, 'PEER_SILENT', 'the peer sends requests without reading the answers');
+      this.#noteLocalClose(link, connection, 'PEER_SILENT', 'the peer sends requests without reading the answers');
       connection.socket.terminate();
       return;
     }
@@ -144,7 +151,7 @@ export class WebSocketTransport implements Transport {
     const connection = this.#connections.get(link);
     if (connection === undefined) return;
     connection.isSurplus = SURPLUS_CODES.has(code);
-    this.#noteClose(link, connection, code, message);
+    this.#noteLocalClose(link, connection, code, message);
     // A silent peer would not answer a close frame.
     if (code === 'PEER_SILENT') return connection.socket.terminate();
     const status = code === 'PEER_LEFT' ? GOING_AWAY : POLICY_VIOLATION;
@@ -164,7 +171,7 @@ export class WebSocketTransport implements Transport {
   }
 
   /** Records why this node closes a connection. For an incoming connection, `status` shows the reason too. */
-  #noteClose(link: number, { target, from }: Connection, code: string, message: string): void {
+  #noteLocalClose(link: number, { target, from }: Connection, code: string, message: string): void {
     this.noteRefusal(link, code, message);
     if (target === undefined) this.refusals.noteIncoming(code, message, from);
   }
@@ -176,6 +183,7 @@ export class WebSocketTransport implements Transport {
     from: string,
     certifiedNodes: ReadonlySet<string> | undefined,
   ): void {
+    // The empty listener keeps a late error of the socket from becoming an uncaught exception.
     if (this.#isRetired) return socket.on('error', () => undefined).terminate();
     const link = (this.#lastLink += 1);
     const connection: Connection = {
@@ -203,16 +211,18 @@ export class WebSocketTransport implements Transport {
     const { socket } = connection;
     this.#pace.listen(socket, (data) => this.#events.received(link, data as Buffer));
     socket.on('error', (error) => {
+      // A network error has no code. A code means an oversized or malformed message, for which "ws" closes the socket.
       const { code, error: message } = socketError(error);
       if (code === undefined) this.#log.warn({ link, error: message }, 'a connection to a peer failed');
-      else this.#noteClose(link, connection, code, message);
+      else this.#noteLocalClose(link, connection, code, message);
     });
     socket.once('close', () => {
       this.#connections.delete(link);
       connection.throttle?.stop();
       this.#events.closed(link);
-      // Let the dialler redial, unless the connection was surplus: two nodes would then dial each other for ever.
-      if (mayHaveReplacedDuplicate(connection) && !connection.isSurplus) this.dialler.noteLinkEnd();
+      // Trigger the redial of duplicates. The end of a surplus connection must not trigger it, or two nodes would dial
+      // each other for ever.
+      if (mayBeSurvivingLink(connection) && !connection.isSurplus) this.dialler.noteLinkEnd();
     });
   }
 
@@ -233,11 +243,11 @@ export class WebSocketTransport implements Transport {
 }
 
 /**
- * Whether the replicator may have closed a duplicate link to the same node in favour of this connection. If so, the
- * dialler must redial when this connection ends. False for a dialled connection that never delivered data: such
- * connections fail again and again, and each failure would cause attempts at other addresses.
+ * Whether this connection may be the survivor of two duplicate links (see the header). Any incoming connection may be.
+ * A dialled connection counts only once it has delivered the peer's data. Otherwise an address that keeps failing would
+ * trigger a redial of other addresses at each failure.
  */
-function mayHaveReplacedDuplicate({ target, hasDeliveredData }: Connection): boolean {
+function mayBeSurvivingLink({ target, hasDeliveredData }: Connection): boolean {
   return target === undefined || hasDeliveredData;
 }
 

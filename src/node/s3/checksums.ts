@@ -1,7 +1,11 @@
 /**
- * Verifies the checksums that a client sends with a body: in the headers `Content-MD5`, `x-amz-content-sha256` and
- * `x-amz-checksum-NAME`. The last of these can also follow the body, as a trailing header. It is stored with the
- * object, and returned with it.
+ * Verifies the checksums that an S3 client sends with a body, and formats checksums for answers. There are three
+ * headers:
+ *
+ *   `Content-MD5`            verified by `md5Check`
+ *   `x-amz-content-sha256`   verified by `withChecksums`
+ *   `x-amz-checksum-NAME`    verified by `withChecksums`, stored with the object, and returned with it. NAME is an
+ *                            algorithm, such as `crc32`. This header can also follow the body, as a trailer
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -18,6 +22,7 @@ const MD5_BYTES = 16;
 
 /** A checksum that the headers of a request announce. */
 interface Announced {
+  /** The running computation over the body. */
   readonly checksum: Checksum;
   readonly header: string;
   /** The expected value, in `encoding`; undefined if it follows after the body. */
@@ -106,9 +111,10 @@ async function* verify(
     for (const { checksum } of announced) checksum.update(bytes);
     yield bytes;
   }
-  for (const { checksum, header, value = trailers.get(header), encoding, code } of announced) {
+  for (const { checksum, header, value, encoding, code } of announced) {
+    const expected = value ?? trailers.get(header);
     const actual = Buffer.from(await checksum.digest()).toString(encoding);
-    if (value !== actual) throw new S3Error(code, `the body has not the checksum of ${header}: it is ${actual}`);
+    if (expected !== actual) throw new S3Error(code, `the body has not the checksum of ${header}: it is ${actual}`);
     if (header.startsWith(CHECKSUM_PREFIX)) stored[header] = actual;
   }
 }
@@ -138,9 +144,10 @@ function announcedIn(headers: IncomingHttpHeaders): Announced[] {
     const code = 'XAmzContentSHA256Mismatch';
     announced.push({ checksum: createHash('sha256'), header, value: sha256, encoding: 'hex', code });
   }
+  const candidates: [header: string, value: string | undefined][] = Object.entries(checksumsIn(headers));
   // `x-amz-trailer` names a header that follows the body, so its value is not known yet.
-  const trailing = [String(trailer).toLowerCase().trim(), undefined] as const;
-  for (const [header, value] of [...Object.entries(checksumsIn(headers)), trailing]) {
+  if (trailer !== undefined) candidates.push([String(trailer).toLowerCase().trim(), undefined]);
+  for (const [header, value] of candidates) {
     if (!header.startsWith(CHECKSUM_PREFIX)) continue;
     const checksum = newChecksum(header.slice(CHECKSUM_PREFIX.length));
     announced.push({ checksum, header, value, encoding: 'base64', code: 'BadDigest' });

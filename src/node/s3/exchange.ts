@@ -72,6 +72,7 @@ export async function readXml({ body, md5Check, signal }: Exchange, root: string
   // Charge the parser's memory to this request, which `signal` identifies.
   const stopCounting = countMemory(signal, () => XML_MEMORY_PER_BYTE * bytes);
   try {
+    // The document is not stored, so its checksum goes into a throwaway object.
     for await (const part of body({})) {
       bytes += part.length;
       if (bytes > MAX_DOCUMENT_BYTES) throw new S3Error('MalformedXML', 'the document is too long');
@@ -123,8 +124,10 @@ export function storedHeaders({ headers }: IncomingMessage): Record<string, stri
   const stored: Record<string, string> = { 'content-type': 'binary/octet-stream' };
   let bytes = 0;
   for (const [name, value] of Object.entries(headers)) {
-    if (name.startsWith(METADATA_PREFIX)) bytes += name.length - METADATA_PREFIX.length + String(value).length;
-    else if (!STORED_HEADERS.has(name)) continue;
+    const isMetadata = name.startsWith(METADATA_PREFIX);
+    if (!isMetadata && !STORED_HEADERS.has(name)) continue;
+    // Only user-defined metadata counts towards the limit, without the prefix of its names.
+    if (isMetadata) bytes += name.length - METADATA_PREFIX.length + String(value).length;
     stored[name] = String(value);
   }
   if (bytes > MAX_METADATA_BYTES)

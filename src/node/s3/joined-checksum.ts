@@ -47,14 +47,15 @@ export function checksumSettings(headers: IncomingHttpHeaders): StoredHeaders {
  * @param completion the headers of the request that completes the upload
  */
 export async function withJoinedChecksum(
-  { [ALGORITHM_HEADER]: chosen, [TYPE_HEADER]: type, ...others }: StoredHeaders,
+  { [ALGORITHM_HEADER]: chosenAlgorithm, [TYPE_HEADER]: type, ...others }: StoredHeaders,
   parts: readonly Part[],
   completion: IncomingHttpHeaders,
 ): Promise<StoredHeaders> {
   const headers: Record<string, string> = others;
+  // Verify each checksum that the client has sent with the completion.
   for (const [header, expected] of Object.entries(checksumsIn(completion))) {
     // If the upload was created without a type, infer it: only a composite checksum contains `-`.
-    const joined = await join(header, type ?? (expected.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT'), parts);
+    const joined = await joinChecksums(header, type ?? (expected.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT'), parts);
     if (joined === undefined)
       throw new S3Error(
         'InvalidRequest',
@@ -66,8 +67,9 @@ export async function withJoinedChecksum(
     headers[header] = joined;
   }
   // Add the checksum that was chosen when the upload was created, if any, unless the loop has computed it already.
-  const header = CHECKSUM_PREFIX + chosen?.toLowerCase();
-  const joined = type === undefined ? undefined : (headers[header] ?? (await join(header, type, parts)));
+  if (type === undefined) return headers;
+  const header = CHECKSUM_PREFIX + chosenAlgorithm?.toLowerCase();
+  const joined = headers[header] ?? (await joinChecksums(header, type, parts));
   return joined === undefined ? headers : { ...headers, [header]: joined };
 }
 
@@ -75,7 +77,7 @@ export async function withJoinedChecksum(
  * Combines the parts' checksums into the object's checksum, in Base64. Returns undefined if a part lacks the checksum
  * `header`, or if `type` is FULL_OBJECT and the algorithm is not a CRC.
  */
-async function join(header: string, type: string, parts: readonly Part[]): Promise<string | undefined> {
+async function joinChecksums(header: string, type: string, parts: readonly Part[]): Promise<string | undefined> {
   if (parts.some(({ headers }) => headers[header] === undefined)) return undefined;
   const algorithm = header.slice(CHECKSUM_PREFIX.length);
   const valueOf = ({ headers }: Part): Buffer => Buffer.from(headers[header] as string, 'base64');
@@ -91,6 +93,7 @@ async function join(header: string, type: string, parts: readonly Part[]): Promi
   const factors = new Map<number, bigint>();
   let joined = 0n;
   for (const part of parts) {
+    // Yield to the event loop regularly, because an upload can have thousands of parts.
     if (turn.isOver) await turn.next();
     const factor = factors.get(part.size) ?? powerOfX(8 * part.size, crc);
     factors.set(part.size, factor);

@@ -1,5 +1,9 @@
 /**
- * Lists the objects of a bucket, in the three forms that S3 clients know. Cost: proportional to the size of the page.
+ * Lists the objects of a bucket, in the three forms of S3: "ListObjects", "ListObjectsV2" and "ListObjectVersions".
+ * Each handler takes an `Exchange` (a parsed request and its response), reads one page with `list`, and sends it as
+ * XML. The forms differ mainly in how the client passes the name after which the page begins.
+ *
+ * Cost: proportional to the size of the page.
  */
 import type { ObjectInfo, ObjectPage } from '../../objects/object-store.js';
 import { permissionKey } from '../http/objects/permission-key.js';
@@ -11,6 +15,10 @@ const MAX_LISTED = 1000;
 /** Every object belongs to the cluster. */
 export const OWNER = { ID: 'merganser', DisplayName: 'merganser' };
 
+/**
+ * One page. It inherits `objects`, `prefixes` (the "folders" into which a delimiter groups keys) and `next` (the name
+ * after which the next page begins; undefined on the last page).
+ */
 interface Listing extends ObjectPage {
   readonly max: number;
   /** The XML elements that all three forms of the response share. */
@@ -36,7 +44,7 @@ export async function listObjects(exchange: Exchange): Promise<void> {
 /** The second form, `ListObjectsV2`. */
 export async function listObjectsV2(exchange: Exchange): Promise<void> {
   const { 'start-after': start = '', 'continuation-token': token, 'fetch-owner': withOwner } = exchange.query;
-  const after = token === undefined || token === '' ? start : nameIn(token);
+  const after = token === undefined || token === '' ? start : decodeToken(token);
   const { objects, prefixes, next, common, encode } = await list(exchange, after);
   await sendXml(exchange.response, 'ListBucketResult', {
     ...common,
@@ -49,13 +57,13 @@ export async function listObjectsV2(exchange: Exchange): Promise<void> {
 }
 
 /** A continuation token is the last name of the previous page, in Base64. Errors: InvalidArgument. */
-function nameIn(token: string): string {
+function decodeToken(token: string): string {
   const name = Buffer.from(token, 'base64url').toString();
   if (Buffer.from(name).toString('base64url') === token) return name;
   throw new S3Error('InvalidArgument', 'the continuation token is not that of a previous page');
 }
 
-/** `ListObjectVersions`: each object has one version. */
+/** `ListObjectVersions`: each object has one version, with the id "null" that S3 gives to unversioned objects. */
 export async function listVersions(exchange: Exchange): Promise<void> {
   const { 'key-marker': marker = '' } = exchange.query;
   const { objects, next, common, encode } = await list(exchange, marker);

@@ -1,4 +1,15 @@
-/** The operations on single objects: reading, writing, copying and deleting. */
+/**
+ * The handlers of the S3 operations on objects: GetObject, HeadObject, GetObjectAttributes, PutObject, CopyObject,
+ * DeleteObject and DeleteObjects.
+ *
+ * Each handler receives an `Exchange`: the HTTP request and response, the parsed bucket and key, the client's
+ * permissions, and the object store. It checks the permission, calls the store, and writes the response. It throws
+ * errors, which its caller turns into S3 error responses. Codes such as NoSuchKey are those of S3, and codes such as
+ * NOT_ALLOWED are Merganser's.
+ *
+ * `store.open` takes a purpose: 'describe' reads only the metadata, and 'send' also reads the content. The store can be
+ * a cache in front of a *backing store*, an external object storage that other programs may write too.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { parseHttpDate } from '../../objects/http-date.js';
 import type { Condition, ObjectInfo, ObjectReader } from '../../objects/object-store.js';
@@ -22,6 +33,9 @@ import { fromNodeError, S3Error } from './s3-error.js';
 import { asMerganserError } from '../../base/error.js';
 import { textOf, type Xml } from './xml.js';
 
+/** The version id that S3 gives to unversioned objects. Merganser supports no other. */
+const NO_VERSION = 'null';
+/** The most objects in one DeleteObjects request, as in S3. */
 const MAX_DELETED = 1000;
 /** A batch deletion yields to the event loop each time it has started this many deletions. */
 const DELETED_PER_TURN = 100;
@@ -31,7 +45,7 @@ const DELETED_PER_TURN = 100;
 const HEADER_OVERRIDE = /^response-(?:cache-control|content-(?:disposition|encoding|language|type)|expires)$/;
 
 /** The conditions of a deletion, as the client has sent them. */
-type Expected = Readonly<Record<'etag' | 'modified' | 'size', Xml[string]>>;
+type DeleteConditions = Readonly<Record<'etag' | 'modified' | 'size', Xml[string]>>;
 
 /** GET and HEAD. */
 export async function getObject(exchange: Exchange): Promise<void> {
@@ -50,6 +64,7 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   permissions.check('read', permissionKey(bucket, key));
   const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : 'send');
   if (reader === undefined) throw noSuchKey(key);
+  // `partNumber` selects one part of an object that was created by a multipart upload.
   const part = query['partNumber'] === undefined ? undefined : requestedPart(exchange, reader);
   const headers = returnedHeaders(reader.info.headers);
   if (part !== undefined) headers['x-amz-mp-parts-count'] = `${part.count}`;
@@ -101,6 +116,7 @@ export async function putObject(exchange: Exchange): Promise<void> {
     ...conditions,
     ...(size !== undefined && { size }),
   };
+  // `body` verifies the checksum of the upload while it streams, and then adds that checksum to `headers`.
   const info = await store.put(bucket, key, exchange.body(headers), options);
   response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsIn(info.headers), 'content-length': 0 }).end();
 }
@@ -110,7 +126,8 @@ export async function writeConditions({ store, request, bucket, key, permissions
   const { ifMatch, ifNoneMatch } = conditionsIn(request.headers);
   // Require `read`, because an ETag is a checksum: a client could use the condition to test a guess of the content.
   // `If-None-Match: *` is exempt, since it compares no ETag.
-  if (ifMatch !== undefined || (ifNoneMatch ?? '*') !== '*') permissions.check('read', permissionKey(bucket, key));
+  const comparesEtag = ifMatch !== undefined || (ifNoneMatch !== undefined && ifNoneMatch !== '*');
+  if (comparesEtag) permissions.check('read', permissionKey(bucket, key));
   if (ifMatch !== undefined && (await store.open(bucket, key, 'describe')) === undefined) throw noSuchKey(key);
   return {
     ...(ifMatch !== undefined && { ifMatch: etagsIn(ifMatch) }),
@@ -166,13 +183,14 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   const { headers } = request;
   const [path = '', version = ''] = String(headers['x-amz-copy-source']).split('?versionId=');
   const [, sourceBucket, sourceKey] = /^\/?([^/]+)\/(.+)$/s.exec(decodeUri(path)) ?? [];
-  if (sourceBucket === undefined || sourceKey === undefined || !['', 'null'].includes(version))
+  if (sourceBucket === undefined || sourceKey === undefined || !['', NO_VERSION].includes(version))
     throw new S3Error('InvalidArgument', 'x-amz-copy-source is BUCKET/KEY, percent-encoded');
   permissions.check('read', permissionKey(sourceBucket, sourceKey));
   const reader = await store.open(sourceBucket, sourceKey, 'send');
   if (reader === undefined) throw noSuchKey(sourceKey);
   const condition = (name: string) => headers[`x-amz-copy-source-if-${name}`] as string | undefined;
-  // A failed `match` or `unmodified-since` condition throws. The other two conditions fail by returning false.
+  // Evaluate the conditions as for a GET. `needsFullResponse` throws if `match` or `unmodified-since` fails. It returns
+  // false where a GET would answer 304 Not Modified, which is an error for a copy.
   const isChanged = needsFullResponse(reader.info, {
     ifMatch: condition('match'),
     ifNoneMatch: condition('none-match'),
@@ -198,7 +216,7 @@ export function sourceRange({ request }: Exchange, { info }: ObjectReader): { st
 export async function deleteObject(exchange: Exchange): Promise<void> {
   const { headers } = exchange.request;
   if (headers['if-none-match'] !== undefined) throw unknownCondition('If-None-Match');
-  await deleteExpected(exchange, exchange.key, {
+  await deleteIfMatching(exchange, exchange.key, {
     etag: headers['if-match'],
     modified: headers['x-amz-if-match-last-modified-time']?.toString(),
     size: headers['x-amz-if-match-size']?.toString(),
@@ -206,6 +224,7 @@ export async function deleteObject(exchange: Exchange): Promise<void> {
   exchange.response.writeHead(204).end();
 }
 
+/** Deletes a batch of objects. Each deletion succeeds or fails on its own, and the response lists the outcomes. */
 export async function deleteObjects(exchange: Exchange): Promise<void> {
   const { response, permissions } = exchange;
   permissions.checkAny(['delete']);
@@ -220,15 +239,15 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
     ETag,
     LastModifiedTime,
     Size,
-    VersionId = 'null',
+    VersionId = NO_VERSION,
     ...others
   }: Xml): Promise<void> => {
     const key = textOf(Key);
     try {
       const [unknown] = Object.keys(others);
       if (unknown !== undefined) throw unknownCondition(unknown);
-      if (VersionId !== 'null') throw new S3Error('NotImplemented', 'objects have no versions');
-      await deleteExpected(exchange, key, { etag: ETag, modified: LastModifiedTime, size: Size });
+      if (VersionId !== NO_VERSION) throw new S3Error('NotImplemented', 'objects have no versions');
+      await deleteIfMatching(exchange, key, { etag: ETag, modified: LastModifiedTime, size: Size });
       deleted.push({ Key: key });
     } catch (error) {
       const { code, message } = error instanceof S3Error ? error : fromNodeError(asMerganserError(error));
@@ -249,22 +268,24 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
  * Deletes an object, if it has the properties that the client expects. Errors: NOT_ALLOWED, VERSION_CHANGED,
  * NotImplemented.
  */
-async function deleteExpected(
+async function deleteIfMatching(
   { store, bucket, permissions }: Exchange,
   key: string,
-  expected: Expected,
+  expected: DeleteConditions,
 ): Promise<void> {
   permissions.check('delete', permissionKey(bucket, key));
   const { etag, modified, size } = expected;
-  if ((etag ?? modified ?? size) === undefined) return store.delete(bucket, key);
+  const isUnconditional = (etag ?? modified ?? size) === undefined;
+  if (isUnconditional) return store.delete(bucket, key);
   // Require `read`, because a client could use the condition to test a guess of the ETag, time or size.
   permissions.check('read', permissionKey(bucket, key));
   // Compare the times as HTTP dates, because clients know them only in whole seconds.
-  const holds = (present: ObjectInfo): boolean =>
+  const matchesConditions = (present: ObjectInfo): boolean =>
     (etag === undefined || etagsIn(textOf(etag)).some((one) => one === '*' || one === present.etag)) &&
     (modified === undefined || httpDate(parseHttpDate(textOf(modified))) === httpDate(present.modified)) &&
     (size === undefined || size === String(present.size));
-  if ((await store.deleteIf(bucket, key, holds)) === 'unsupported')
+  const outcome = await store.deleteIf(bucket, key, matchesConditions);
+  if (outcome === 'unsupported')
     throw new S3Error('NotImplemented', 'objects in a backing store cannot be deleted on condition');
 }
 

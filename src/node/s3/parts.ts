@@ -1,6 +1,9 @@
 /**
  * Helpers for the parts of multipart uploads: parses part numbers, paginates lists of parts, and locates a part within
  * a completed object.
+ *
+ * `reader.parts` lists the parts of a completed object. The list is unavailable if the object was uploaded as a whole,
+ * or if its bucket is backed by an external store.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { JoinedPart, ObjectReader } from '../../objects/object-store.js';
@@ -70,12 +73,16 @@ export function requestedPart({ query, request }: Exchange, reader: ObjectReader
   return { start, end: start + part.size, count: parts.length, checksums: checksumsOf(part, reader) };
 }
 
-/** The element `ObjectParts` of an object; undefined if it was not uploaded in parts. Errors: InvalidArgument. */
+/**
+ * Builds the XML element "ObjectParts" for GetObjectAttributes; undefined if the object was not uploaded in parts.
+ * Capitalised variables are named after XML elements. Errors: InvalidArgument.
+ */
 export function describeParts(reader: ObjectReader, headers: IncomingHttpHeaders): Xml | undefined {
   // The ETag of an object that was uploaded in parts ends with their number, as in `…-12`.
   const PartsCount = /-(\d+)$/.exec(reader.info.etag)?.[1];
   const parts = reader.parts?.()?.map((part, i) => ({ ...part, number: i + 1 }));
   if (parts === undefined) return PartsCount === undefined ? undefined : { PartsCount };
+  // This operation has its pagination parameters in headers, so convert them to a query.
   const { page, position } = pageOfParts(parts, {
     'part-number-marker': String(headers['x-amz-part-number-marker'] ?? ''),
     'max-parts': String(headers['x-amz-max-parts'] ?? ''),

@@ -7,7 +7,7 @@ const MOVED_HEADER =
   /^x-amz-(?:meta-|copy-source|checksum-|(?:acl|metadata-directive|mp-object-size|object-attributes|storage-class|(?:source-)?expected-bucket-owner)$)/;
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
-/** Errors: InvalidURI. */
+/** Parses a query string. If a parameter is repeated, its last value wins. Errors: InvalidURI. */
 export function queryIn(text: string): Query {
   // Reject escapes that are not valid UTF-8 (`decodeUri` throws). `URLSearchParams` would substitute a replacement
   // character, so that different names would collide.
@@ -41,7 +41,7 @@ export function headerValue(name: string, text: string): string {
   return Buffer.from(text).toString('latin1');
 }
 
-/** Errors: InvalidURI. */
+/** Decodes percent-encoded UTF-8. Errors: InvalidURI. */
 export function decodeUri(text: string): string {
   try {
     return decodeURIComponent(text);

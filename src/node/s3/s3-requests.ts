@@ -1,8 +1,11 @@
 /**
  * Answers the requests of S3 clients. docs/objects.md describes the interface.
  *
- * The access key of a client is the name of an access token, and its secret key follows from the token
+ * The access key of a client is the name of an access token, and its secret key is derived from the token
  * (access/tokens.ts). The permissions of the token apply to the names `objects/BUCKET/KEY`.
+ *
+ * `#execute` takes a request through these stages: parse the bucket and key, verify the signature (`#authenticate`),
+ * look up the handler (`operationFor`), and run it. `#fail` turns any error into an S3 error response.
  *
  * A request that asks for something that this interface lacks, such as encryption with a key of the client, is refused.
  * Ignoring it would break a promise to the client.
@@ -48,9 +51,9 @@ const PRIVATE_ACL = {
 };
 
 /**
- * The supported operations. `operationFor` builds the lookup key from the HTTP method, the subject, the query parameter
- * that selects the operation, and `copy` if the request has a copy source. For example, `GET /photos?uploads` is 'GET
- * bucket uploads'.
+ * The supported operations. `operationFor` builds the lookup key from the HTTP method, the subject (`all` buckets,
+ * one `bucket` or one `object`), the query parameter that selects the operation, and `copy` if the request has a copy
+ * source. For example, `GET /photos?uploads` is 'GET bucket uploads'.
  */
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   'GET all': listBuckets,
@@ -120,8 +123,8 @@ export interface S3RequestContext {
 class RefusedCredentials extends S3Error {}
 
 /**
- * How long a server-side copy holds its place in `#copying`. By then the periodic check of the transfer budget has
- * counted the copy's memory, so the queue can admit further copies.
+ * How long a server-side copy (CopyObject) counts against `#copying`. The node measures the memory of all transfers
+ * only periodically, so the queue has to limit the copies that are too new to have been measured.
  */
 const COPY_LEASE_MS = 2000;
 
@@ -156,22 +159,24 @@ export class S3Requests {
   async #execute(request: IncomingMessage, response: ServerResponse, hostBucket: string | undefined): Promise<void> {
     const [path, search] = splitAt(request.url as string, '?');
     const query = queryIn(search);
+    // The bucket is either the first segment of the path (path style), or part of the host name (virtual-hosted style).
     const [bucket, key] = hostBucket === undefined ? splitAt(path.slice(1), '/') : [hostBucket, path.slice(1)];
     const target = { bucket: decodeUri(bucket), key: decodeUri(key) };
-    const { access, refusal } = this.#gateway;
+    const { access, refusal: unavailableError } = this.#gateway;
     // Check that the node can serve clients before verifying the signature, because a joining node may lack the tokens.
-    if (refusal !== undefined) {
-      // If the node requires credentials, do not let this unauthenticated client keep its connection.
+    if (unavailableError !== undefined) {
+      // Unless the node is open to clients without credentials, do not let this unverified client keep its connection.
       if (!access.isOpen) closeWhenIdle(response);
-      throw refusal;
+      throw unavailableError;
     }
-    const { permissions, secretKey, signature } = this.#identify(request, query);
+    const { permissions, secretKey, signature } = this.#authenticate(request, query);
+    // A presigned URL carries headers as query parameters. From here on, treat them like real headers.
     Object.assign(request.headers, headersIn(query));
     checkOwner(request);
     const operation = operationFor(request, query, target);
     // Closes the connection if the token is revoked or expires before the answer.
-    const unfollow = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
-    response.once('close', unfollow);
+    const stopWatchingToken = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
+    response.once('close', stopWatchingToken);
     // Do not verify the XML body of `completeUpload` against the checksum headers: they describe the whole object.
     const checksumHeaders = operation === completeUpload ? {} : request.headers;
     let signal: AbortSignal | undefined;
@@ -189,23 +194,25 @@ export class S3Requests {
       },
       size: sizeOf(request),
       md5Check: () => md5Check(checksumHeaders),
-      body: (stored) => {
+      body: (storedHeaders) => {
+        // A client that sent `Expect: 100-continue` holds back its body until now.
         if (request.headers.expect !== undefined) response.writeContinue();
-        return readBody(request, checksumHeaders, signature, secretKey, stored);
+        return readBody(request, checksumHeaders, signature, secretKey, storedHeaders);
       },
     });
   }
 
   /** Verifies the signature of a request, and returns the permissions of its token. Errors: `RefusedCredentials`. */
-  #identify(request: IncomingMessage, query: Query): Signer & { readonly signature: Signature | undefined } {
+  #authenticate(request: IncomingMessage, query: Query): Signer & { readonly signature: Signature | undefined } {
     const { access } = this.#gateway;
     let signature: Signature | undefined;
     try {
       signature = signatureOf(request, query, Date.now());
       // Check the headers before looking up the token, so that the error does not reveal which token names exist.
       if (signature !== undefined && !access.isOpen) checkSignedHeaders(request, signature);
-      const isKey = (secretKey: string): boolean => isSignedWith(secretKey, request, query, signature as Signature);
-      const signer = access.identifySigner(request, signature?.accessKey, isKey, isPresigned(query));
+      const matchesSignature = (secretKey: string): boolean =>
+        isSignedWith(secretKey, request, query, signature as Signature);
+      const signer = access.identifySigner(request, signature?.accessKey, matchesSignature, isPresigned(query));
       return { ...signer, signature };
     } catch (error) {
       if (error instanceof S3Error) throw new RefusedCredentials(error.code, error.message);
@@ -218,9 +225,9 @@ export class S3Requests {
   #fail(response: ServerResponse, error: unknown): void {
     if (response.headersSent) this.#gateway.internalErrors.reportBrokenAnswer(error);
     if (response.headersSent || response.destroyed) return void response.destroy();
-    const missing = response.req.url?.includes('uploadId=') === true ? 'NoSuchUpload' : 'NoSuchBucket';
+    const notFoundCode = response.req.url?.includes('uploadId=') === true ? 'NoSuchUpload' : 'NoSuchBucket';
     const answer =
-      error instanceof S3Error ? error : fromNodeError(this.#gateway.internalErrors.report(error), missing);
+      error instanceof S3Error ? error : fromNodeError(this.#gateway.internalErrors.report(error), notFoundCode);
     const { access } = this.#gateway;
     const { socket } = response.req;
     // Close the connection if the client still waits for `100 Continue`. It will never send its body, so its next
@@ -273,15 +280,16 @@ function operationFor(
   const selector = selectorIn(query, method);
   const isCopy = method === 'PUT' && headers['x-amz-copy-source'] !== undefined;
   const name = [method, subject, selector, isCopy && 'copy'].filter(Boolean).join(' ');
-  const isObeyed = (header: string): boolean =>
+  const isSupportedCondition = (header: string): boolean =>
     name === 'DELETE object' && DELETE_CONDITION.test(header) && header in headers;
   // A presigned URL has its headers in the query, so both are searched.
   const unsupported = [...Object.keys(headers), ...Object.keys(query)].find(
     (header) =>
-      (UNSUPPORTED.test(header) && !isObeyed(header)) ||
+      (UNSUPPORTED.test(header) && !isSupportedCondition(header)) ||
       (!isRead(method) && UNSUPPORTED_IN_WRITES.includes(header.toLowerCase())),
   );
   if (unsupported !== undefined) throw new S3Error('NotImplemented', `the header ${unsupported} is not supported`);
+  // In S3, 'null' is the version ID of an object in a bucket without versioning.
   if (!['null', undefined].includes(query['versionId']))
     throw new S3Error('NotImplemented', 'objects have no versions');
   if (Buffer.byteLength(key) > MAX_KEY_BYTES)
@@ -291,25 +299,30 @@ function operationFor(
   return operation;
 }
 
-/** Reads a body as its encoding requires. Errors: those of the encoding, the signatures and the checksums. */
+/**
+ * Returns the decoded body. Reading it throws if the encoding, a chunk signature or a checksum is wrong.
+ * @param storedHeaders the headers to store with the object; they receive the checksum once it is verified
+ */
 function readBody(
   request: IncomingMessage,
   checksumHeaders: IncomingHttpHeaders,
   signature: Signature | undefined,
   secretKey: string | undefined,
-  stored: Record<string, string>,
+  storedHeaders: Record<string, string>,
 ): AsyncIterable<Uint8Array> {
   // Prefer the hash in the signature, because a presigned URL can carry it in the query instead of the header.
   const bodyHash = signature?.bodyHash ?? String(request.headers['x-amz-content-sha256']);
   const headers = { ...checksumHeaders, 'x-amz-content-sha256': bodyHash };
+  // The headers that follow a chunked body. `readChunks` fills the map, and `withChecksums` reads it at the end.
   const trailers = new Map<string, string>();
   const hasSignedChunks = bodyHash.startsWith('STREAMING-AWS4') && signature !== undefined && secretKey !== undefined;
   const signatures = hasSignedChunks ? new ChunkSignatures(secretKey, signature) : undefined;
   const received = bodyOf(request);
   const decoded = isChunked(request) ? readChunks(received, signatures, trailers) : received;
-  return withChecksums(decoded, headers, trailers, stored);
+  return withChecksums(decoded, headers, trailers, storedHeaders);
 }
 
+/** Whether the body has the "aws-chunked" encoding, which is separate from the chunked transfer encoding of HTTP. */
 function isChunked({ headers }: IncomingMessage): boolean {
   return String(headers['x-amz-content-sha256']).startsWith('STREAMING-');
 }

@@ -5,7 +5,7 @@
  * s3-requests.ts calls `signatureOf`, `checkSignedHeaders` and `isSignedWith`, in this order. Only the last one proves
  * who has sent the request.
  *
- * A request is accepted within 15 minutes of the time at which it was signed, a presigned URL as long as it says. All
+ * A request is accepted within 15 minutes of the time at which it was signed, a presigned URL until it expires. All
  * headers that begin with `x-amz-` must be signed. Otherwise the owner of a presigned URL for an upload could add the
  * header `x-amz-copy-source`, and so copy any object that the signer may read.
  */
@@ -48,19 +48,19 @@ export type Query = Readonly<Record<string, string>>;
  */
 export function signatureOf({ headers }: IncomingMessage, query: Query, now: number): Signature | undefined {
   const { authorization } = headers;
-  if (isPresigned(query)) return presigned(query, headers, now);
+  if (isPresigned(query)) return presignedSignatureOf(query, headers, now);
   if (authorization === undefined) return undefined;
   if (!authorization.startsWith(`${ALGORITHM} `))
     throw new S3Error('InvalidRequest', `the signature has an unsupported version; use ${ALGORITHM}`);
   const field = (name: string): string => new RegExp(`[ ,]${name}=([^, ]+)`).exec(authorization)?.[1] ?? '';
   const bodyHash = headers['x-amz-content-sha256'];
   if (typeof bodyHash !== 'string') throw new S3Error('InvalidRequest', 'the header x-amz-content-sha256 is missing');
-  const time = String(headers['x-amz-date'] ?? basicTime(headers.date));
-  const signature = parse(field('Credential'), time, field('SignedHeaders'), field('Signature'), bodyHash);
+  const time = String(headers['x-amz-date'] ?? signedTimeOfDate(headers.date));
+  const signature = parseSignature(field('Credential'), time, field('SignedHeaders'), field('Signature'), bodyHash);
   if (signature === undefined)
     throw new S3Error('AuthorizationHeaderMalformed', 'the header Authorization is no complete signature');
   // Negated, so that NaN is refused too.
-  if (!(Math.abs(timeOf(time) - now) <= TOLERANCE_MS)) throw skewed(time, now);
+  if (!(Math.abs(timeOf(time) - now) <= TOLERANCE_MS)) throw clockSkewError(time, now);
   return signature;
 }
 
@@ -70,10 +70,10 @@ export function isPresigned(query: Query): boolean {
 }
 
 /** Reads the signature in the query of a presigned URL, and checks that the URL is valid now. */
-function presigned(query: Query, headers: IncomingMessage['headers'], now: number): Signature {
+function presignedSignatureOf(query: Query, headers: IncomingMessage['headers'], now: number): Signature {
   const time = query['X-Amz-Date'] ?? '';
   const expiry = Number(query['X-Amz-Expires']);
-  const signature = parse(
+  const signature = parseSignature(
     query['X-Amz-Credential'],
     time,
     query['X-Amz-SignedHeaders'],
@@ -85,7 +85,7 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
     throw new S3Error('AccessDenied', `X-Amz-Expires is a number of seconds from 1 to ${MAX_EXPIRY_S}`);
   if (signature === undefined || query['X-Amz-Algorithm'] !== ALGORITHM)
     throw new S3Error('AuthorizationQueryParametersError', 'the query is no complete signature of a presigned URL');
-  if (timeOf(time) - now > TOLERANCE_MS) throw skewed(time, now);
+  if (timeOf(time) - now > TOLERANCE_MS) throw clockSkewError(time, now);
   if (now > timeOf(time) + expiry * 1000) throw new S3Error('AccessDenied', 'the presigned URL has expired');
   return signature;
 }
@@ -94,8 +94,14 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
  * Returns undefined unless the parts form a complete signature.
  * @param credential the access key and the scope, such as `uploader/20261224/us-east-1/s3/aws4_request`
  */
-function parse(credential = '', time = '', signedHeaders = '', value = '', bodyHash = ''): Signature | undefined {
-  // The region is limited to 64 characters to bound memory: `signingKey` caches keys by scope, even for requests with a
+function parseSignature(
+  credential = '',
+  time = '',
+  signedHeaders = '',
+  value = '',
+  bodyHash = '',
+): Signature | undefined {
+  // The region is limited to 64 characters to bound memory: `sign` caches derived keys by scope, even for a
   // signature that turns out to be wrong.
   const [, accessKey, scope, day] = /^(.+)\/((\d{8})\/[^/]{1,64}\/s3\/aws4_request)$/.exec(credential) ?? [];
   if (accessKey === undefined || scope === undefined || day === undefined) return undefined;
@@ -121,8 +127,8 @@ export function isSignedWith(secretKey: string, request: IncomingMessage, query:
   // its query. `as never` lets them accept just that field.
   const headers = getCanonicalHeaders(
     { headers: Object.fromEntries(given.map(([name, value]) => [name, String(value)])) } as never,
-    undefined,
-    signed,
+    /* unsignableHeaders */ undefined,
+    /* signableHeaders */ signed,
   );
   const [path = ''] = (request.url as string).split('?');
   const target = {
@@ -149,12 +155,12 @@ function timeOf(time: string): number {
 }
 
 /** Converts the header `Date` to the signed form, such as `20261224T173000Z`; empty if it is missing or invalid. */
-function basicTime(date = ''): string {
+function signedTimeOfDate(date = ''): string {
   const time = parseHttpDate(date);
   return Number.isNaN(time) ? '' : signedTime(time);
 }
 
-function skewed(time: string, now: number): S3Error {
+function clockSkewError(time: string, now: number): S3Error {
   const own = new Date(now).toISOString();
   return new S3Error('RequestTimeTooSkewed', `the request was signed at ${time}, and it is ${own}; set the clock`);
 }

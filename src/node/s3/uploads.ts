@@ -1,6 +1,12 @@
 /**
  * Multipart uploads, for large objects. A client creates an upload, sends or copies its parts in any order, and then
  * completes it with the list of the parts that make up the object, or aborts it.
+ *
+ * Each exported function handles one S3 operation. Its `Exchange` holds the HTTP request and response, the parsed URL
+ * (`bucket`, `key`, `query`), the client's permissions, and the object store.
+ *
+ * An upload may name a checksum algorithm. Each part then stores its checksum among its headers, and the completion
+ * joins these checksums into the checksum of the object.
  */
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
@@ -40,6 +46,7 @@ export async function createUpload({ store, request, response, bucket, key, perm
 export async function uploadPart(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, signal, size } = exchange;
   const { id, number, algorithm } = await checkPartRequest(exchange);
+  // The headers to store with the part. The checksum is added to this object once the body has been read to its end.
   const headers: Record<string, string> = {};
   const options = { headers, signal, checkMd5: exchange.md5Check(), ...(size !== undefined && { size }) };
   // If the upload has a checksum algorithm, every part needs that checksum. `exchange.body` verifies and records a
@@ -52,6 +59,7 @@ export async function uploadPart(exchange: Exchange): Promise<void> {
   response.writeHead(200, { etag: `"${part.etag}"`, ...part.headers, 'content-length': 0 }).end();
 }
 
+/** Like `uploadPart`, but takes the bytes from a range of an existing object. */
 export async function copyPart(exchange: Exchange): Promise<void> {
   const { store, response, bucket, signal } = exchange;
   const { id, number, algorithm } = await checkPartRequest(exchange);
@@ -60,6 +68,7 @@ export async function copyPart(exchange: Exchange): Promise<void> {
   const options = { headers: {}, size: end - start, signal };
   const bytes = reader.read(start, end, signal);
   const body = algorithm === undefined ? bytes : addingChecksum(bytes, algorithm, options.headers);
+  // `queueCopy` waits until the other copies in flight leave enough memory.
   const part = await queueCopy(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options));
   await sendXml(response, 'CopyPartResult', { ...copyResult(part), ...checksumElements(part.headers) });
 }
@@ -90,32 +99,21 @@ async function checkPartRequest(
 
 /** Assembles the object from the parts listed in the XML body. Idempotent for clients that may read the object. */
 export async function completeUpload(exchange: Exchange): Promise<void> {
-  const { store, request, response, query, bucket, key, permissions } = exchange;
+  const { store, request, response, bucket, key, permissions } = exchange;
   permissions.check('write', permissionKey(bucket, key));
-  const { Part: named = [] } = await readXml(exchange, 'CompleteMultipartUpload');
-  const { uploadId = '' } = query;
+  const { Part: partElements = [] } = await readXml(exchange, 'CompleteMultipartUpload');
+  const listed = partElements as readonly Xml[];
   let info: ObjectInfo | undefined;
   try {
-    const created = await checkUpload(exchange);
-    const expected = (named as readonly Xml[]).map(({ PartNumber, ETag }) => ({
-      number: Number(textOf(PartNumber)),
-      etag: etagsIn(textOf(ETag))[0] as string,
-    }));
-    // If an expected part is missing here, `uploads.parts` first waits for the parts that other nodes have received.
-    const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId, expected));
-    checkSize(exchange, parts);
-    const headers = await withJoinedChecksum(created, parts, request.headers);
-    const [header] = Object.keys(checksumsIn(headers));
-    const partChecksums = header === undefined ? undefined : parts.map((part) => part.headers[header] as string);
-    const options = { headers, partChecksums, ...(await writeConditions(exchange)) };
-    info = await store.uploads.complete(bucket, uploadId, parts, options);
+    info = await assembleObject(exchange, listed);
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
     // The upload is gone, so this may be a retry of a completion that has taken effect. Report success if the object
-    // consists of the listed parts. That requires `read`, because a client could use it to test a guess of the content.
+    // consists of the listed parts. Only clients with `read` get this answer, because it confirms a guess of the
+    // object's content.
     if (!permissions.allows('read', permissionKey(bucket, key))) throw error;
     info = (await store.open(bucket, key, 'describe'))?.info;
-    if (info?.etag !== joinedEtag(named as readonly Xml[])) throw error;
+    if (info?.etag !== joinedEtag(listed)) throw error;
     // The first attempt may have failed before the object was durable, so wait for that now.
     await store.uploads.confirm(bucket, key);
   }
@@ -130,6 +128,26 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   });
 }
 
+/** Validates the client's list of parts, and stores them as one object. Errors: NOT_FOUND if the upload is gone. */
+async function assembleObject(exchange: Exchange, listed: readonly Xml[]): Promise<ObjectInfo> {
+  const { store, request, query, bucket } = exchange;
+  const { uploadId = '' } = query;
+  const uploadHeaders = await checkUpload(exchange);
+  const expected = listed.map(({ PartNumber, ETag }) => ({
+    number: Number(textOf(PartNumber)),
+    etag: etagsIn(textOf(ETag))[0] as string,
+  }));
+  // If an expected part is missing here, `uploads.parts` first waits for the parts that other nodes have received.
+  const parts = checkParts(listed, await store.uploads.parts(bucket, uploadId, expected));
+  checkSize(exchange, parts);
+  const headers = await withJoinedChecksum(uploadHeaders, parts, request.headers);
+  const [checksumHeader] = Object.keys(checksumsIn(headers));
+  const partChecksums =
+    checksumHeader === undefined ? undefined : parts.map((part) => part.headers[checksumHeader] as string);
+  const options = { headers, partChecksums, ...(await writeConditions(exchange)) };
+  return store.uploads.complete(bucket, uploadId, parts, options);
+}
+
 /** Errors: InvalidRequest if the header `x-amz-mp-object-size` differs from the total size of `parts`. */
 function checkSize({ request }: Exchange, parts: readonly Part[]): void {
   const expected = request.headers['x-amz-mp-object-size'];
@@ -138,7 +156,10 @@ function checkSize({ request }: Exchange, parts: readonly Part[]): void {
     throw new S3Error('InvalidRequest', `the parts have ${size} bytes, which differs from x-amz-mp-object-size`);
 }
 
-/** The ETag of the object that consists of these parts. Their ETags come from the client, and may be malformed. */
+/**
+ * The ETag of a multipart object: the MD5 of its parts' ETags, then the number of parts. The ETags of `parts` come from
+ * the client, and may be malformed.
+ */
 function joinedEtag(parts: readonly Xml[]): string {
   const hash = createHash('md5');
   for (const { ETag } of parts) hash.update(Buffer.from(etagsIn(textOf(ETag))[0] as string, 'hex'));
@@ -146,19 +167,19 @@ function joinedEtag(parts: readonly Xml[]): string {
 }
 
 /**
- * Validates the client's list of parts (`named`) against the uploaded parts (`arrived`). Returns the uploaded parts
+ * Validates the client's list of parts against the parts that the store has received. Returns the uploaded parts
  * that are on the list, in order. Errors: EntityTooSmall, InvalidPart, InvalidPartOrder, MalformedXML.
  */
-function checkParts(named: readonly Xml[], arrived: readonly Part[]): Part[] {
-  if (named.length === 0) throw new S3Error('MalformedXML', 'the document names no parts');
-  const byNumber = new Map(arrived.map((part) => [part.number, part]));
+function checkParts(listed: readonly Xml[], uploaded: readonly Part[]): Part[] {
+  if (listed.length === 0) throw new S3Error('MalformedXML', 'the document names no parts');
+  const uploadedByNumber = new Map(uploaded.map((part) => [part.number, part]));
   // A client that has sent a part twice can name it twice; the last one counts.
-  const wanted = new Map(named.map((part) => [Number(textOf(part['PartNumber'])), part]));
-  const numbers = [...wanted.keys()];
+  const listedByNumber = new Map(listed.map((part) => [Number(textOf(part['PartNumber'])), part]));
+  const numbers = [...listedByNumber.keys()];
   const isAscending = numbers.every((number, i) => i === 0 || number > (numbers[i - 1] as number));
   if (!isAscending) throw new S3Error('InvalidPartOrder', 'the parts are not in the order of their numbers');
-  return [...wanted].map(([number, elements], i) => {
-    const part = byNumber.get(number);
+  return [...listedByNumber].map(([number, elements], i) => {
+    const part = uploadedByNumber.get(number);
     if (part === undefined || etagsIn(textOf(elements['ETag']))[0] !== part.etag)
       throw new S3Error('InvalidPart', `part ${number} has not arrived, or has another ETag`);
     // The list may omit the checksum of a part, but a listed checksum must match.

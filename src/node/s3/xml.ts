@@ -12,7 +12,7 @@ const ATTRIBUTE_PREFIX = '@';
 const LISTS: ReadonlySet<string> = new Set(['Object', 'Part']);
 /** Elements of a list that are written before other clients may be served. */
 const ELEMENTS_PER_PART = 100;
-/** The nesting limit. Its levels are the document, the root, a list item, a field of the item, and one spare level. */
+/** The nesting limit of `XmlReader`: the document, the root, a list item, a field of the item, and one spare level. */
 const MAX_DEPTH = 5;
 
 /** The content of an element: its children, or its text. */
@@ -29,13 +29,14 @@ export function toXml(root: string, content: Xml): string {
  * serve other clients in between.
  */
 export function* toXmlParts(root: string, content: Xml): Generator<string> {
+  // As in S3, error documents have no namespace.
   let text = `<?xml version="1.0" encoding="UTF-8"?>\n<${root}${root === 'Error' ? '' : ` xmlns="${NAMESPACE}"`}>`;
   for (const [name, value] of Object.entries(content)) {
     const elements: readonly unknown[] = Array.isArray(value) ? value : [value];
     for (let from = 0; from < elements.length; from += ELEMENTS_PER_PART) {
-      const some = Array.isArray(value) ? elements.slice(from, from + ELEMENTS_PER_PART) : value;
+      const batch = Array.isArray(value) ? elements.slice(from, from + ELEMENTS_PER_PART) : value;
       // Escape carriage returns, because the client's parser would turn one in a key into a line feed.
-      text += builder.build({ [name]: some }).replaceAll('\r', '&#13;');
+      text += builder.build({ [name]: batch }).replaceAll('\r', '&#13;');
       const isPartFull = from + ELEMENTS_PER_PART <= elements.length;
       if (!isPartFull) continue;
       yield text;
@@ -70,7 +71,8 @@ export class XmlReader {
       throw error;
     };
     this.#parser.onopentag = () => {
-      if (open.push('') > MAX_DEPTH) throw new Error('the elements are nested too deeply');
+      open.push('');
+      if (open.length > MAX_DEPTH) throw new Error('the elements are nested too deeply');
     };
     // Text beside child elements is only white space, and is dropped.
     this.#parser.ontext = this.#parser.oncdata = (text) => {
@@ -95,6 +97,7 @@ export class XmlReader {
   /** Returns the content of the root element; undefined if the text was no document with this root. */
   end(root: string): Xml | undefined {
     this.#parse(() => this.#parser.close());
+    // The document is still a string if no root element has ended. `Object` lets the look-up handle that case too.
     const { [root]: content } = Object(this.#open[0]) as Xml;
     return this.#isMalformed || typeof content !== 'object' ? undefined : (content as Xml);
   }

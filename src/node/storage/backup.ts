@@ -4,7 +4,7 @@
  *
  *   header: JSON with the format, the cluster, the node, and whether bytes of objects are left out
  *   all data, as one full frame of replication in many messages; JSON records with the progress lie between them
- *   end: JSON with the time of the moment and the number of keys
+ *   end: JSON with the time that the backup shows, and the number of keys
  *
  * Each of these records is followed by one with its signatures as JSON (backup-signature.ts): `{}` if the cluster
  * has no secret.
@@ -68,12 +68,14 @@ export async function* writeBackup(
     const turn = new Turn();
     let end: Partial<BackupEnd> = {};
     let runsAhead = false;
+    // A new journal writer begins with a *checkpoint*, a copy of all data. The backup consists of that checkpoint.
     while (!writer.isCheckpointDone) {
       // Capture the time and key count whenever the writer encodes new data, rather than after the loop. A slow reader
       // can take hours for the messages that are already queued, and the store changes meanwhile.
       if (!writer.hasQueuedMessages)
         end = { time: new Date(replica.clock.wall).toISOString(), keys: replica.keyCounts.total };
       // Undefined while the replica merges a large frame of a peer; empty if this part of the store had no changes.
+      // `runAsBackground` runs its callback at once, but does not count the time as load from clients.
       const message = runAsBackground(() => writer.next(performance.now()));
       if (message !== undefined && message.length > 0) {
         bytesSinceProgress += message.length;
@@ -86,6 +88,8 @@ export async function* writeBackup(
       // Once clients write faster than the reader reads, ignore its backpressure and buffer the rest in `unread`.
       runsAhead ||= writer.isOutrun;
       if (!runsAhead) yield* unread.takeAll();
+      // Yield to the event loop: at once if the writer must wait, otherwise when the time slice is used up. A backup
+      // that runs ahead gets longer slices under load, so that it outpaces the writes.
       await (message === undefined ? turn.pause() : turn.pauseIfDue(runsAhead));
     }
     unread.add(records.json(end));
@@ -114,6 +118,7 @@ class UnreadParts {
     this.#bytes += part.length;
   }
 
+  /** Removes and yields the parts, oldest first. */
   *takeAll(): Generator<Uint8Array> {
     this.#parts.reverse();
     while (this.#parts.length > 0) {
@@ -173,14 +178,14 @@ async function readAndClose(
   secret?: ClusterSecret,
 ): Promise<BackupSummary> {
   try {
-    return await readRecords(new BackupRecords(file, secret), visitor);
+    return await readRecords(new BackupDecoder(file, secret), visitor);
   } finally {
     await file.close();
   }
 }
 
 /** Reads a backup to its end. The visitor receives the last message only after everything was checked. */
-async function readRecords(records: BackupRecords, visitor: BackupVisitor): Promise<BackupSummary> {
+async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Promise<BackupSummary> {
   const header = await records.header();
   // Each message is held back until the next one or the end has been read, because the last message applies the backup.
   let heldBack: Uint8Array | undefined;
@@ -246,7 +251,7 @@ function explainError(error: unknown): unknown {
 }
 
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
-function headerIn(record: Uint8Array | undefined): BackupHeader {
+function parseHeader(record: Uint8Array | undefined): BackupHeader {
   const { merganserBackup, cluster, node, lacksObjectBytes } = parseJson(record);
   if (typeof merganserBackup !== 'number')
     throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
@@ -283,7 +288,7 @@ function parseJson(record: Uint8Array | undefined): Readonly<Record<string, unkn
 }
 
 /** Reads the records of a backup, and checks their signatures. */
-class BackupRecords {
+class BackupDecoder {
   readonly #records: RecordReader;
   readonly #signed: SignedRecords | undefined;
 
@@ -295,18 +300,18 @@ class BackupRecords {
   /** Reads the header. Call it once, before `next`. Errors: BAD_BACKUP. */
   async header(): Promise<BackupHeader> {
     const record = (await this.#records.next())?.slice();
-    const header = headerIn(record);
-    await this.#check(record);
+    const header = parseHeader(record);
+    await this.#verifySignatures(record);
     return header;
   }
 
   /** Returns a copy of the next record. Errors: BAD_BACKUP. */
   async next(): Promise<Uint8Array> {
-    return this.#check((await this.#records.next())?.slice());
+    return this.#verifySignatures((await this.#records.next())?.slice());
   }
 
   /** Reads the signatures that follow a record, checks them, and returns the record. Errors: BAD_BACKUP. */
-  async #check(record: Uint8Array | undefined): Promise<Uint8Array> {
+  async #verifySignatures(record: Uint8Array | undefined): Promise<Uint8Array> {
     const signatures = await this.#records.next();
     if (record === undefined || signatures === undefined) {
       const message = `the backup is damaged or ends after ${this.#records.bytes} bytes, before its last record`;

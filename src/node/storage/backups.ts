@@ -21,11 +21,15 @@ export interface BackupsOptions {
   readonly log: NodeLog;
   /** The memory budget for connections. The buffer of a restore counts against it. */
   readonly connectionMemory: ConnectionMemory;
-  /** Whether a bucket without a backing store has objects. */
+  /**
+   * Whether a bucket without a backing store has objects. A backup lacks the bytes of objects, so it records this flag,
+   * and the command line warns of it.
+   */
   readonly hasUnbackedObjects: () => Promise<boolean>;
   /**
-   * Called in the turn of the event loop in which a backup has been merged.
-   * @param writes covers the restored writes, but only of actors that were new to this store, and not of its own actor
+   * Called in the turn of the event loop in which a backup has been merged. The node uses the arguments to backdate the
+   * restored documents, so that they do not overwrite newer objects in a backing store.
+   * @param writes the last restored write of each actor (writer) that was new to this store, except its own actor
    * @param timestamp a hybrid timestamp just after the time of the backup
    */
   readonly onRestored: (writes: VersionVector, timestamp: number) => void;
@@ -45,19 +49,19 @@ export class Backups {
    * OUT_OF_MEMORY from a later read.
    */
   write(): AsyncGenerator<Uint8Array, void, undefined> {
-    this.#checkRoom();
-    return this.#write();
+    this.#checkConcurrency();
+    return this.#stream();
   }
 
-  #checkRoom(): void {
+  #checkConcurrency(): void {
     if (this.#writing === MAX_WRITING)
       throw new MerganserError('OVER_BUDGET', `the node is writing ${MAX_WRITING} backups; wait until one is complete`);
   }
 
-  async *#write(): AsyncGenerator<Uint8Array, void, undefined> {
+  async *#stream(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret, log, hasUnbackedObjects } = this.#options;
     // Check again: a generator starts only at its first read, and other backups may have begun since `write`.
-    this.#checkRoom();
+    this.#checkConcurrency();
     this.#writing++;
     try {
       yield* writeBackup(store.replica, cluster, secret, await hasUnbackedObjects());
@@ -79,11 +83,14 @@ export class Backups {
     const merge = async (): Promise<BackupSummary> => {
       const { replica } = store;
       const before = replica.vv.clone();
+      // Without a secret, `restoreBackup` does not verify the signature.
       const summary = await restoreBackup(store, file, unsigned ? undefined : secret);
       log.info({ ...summary }, 'merged a backup');
       const writes = new VersionVector();
-      for (const [actor, dot] of replica.vv.dots.entries())
-        if (dot > 0 && actor !== replica.self && before.get(actor) === 0) writes.set(actor, dot);
+      for (const [actor, dot] of replica.vv.dots.entries()) {
+        const isNewActor = dot > 0 && actor !== replica.self && before.get(actor) === 0;
+        if (isNewActor) writes.set(actor, dot);
+      }
       // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
       const time = Date.parse(summary.time);
       onRestored(writes, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());

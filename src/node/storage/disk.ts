@@ -19,7 +19,7 @@ export interface Disk {
    * earlier files are missing.
    */
   readonly replacements: number;
-  /** Errors: those of the file system, also if the folder was deleted or moved. */
+  /** Lists the files. Throws the errors of the file system, and also if the folder was deleted or moved. */
   names(): Promise<string[]>;
   /** Creates an empty file. Errors: EEXIST. */
   create(name: string): Promise<DiskFile>;
@@ -55,7 +55,7 @@ export class Folder implements Disk {
   readonly path: string;
   replacements = 0;
   #lock: FolderLock;
-  /** The `#takeLock` in flight, which concurrent callers of `#lockAgain` share. */
+  /** The `#recreateAndLock` in flight, which concurrent callers of `#lockAgain` share. */
   #locking: Promise<void> | undefined;
   /** The device and inode of the folder, which tell it from a later folder at the same path. */
   #folderId: string | undefined;
@@ -73,7 +73,7 @@ export class Folder implements Disk {
     try {
       await makeFolder(resolve(path));
       const folder = new Folder(resolve(path), await FolderLock.take(path));
-      await folder.#identify();
+      await folder.#rememberIds();
       return folder;
     } catch (error) {
       if (error instanceof MerganserError) throw error;
@@ -83,29 +83,29 @@ export class Folder implements Disk {
 
   /** Lets another process use the folder. */
   async close(): Promise<void> {
-    const [folderId, lockId] = await this.#idsNow();
+    const [folderId, lockId] = await this.#readIds();
     // Release only this process's own lock. Releasing deletes the file at the lock's path, which may by now belong to
     // another process.
     if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock.release();
   }
 
   async names(): Promise<string[]> {
-    const [names] = await Promise.all([readdir(this.path), this.#checkLock()]);
+    const [names] = await Promise.all([readdir(this.path), this.#ensureLocked()]);
     return names;
   }
 
-  /** Records the ids of the folder and the lock file after locking, so that `#checkLock` can detect a replacement. */
-  async #identify(): Promise<void> {
-    [this.#folderId, this.#lockId] = await this.#idsNow();
+  /** Records the ids of the folder and its lock file, so that `#ensureLocked` can detect a replacement. */
+  async #rememberIds(): Promise<void> {
+    [this.#folderId, this.#lockId] = await this.#readIds();
   }
 
-  #idsNow(): Promise<[folder: string | undefined, lock: string | undefined]> {
+  #readIds(): Promise<[folder: string | undefined, lock: string | undefined]> {
     return Promise.all([idOf(this.path), idOf(join(this.path, LOCK_NAME))]);
   }
 
-  /** Throws if the folder was deleted or moved, or if another process uses it. */
-  async #checkLock(): Promise<void> {
-    const [folderId, lockId] = await this.#idsNow();
+  /** Throws if the folder was deleted or moved, or if another process uses it. Restores a deleted lock file. */
+  async #ensureLocked(): Promise<void> {
+    const [folderId, lockId] = await this.#readIds();
     if (folderId !== this.#folderId) throw new Error('the folder was deleted or moved');
     if (lockId === this.#lockId) return;
     if (lockId !== undefined) throw new Error('another process uses the folder; each node needs one of its own');
@@ -118,22 +118,23 @@ export class Folder implements Disk {
    * BAD_DATA_FOLDER if another process has taken the lock first.
    */
   #lockAgain(): Promise<void> {
-    this.#locking ??= this.#takeLock().finally(() => {
+    this.#locking ??= this.#recreateAndLock().finally(() => {
       this.#locking = undefined;
     });
     return this.#locking;
   }
 
-  async #takeLock(): Promise<void> {
+  async #recreateAndLock(): Promise<void> {
     const hasDisappeared = (await idOf(this.path)) !== this.#folderId;
     if (hasDisappeared) await makeFolder(this.path);
     this.#lock = await FolderLock.take(this.path);
-    await this.#identify();
+    await this.#rememberIds();
     if (hasDisappeared) this.replacements++;
   }
 
   async create(name: string): Promise<DiskFile> {
-    if ((await idOf(this.path)) === this.#folderId) await this.#checkLock();
+    const isSameFolder = (await idOf(this.path)) === this.#folderId;
+    if (isSameFolder) await this.#ensureLocked();
     else await this.#lockAgain();
     return new AppendedFile(await open(join(this.path, name), 'ax', PRIVATE_FILE));
   }

@@ -1,6 +1,7 @@
 /**
  * Renames the files of a node that was evicted from its cluster, so that the next start does not load them. Other nodes
- * may have taken over its rights to change bounded counters, so replaying its writes could spend a right twice.
+ * may have taken over its *rights*: its quota for changing bounded counters. Replaying its writes could then spend the
+ * same quota twice.
  *
  * An empty file marks the folder until all is done. After an error or a crash, the next start finds the mark, and
  * completes the work before it reads anything.
@@ -16,10 +17,13 @@ const MARK = 'evicting';
 /** Renames the journal files, which must be closed, and deletes the member file. Errors: those of the file system. */
 export async function setAside(disk: Disk): Promise<void> {
   // Continue if the mark cannot be created: it may exist already, and a full disk may still be able to rename files.
-  await ignoreErrors(mark(disk));
-  for (const name of await disk.names())
-    if (numberOf(name) !== undefined) await disk.rename(name, name.replace('.journal', '.evicted'));
+  await ignoreErrors(createMark(disk));
+  for (const name of await disk.names()) {
+    const isJournal = numberOf(name) !== undefined;
+    if (isJournal) await disk.rename(name, name.replace('.journal', '.evicted'));
+  }
   await MemberFile.remove(disk);
+  // Make these changes durable before removing the mark.
   await disk.sync();
   await disk.remove(MARK);
   await disk.sync();
@@ -39,7 +43,7 @@ export async function finishSettingAside(disk: Disk, hasFailed: boolean): Promis
   }
 }
 
-async function mark(disk: Disk): Promise<void> {
+async function createMark(disk: Disk): Promise<void> {
   const file = await disk.create(MARK);
   await file.close();
   await disk.sync();

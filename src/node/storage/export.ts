@@ -2,6 +2,9 @@
  * Exports keys as JSON lines, and imports such lines (store/export/plain-key.ts). Example of a line:
  * `{"key":"calls","type":"counter","value":3}`. An export shows one moment, in the order of the keys. Exports and
  * imports work in slices of a few milliseconds, and only as fast as the client reads or writes.
+ *
+ * A `Turn` measures the time slice: `pauseIfDue` yields to the event loop when the slice is used up, and `run` drives a
+ * generator to its end with such pauses.
  */
 import { MerganserError } from '../../base/error.js';
 import { LATER } from '../../base/steps.js';
@@ -15,6 +18,7 @@ import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
 import { Turn } from './turn.js';
 
+/** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;
 /** An export buffers lines until they have this many characters, and then yields them as one chunk. */
 const CHUNK_CHARACTERS = 1 << 16;
@@ -100,8 +104,9 @@ export async function importKeys(
   try {
     for await (const line of linesIn(chunks, memory.unfinished, signal)) {
       signal.throwIfAborted();
+      // Throws OUT_OF_MEMORY if the heap has no room for the parsed line.
       makeRoomForJson(store.replica, line);
-      if (line.trim() !== '') await turn.run(importer.add(plainKeyIn(line)));
+      if (line.trim() !== '') await turn.run(importer.add(parseLine(line)));
       memory.heldBackBytes = importer.isBuffering ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;
       await turn.pauseIfDue();
@@ -119,7 +124,7 @@ export async function importKeys(
 }
 
 /** Parses one line of an export. Errors: BAD_ARGUMENT, BAD_VALUE. */
-function plainKeyIn(line: string): PlainKey {
+function parseLine(line: string): PlainKey {
   let plain: Partial<PlainKey> | null;
   try {
     plain = JSON.parse(line) as Partial<PlainKey> | null;

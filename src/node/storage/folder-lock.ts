@@ -2,9 +2,14 @@
  * Prevents two processes from using the same data folder. The lock is a local socket in the folder: the kernel releases
  * it when the process ends, also after a crash, and it works between containers that share the folder.
  *
- * The file of the socket stays when a process is killed, and then refuses connections. The next process renames
- * this stale file before it removes it. Only one of two processes can succeed in that, so only one takes over the lock.
- * If it is killed between both steps, the next owner of the lock removes the renamed file.
+ * A killed process leaves a *stale* socket file behind, which refuses connections but still blocks the path. The next
+ * process takes over the lock in three steps:
+ *
+ * 1. Rename the stale file. If two processes race, only one rename succeeds.
+ * 2. Check that the renamed file is really stale, and remove it.
+ * 3. Listen on the path.
+ *
+ * If a process is killed after step 1, the next owner of the lock removes the renamed file.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { readdir, rename, rm } from 'node:fs/promises';
@@ -18,6 +23,7 @@ const RENAMED = /^lock\.[\da-f]+$/;
 const SUFFIX_BYTES = '.3fa9'.length;
 /** Longest path of the lock. With the suffix, it must be within the limit of the system for the path of a socket. */
 const MAX_PATH_BYTES = (process.platform === 'linux' ? 107 : 103) - SUFFIX_BYTES;
+/** How often `take` tries to listen. Each removal of a stale lock requires another attempt. */
 const ATTEMPTS = 5;
 
 export class FolderLock {
@@ -37,7 +43,9 @@ export class FolderLock {
         await removeRenamed(folder, path).catch(() => undefined);
         return new FolderLock(server);
       }
-      if (await isAnswering(path)) break;
+      const isHeldByLiveProcess = await isAnswering(path);
+      if (isHeldByLiveProcess) break;
+      // On Windows the lock is a named pipe, which leaves no file behind.
       if (process.platform !== 'win32') await removeStale(path);
     }
     const message = `another process uses ${resolve(folder)}; each node needs a data folder of its own`;
@@ -62,7 +70,7 @@ function socketPath(folder: string): string {
   throw new MerganserError('BAD_DATA_FOLDER', `the path ${path} is too long; ${MAX_PATH_BYTES} bytes are the limit`);
 }
 
-/** Returns undefined if the path is in use, also by the file of a killed process. Errors: those of the file system. */
+/** Listens on the socket. Resolves with undefined if a live or stale lock exists. Errors: those of the file system. */
 function listenOn(path: string): Promise<Server | undefined> {
   return new Promise((done, fail) => {
     const server = createServer((socket) => socket.destroy());

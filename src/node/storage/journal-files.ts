@@ -9,7 +9,8 @@
  *                          checkpoint is complete
  *   –         –            the disk has failed; the next attempt begins with a checkpoint
  *
- * A complete checkpoint becomes the current file and replaces all files before it.
+ * A complete checkpoint becomes the current file and replaces all files before it. Until then it has a temporary name
+ * (`checkpointName`). A new or changed file name is durable only after `disk.sync`, the fsync of the folder.
  *
  * A *ghost* is the tombstone of a removed key or element. A starting node loads all ghosts in the files, and can drop
  * them only when it has read everything. So a checkpoint is also due when these ghosts would take too much memory.
@@ -53,7 +54,7 @@ export class JournalFiles {
    * The estimated memory of the ghosts that the replica has dropped since the last checkpoint began. The files still
    * contain them, so the next start would need this memory.
    */
-  #droppedBytes = 0;
+  #droppedGhostBytes = 0;
   /** Resolves once the files that checkpoints have replaced are removed. `close` waits for it. */
   #removal: Promise<void> | undefined;
 
@@ -61,7 +62,7 @@ export class JournalFiles {
     this.#replica = replica;
     this.#options = options;
     replica.onDrop.add((dropped) => {
-      for (const cell of dropped) this.#droppedBytes += GHOST_BYTES + replica.cells.keyLength(cell);
+      for (const cell of dropped) this.#droppedGhostBytes += GHOST_BYTES + replica.cells.keyLength(cell);
     });
   }
 
@@ -84,18 +85,20 @@ export class JournalFiles {
   }
 
   /**
-   * Whether the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`, or the folder
-   * has too many files or ghosts.
+   * A checkpoint is due in any of these cases:
+   * - the ghosts in the files would take too much memory at the next start;
+   * - the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`;
+   * - the folder has too many files.
    */
   needsCheckpoint(leastBytes: number): boolean {
-    if (this.#droppedBytes > this.#options.ghostBytes) return true;
+    if (this.#droppedGhostBytes > this.#options.ghostBytes) return true;
     const changedBytes = this.bytes - this.#checkpointBytes;
     return changedBytes > Math.max(leastBytes, this.#checkpointBytes) || this.#older.length >= MAX_FILES;
   }
 
   /**
-   * Takes over the files that were read into the replica. Syncs them and their names, because the process that wrote
-   * them may have ended before it did so. Errors: those of the disk.
+   * Takes over the files that were read into the replica. Syncs the files and the folder, because the previous process
+   * may have crashed before it synced them. Errors: those of the disk.
    */
   async syncRecovered({ files, checkpointBytes, lastNumber }: Recovered): Promise<void> {
     const { disk } = this.#options;
@@ -116,7 +119,7 @@ export class JournalFiles {
   /** Creates the checkpoint file. The caller fills it, and then calls `adopt`. Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
     this.#checkpoint = await this.#create();
-    this.#droppedBytes = 0;
+    this.#droppedGhostBytes = 0;
   }
 
   /**
@@ -180,7 +183,10 @@ export class JournalFiles {
     for (const file of this.open) await file.close();
   }
 
-  /** Creates the next file: a checkpoint, or one that continues after `base`. */
+  /**
+   * Creates the next file.
+   * @param base the writes that the earlier files contain; omitted for a checkpoint, which needs no earlier file
+   */
   #create(base?: VersionVector): Promise<OpenJournal> {
     return OpenJournal.create(this.#replica, this.#options, ++this.#lastNumber, base);
   }

@@ -18,9 +18,11 @@ const GROUP_PAUSE_FACTOR = 20;
 const MAX_GROUP_PAUSE_MS = 25;
 
 /**
- * The time for encoding a checkpoint in one run, after the run has appended new changes to the current file. It is
- * RUN_MS plus twice the time of these changes. The checkpoint must outpace the changes, because it has to contain them
- * too, and no tombstone can be dropped until it is complete.
+ * Returns how long a run may encode a checkpoint, the copy of all data that will replace the journal's older files.
+ * Each run first appends new changes to the current file, and then continues the checkpoint.
+ *
+ * The checkpoint gets RUN_MS plus twice the time of these changes. It has to contain the changes too, so it must
+ * outpace them. Until it is complete, no tombstone can be dropped.
  * @param changesMs the time spent on encoding the changes
  * @param budgetMs the time that was allowed for the changes
  */
@@ -46,9 +48,11 @@ export class JournalPace {
   }
 
   /**
-   * Returns how long encoding may take in the run that begins now. The time grows with the age of the group, so that
-   * an application that writes constantly cannot outrun the journal. A longer run never exceeds the pause before it.
-   * Example: a group began 400 ms ago, and the application has just worked for 30 ms. The run may take 20 ms.
+   * Returns the time budget of the run that begins now, which is at least RUN_MS. The budget grows with the age of the
+   * group, so that an application that writes constantly cannot outrun the journal. The growth is capped at the length
+   * of the preceding pause.
+   *
+   * Example: a group began 400 ms ago, and the last pause took 30 ms. The budget is min(400 / 20, 30) = 20 ms.
    */
   beginRun(isNewGroup: boolean): number {
     const now = this.#now();

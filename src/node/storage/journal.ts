@@ -1,6 +1,7 @@
 /**
- * Keeps a replica on disk: an append-only journal of its changes, and checkpoints, copies of all data that replace the
- * files before them (journal-files.ts). This file decides when something is written, synced or tried again.
+ * Keeps a replica on disk, as an append-only journal of its changes. From time to time a *checkpoint*, a copy of all
+ * data, replaces the older files. This file schedules the writes, syncs and retries; journal-files.ts manages the
+ * files.
  *
  * The disk is treated as a peer. While one group of changes is being written, further changes accumulate and form the
  * next group, so a slow disk costs no memory and a counter that is incremented constantly costs one entry per group.
@@ -8,11 +9,11 @@
  * once, with its latest state.
  *
  * The journal works in *runs*, one at a time: a run encodes changes for a few milliseconds, appends them, and syncs
- * (calls `fsync`) if necessary. Most groups take one run. Encoding takes processor time from clients, so the journal
- * pauses between runs; journal-pace.ts computes these times.
+ * (calls `fsync`) if necessary. Most groups take one run. A *large* group takes several, during which `writer.isBusy`
+ * is true. Encoding takes CPU time from clients, so the journal pauses between runs; journal-pace.ts computes how long.
  *
  *   the node starts             `recover` reads the files
- *   a step of the driver        `step` begins a run (`#run`) if there is work
+ *   data may have changed       `step` begins a run (`#run`) if there is work
  *   a client waits for disk     `requestSync` begins a run that syncs, without a pause
  *   the node stops              `save` runs until all changes are synced; `close` also closes the files
  *
@@ -30,8 +31,8 @@
  *
  * Invariants:
  *   - `synced` covers a change only if an `fsync` has confirmed it, and all earlier files are synced too;
- *   - removed cells are dropped from memory only after the journal has encoded the removal (`encodedRemovals`);
- *   - while `#cannotEncode`, a timer separates the runs, so that the event loop can finish the merge or import.
+ *   - a tombstone is dropped from memory only after the journal has encoded its removal (`encodedRemovals`);
+ *   - while other work blocks encoding (`#cannotEncode`), a timer separates the runs, so that this work can finish.
  *
  * Source: the state of `fsync` after an error: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX
  * ATC 2020.
@@ -53,10 +54,10 @@ const SYNC_MS = 1000;
 /** The pause after a failure of the disk. */
 const RETRY_MS = 5000;
 /** If a run waits this long for the disk, `status` reports a problem. */
-const SILENCE_MS = 5000;
+const HANG_MS = 5000;
 /** Time between two checks whether the files still exist, if nothing is written. */
 const CHECK_MS = 5000;
-/** Changes must exceed this size, and that of the last checkpoint, to cause a new checkpoint (`needsCheckpoint`). */
+/** A checkpoint is due when the appended changes exceed both this size and the size of the last checkpoint. */
 const MIN_CHECKPOINT_BYTES = 64 << 20;
 /** A checkpoint is synced each time it has grown by this size. One long sync at its end would stall all appends. */
 const CHECKPOINT_SYNC_BYTES = 8 << 20;
@@ -68,7 +69,7 @@ export interface JournalOptions extends JournalFilesOptions {
   readonly now: () => number;
   /** Called when `synced` has advanced. The node then answers the clients that wait (clients/durability.ts). */
   readonly onSynced: () => void;
-  /** Called between parts of the data while the folder is read. */
+  /** Called regularly during recovery. Throws OUT_OF_MEMORY if the data does not fit. */
   readonly checkMemory: () => void;
   /** By default `MIN_CHECKPOINT_BYTES`. */
   readonly checkpointBytes?: number;
@@ -81,7 +82,7 @@ export interface JournalStatus {
   readonly checkpoint: number | undefined;
   /** Why new writes are in memory only. */
   readonly problem: string | undefined;
-  /** Damage that was found when the node started; the changes behind it were lost here. */
+  /** Damage that was found when the node started; the changes after the damaged position were not loaded. */
   readonly damage: string | undefined;
   /** The progress of recovery: the fraction of the files that a starting node has read, from 0 to 1. */
   readonly read: number;
@@ -94,7 +95,7 @@ export class Journal implements DiskPort {
   readonly #minCheckpointBytes: number;
   readonly #files: JournalFiles;
   /** The run in progress. */
-  #running: Promise<void> | undefined;
+  #activeRun: Promise<void> | undefined;
   /** When the run in progress began. */
   #runBegan = 0;
   /** The time of the last call of `step`. */
@@ -145,21 +146,21 @@ export class Journal implements DiskPort {
    * An error message if the disk hangs, as a disconnected network volume does. The wait is measured up to the last
    * `step`, not up to now, so that a blocked event loop is not mistaken for a hanging disk.
    */
-  get #silenceProblem(): string | undefined {
-    const ms = this.#running === undefined ? 0 : this.#steppedAt - this.#runBegan;
-    return ms < SILENCE_MS ? undefined : `the disk has not answered for ${Math.floor(ms / 1000)} s`;
+  get #hangProblem(): string | undefined {
+    const ms = this.#activeRun === undefined ? 0 : this.#steppedAt - this.#runBegan;
+    return ms < HANG_MS ? undefined : `the disk has not answered for ${Math.floor(ms / 1000)} s`;
   }
 
   /** Whether the disk has stopped answering. `save` and `close` wait for it nevertheless. */
   get isSilent(): boolean {
-    return this.#silenceProblem !== undefined;
+    return this.#hangProblem !== undefined;
   }
 
   get status(): JournalStatus {
     return {
       bytes: this.#files.bytes,
       checkpoint: this.#files.checkpoint?.writer.progress,
-      problem: this.#problem ?? this.#silenceProblem,
+      problem: this.#problem ?? this.#hangProblem,
       damage: this.#damage,
       read: this.#recovery?.progress ?? 1,
     };
@@ -177,6 +178,7 @@ export class Journal implements DiskPort {
     this.#damage = recovered.damage;
     const vv = this.#replica.vv.clone();
     try {
+      // Sync the recovered files first, because the previous process may have crashed before it did.
       await this.#files.syncRecovered(recovered);
       this.synced = vv;
       await this.#files.continueAfter(recovered);
@@ -189,16 +191,16 @@ export class Journal implements DiskPort {
   /** Begins a run if there is something to write, unless one is in progress. The driver calls this after writes. */
   step(): void {
     this.#steppedAt = this.#options.now();
-    if (this.#running !== undefined || this.#isClosed || !this.#hasWork) return;
+    if (this.#activeRun !== undefined || this.#isClosed || !this.#hasWork) return;
     const { groupWaitMs } = this.#pace;
     if (groupWaitMs > 0 && !this.#skipsNextPause) return this.#stepAfter(groupWaitMs);
     this.#runBegan = this.#steppedAt;
-    this.#running = this.#run().finally(() => this.#endRun());
+    this.#activeRun = this.#run().finally(() => this.#endRun());
   }
 
   /** Schedules the next run: at once for a request to sync, and after a pause for unfinished work or new changes. */
   #endRun(): void {
-    this.#running = undefined;
+    this.#activeRun = undefined;
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
     const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork || this.#hasUnwrittenChanges;
     if (!mustContinue) return;
@@ -207,7 +209,10 @@ export class Journal implements DiskPort {
     else this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
   }
 
-  /** Whether nothing can be encoded, because a large frame is being merged or an import is replacing a key. */
+  /**
+   * Whether the replica is in the middle of an atomic change that takes many steps: merging a large batch of changes
+   * (frame) from a peer, or replacing a key in an import. Nothing can be encoded until that change is complete.
+   */
   get #cannotEncode(): boolean {
     return this.#replica.unmergedCells > 0;
   }
@@ -233,7 +238,10 @@ export class Journal implements DiskPort {
     return this.#files.current?.written.covers(this.#replica.vv) === false;
   }
 
-  /** Whether clients keep changing the cells of the large group that is being encoded. Pauses would add to the work. */
+  /**
+   * Whether a large group is in its last phase, in which it re-encodes the cells that have changed meanwhile. The
+   * journal must not pause in this phase, or clients could change cells faster than they are encoded.
+   */
   get #isUrgent(): boolean {
     return this.#files.open.some(({ writer }) => writer.isUrgent);
   }
@@ -270,15 +278,15 @@ export class Journal implements DiskPort {
   /** Writes and syncs all changes up to now. Returns whether the disk has them. */
   async save(): Promise<boolean> {
     const vv = this.#replica.vv.clone();
-    // Tries once more, even if the disk has just failed.
+    // Cancel the backoff, in order to try once more even if the disk has just failed.
     this.#retryAt = Number.NEGATIVE_INFINITY;
-    while (!this.synced.covers(vv) && !this.#waitsAfterFailure && !this.#isClosed) {
+    while (!this.synced.covers(vv) && !this.#isBackingOff && !this.#isClosed) {
       // Finish merging large frames and replacing imported keys, because both block encoding (`#cannotEncode`). Do so
       // in every iteration, because either can begin again during a run.
       this.#replica.finishMerging();
       this.#replica.finishReplacements();
       this.#beginSync();
-      await this.#running;
+      await this.#activeRun;
     }
     return this.synced.covers(vv);
   }
@@ -286,21 +294,22 @@ export class Journal implements DiskPort {
   /** Saves all changes and closes the files. Errors: DISK_FAILED. */
   async close(): Promise<void> {
     const isSaved = await this.save();
+    // The end mark lets the next start detect damage anywhere in the synced data.
     if (isSaved) await ignoreErrors(this.#files.current?.markEnd());
     this.#isClosed = true;
     this.#cancelSyncTimer?.();
     this.#cancelStepTimer?.();
-    await this.#running;
+    await this.#activeRun;
     await this.#files.close();
     if (!isSaved) throw new MerganserError('DISK_FAILED', this.#problem ?? 'not all is written');
   }
 
-  get #waitsAfterFailure(): boolean {
+  get #isBackingOff(): boolean {
     return this.#options.now() < this.#retryAt;
   }
 
   get #hasWork(): boolean {
-    if (this.#waitsAfterFailure) return false;
+    if (this.#isBackingOff) return false;
     const { current, checkpoint } = this.#files;
     // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
     const hasCheckpointWork = current === undefined || checkpoint !== undefined;
@@ -350,7 +359,9 @@ export class Journal implements DiskPort {
   async #append(file: OpenJournal, budgetMs: number): Promise<number> {
     const { now } = this.#options;
     const began = now();
-    const appended = file.append(runAsBackground(() => file.encode(budgetMs, now)));
+    // Other background tasks scale their time slices with the foreground load. Encoding must not count as such load.
+    const encoded = runAsBackground(() => file.encode(budgetMs, now));
+    const appended = file.append(encoded);
     this.#pace.noteEncoded(began);
     const tookMs = now() - began;
     await appended;
@@ -369,11 +380,11 @@ export class Journal implements DiskPort {
   /** Syncs the file if the policy or a client requires it. */
   async #syncIfDue(file: OpenJournal): Promise<void> {
     const { fsync, timers } = this.#options;
-    if (this.#mustCheckFiles) await this.#checkFiles();
+    if (this.#mustCheckFiles) await this.#checkFilesExist();
     const { written } = file;
     if (this.synced.covers(written)) return;
     if (fsync === 'always' || this.#isSyncRequested) {
-      await Promise.all([file.sync(), this.#checkFiles()]);
+      await Promise.all([file.sync(), this.#checkFilesExist()]);
       this.#noteSynced(written);
     } else if (fsync === '1s') {
       this.#cancelSyncTimer ??= timers.after(SYNC_MS, () => {
@@ -383,8 +394,8 @@ export class Journal implements DiskPort {
     }
   }
 
-  /** Throws if a file was deleted. Writes to a deleted file succeed, so they would not reveal it. */
-  async #checkFiles(): Promise<void> {
+  /** Throws if a file was deleted. Writes to a deleted file succeed, so only this check reveals the loss. */
+  async #checkFilesExist(): Promise<void> {
     this.#checkedAt = this.#options.now();
     await this.#files.checkNames();
   }

@@ -1,15 +1,20 @@
 /**
- * Keeps the member table of a node, with one row for each other node, and its own incarnation on disk. When all nodes
- * of a cluster have stopped and start again, the file tells them which nodes must return before unused rights of
- * bounded counters can be granted (sync/membership/completeness.ts).
+ * Saves a node's member table (one row for each other node) and its own incarnation (start time) in the file `members`.
+ *
+ * The file matters when all nodes of a cluster restart. Each member can own *rights*: a quota for changing bounded
+ * counters. The file tells a node which members must return before it may grant rights that seem unused
+ * (sync/membership/completeness.ts).
  *
  * Invariant: a node sends nothing while a change of its members is not on disk (driver.ts). Otherwise it could give
  * rights to a new member, crash, and start again without knowing that this member exists. If the disk fails, or takes
  * longer than MAX_WAIT_MS, the node sends its messages anyway.
  *
- * Starting a node with wrong settings must not destroy the file. A node with another name does not write it before it
- * has met a member or begun to serve, and then preserves the old contents in `former`. A node without a network
- * preserves the members that it has read.
+ * Starting a node with wrong settings must not destroy the file.
+ *
+ *   wrong name   the node does not write until it has met a member or begun to serve. It then keeps the old contents
+ *                in `former`, where the original node finds them again
+ *   no network   the node saves the members that it has loaded, although it cannot meet them
+ *
  * Cost: one small file, written when a node joins, restarts or leaves.
  */
 import type { Membership } from '../../sync/membership/membership.js';
@@ -45,7 +50,10 @@ export interface SavedMembers extends SavedTable {
 }
 
 export class MemberFile {
-  /** The members whose data the node waits for. The next `ensureSaved` after an assignment writes them. */
+  /**
+   * The members from which this node, while it joins, still expects data. They are saved so that after a restart the
+   * node keeps waiting, instead of serving an empty store. Assign a new array; the next `ensureSaved` writes it.
+   */
   awaited: readonly MemberProcess[] = [];
   readonly #disk: Disk;
   readonly #log: NodeLog;
@@ -53,7 +61,7 @@ export class MemberFile {
   /** The contents of the file at the start. */
   #loaded: SavedMembers | undefined;
   /** The hash of the member table when `ensureSaved` last compared it with the file. Undefined forces a comparison. */
-  #hash: number | undefined;
+  #checkedHash: number | undefined;
   /** The value of `awaited` at that comparison. */
   #checkedAwaited = this.awaited;
   /**
@@ -62,10 +70,10 @@ export class MemberFile {
   #writtenEssentials = '';
   /** The last seen value of `Disk.replacements`, which rises when the data folder is recreated after a deletion. */
   #replacements = 0;
+  /** The write in flight. Never rejects. */
   #writing: Promise<void> | undefined;
   #isClosed = false;
-  /** When the present write began. */
-  #beganAt = 0;
+  #writeBeganAt = 0;
   #retryAt = Number.NEGATIVE_INFINITY;
 
   /** @param isAlone whether no other node can ever connect to this one */
@@ -103,18 +111,20 @@ export class MemberFile {
    * @param onSaved called when a write started by this call ends, even if it has failed
    */
   ensureSaved(membership: Membership, now: number, onSaved: () => void): boolean {
-    if (this.#writing !== undefined) return now - this.#beganAt >= MAX_WAIT_MS;
+    if (this.#writing !== undefined) return now - this.#writeBeganAt >= MAX_WAIT_MS;
     if (this.#replacements !== this.#disk.replacements) this.#noteReplacement();
-    if (this.#isStranger(membership)) return true;
+    if (this.#mayHaveWrongName(membership)) return true;
+    // Detect changes in two stages. The hash is cheap, but also changes for details such as a suspicion. So a new hash
+    // only leads to a comparison of the essential fields.
     const { hash } = membership.table;
-    const isUnchanged = hash === this.#hash && this.awaited === this.#checkedAwaited;
+    const isUnchanged = hash === this.#checkedHash && this.awaited === this.#checkedAwaited;
     if (isUnchanged || now < this.#retryAt || this.#isClosed) return true;
-    this.#hash = hash;
+    this.#checkedHash = hash;
     this.#checkedAwaited = this.awaited;
     const members = { ...this.#membersToSave(membership), awaited: this.awaited.length > 0 ? this.awaited : undefined };
     const essentials = essentialsOf(members);
     if (essentials === this.#writtenEssentials) return true;
-    this.#beganAt = now;
+    this.#writeBeganAt = now;
     this.#writing = this.#save(members, essentials, now);
     void this.#writing.then(onSaved);
     return false;
@@ -124,9 +134,11 @@ export class MemberFile {
    * Whether this node may have been started on the folder by mistake: a node with another name wrote the file, and this
    * node has neither met a member nor begun to serve.
    */
-  #isStranger({ own, table }: Membership): boolean {
-    const hasOtherName = this.#loaded !== undefined && this.#loaded.node !== own.node && this.#hash === undefined;
-    return hasOtherName && own.state !== 'alive' && table.size === 1;
+  #mayHaveWrongName({ own, table }: Membership): boolean {
+    const hasOtherName = this.#loaded !== undefined && this.#loaded.node !== own.node;
+    // `ensureSaved` sets the hash only after this check has passed, so the file then belongs to this node.
+    const hasTakenOver = this.#checkedHash !== undefined;
+    return hasOtherName && !hasTakenOver && own.state !== 'alive' && table.size === 1;
   }
 
   #membersToSave({ savedMembers, own: { node, incarnation } }: Membership): SavedMembers {
@@ -144,7 +156,7 @@ export class MemberFile {
   /** Forces the next write, because the folder was recreated and no longer has the file. */
   #noteReplacement(): void {
     this.#replacements = this.#disk.replacements;
-    this.#hash = undefined;
+    this.#checkedHash = undefined;
     this.#writtenEssentials = '';
   }
 
@@ -154,12 +166,13 @@ export class MemberFile {
     await this.#writing;
   }
 
+  /** Writes the file. After a failure, logs it and lets `ensureSaved` retry in RETRY_MS. */
   async #save(members: SavedMembers, essentials: string, now: number): Promise<void> {
     try {
-      await this.#write(members);
+      await this.#replaceFile(members);
       this.#writtenEssentials = essentials;
     } catch (error) {
-      this.#hash = undefined;
+      this.#checkedHash = undefined;
       this.#retryAt = now + RETRY_MS;
       this.#log.error({ code: 'DISK_FAILED', error: String(error) }, 'cannot write the members to the data folder');
     } finally {
@@ -168,7 +181,7 @@ export class MemberFile {
   }
 
   /** Replaces the file atomically, by writing a temporary file and renaming it. */
-  async #write(saved: SavedMembers): Promise<void> {
+  async #replaceFile(saved: SavedMembers): Promise<void> {
     await this.#disk.remove(NEXT_NAME);
     const file = await this.#disk.create(NEXT_NAME);
     try {
@@ -189,7 +202,10 @@ export function membersOf(saved: SavedMembers, name: string): SavedMembers | und
   return saved.former?.node === name ? { ...saved.former, complete: false } : undefined;
 }
 
-/** The `former` field for the node `name` to save: the newest non-empty table that was saved under another name. */
+/**
+ * The `former` field for the node `name` to save: the newest non-empty table that was saved under another name.
+ * Example: `b` starts in the folder of `a`, and saves the table of `a` as `former`. Later runs of `b` carry it over.
+ */
 function formerOf({ former, ...last }: SavedMembers, name: string): SavedMembers | undefined {
   return [last, former].find((saved) => saved !== undefined && saved.node !== name && saved.rows.length > 0);
 }

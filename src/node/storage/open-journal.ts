@@ -2,8 +2,12 @@
  * A journal file that is being written. It begins with a header, and continues with encoded changes of the replica.
  * Between them are sync marks, which state how many bytes of the file were synced (sync-mark.ts).
  *
- * A group of changes is one frame. A small group is one message; a large one has a message for each *slice* of its
- * cells (sync/journal/journal-writer.ts). Each message becomes one record of the file (records.ts).
+ * The changes that are written together form a *group*. A small group is one message; a large group has a message for
+ * each *slice*, a batch of its cells (sync/journal/journal-writer.ts). Each message becomes one checksummed record of
+ * the file (records.ts). A file either continues earlier files, or begins with a *checkpoint*: a copy of all data.
+ *
+ * After `create`, the journal repeatedly calls `encode` and `append`, and `sync` when the data must be durable. At
+ * shutdown it calls `markEnd` and `close`. The usual time budget of one `encode` is RUN_MS, 4 ms.
  */
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -27,10 +31,10 @@ const MAX_BYTES = 4 * BYTES_PER_RUN;
  * A large group is encoded slice by slice, but its last step encodes all remaining cells at once. That step may cover
  * one slice for each RUN_MS of the budget, up to this number of slices.
  */
-const MAX_SLICES = 16;
+const MAX_SLICES_IN_LAST_STEP = 16;
 /**
- * The least number of messages in one call of `encode` while clients keep changing the cells that are being encoded.
- * With fewer messages, the clients could write faster than the journal on a busy machine.
+ * The minimum number of messages per `encode` while `writer.isUrgent`: clients keep changing the cells that are being
+ * encoded. With fewer messages, the clients could write faster than the journal on a busy machine.
  */
 const URGENT_MESSAGES = 4;
 
@@ -42,6 +46,7 @@ interface EncodedChanges {
 }
 
 export class OpenJournal {
+  /** The sequence number in the name of the file. */
   readonly number: number;
   readonly writer: JournalWriter;
   /** Size of the file. */
@@ -100,6 +105,7 @@ export class OpenJournal {
     });
     try {
       await file.append(records.encode(header));
+      // Sync the folder, so that the name of the new file survives a crash.
       await disk.sync();
     } catch (error) {
       await ignoreErrors(file.close());
@@ -133,20 +139,20 @@ export class OpenJournal {
     // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last step with the cells of two slices.
     const budgetFactor = budgetMs / RUN_MS;
     const maxBytes = Math.min(budgetFactor * BYTES_PER_RUN, MAX_BYTES);
-    const slices = Math.min(budgetFactor, MAX_SLICES);
-    const mustMark = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
+    const slicesInLastStep = Math.min(budgetFactor, MAX_SLICES_IN_LAST_STEP);
+    const isMarkDue = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
     const parts: Uint8Array[] = [];
     let bytes = 0;
     let messages = 0;
     const mayContinue = (): boolean => now() - began < budgetMs || (writer.isUrgent && messages < URGENT_MESSAGES);
     do {
       messages++;
-      const message = writer.next(now(), slices);
+      const message = writer.next(now(), slicesInLastStep);
       // No message: nothing is left to write. An empty message: this slice of a large group had no changes.
       if (message === undefined) break;
       if (message.length === 0) continue;
       // A due sync mark precedes the first message, so an idle journal writes no marks.
-      if (mustMark && parts.length === 0) {
+      if (isMarkDue && parts.length === 0) {
         this.#markedAt = began;
         parts.push(...this.#encodeMark());
         bytes += MARK_RECORD_BYTES;

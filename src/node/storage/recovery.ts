@@ -1,6 +1,10 @@
 /**
  * Reads a data folder into a replica that has just started: the newest complete checkpoint and all changes after it.
  *
+ * A `.journal` file consists of *records*: a header, then replication messages, which form frames (atomic batches of
+ * changes). In a *checkpoint*, the first frame has all data; the file is named `.checkpoint` until that frame is
+ * synced. *Sync marks* between the messages state how many bytes of the file had been synced.
+ *
  * A file is *torn* if its unreadable end was never synced, which is normal after a loss of power. It is *damaged* if
  * synced data is unreadable (sync-mark.ts). A torn file is accepted with a warning. Damage prevents the start, unless
  * the node has seeds or known members, or `--accept-damage` is given (stored-data.ts). After a refused start, nothing
@@ -39,7 +43,7 @@ export interface RecoveryOptions {
   readonly cluster: string;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Called often, so that the data does not use up the memory. Errors: OUT_OF_MEMORY. */
+  /** Called before each message and between merge steps. Throws OUT_OF_MEMORY if the data does not fit. */
   readonly checkMemory: () => void;
   /** Whether to start with the data that precedes the damage. Otherwise the node refuses to start. */
   readonly acceptDamage: boolean;
@@ -195,7 +199,8 @@ export class Recovery {
       const rest = file.size - bytes;
       if (damage !== undefined) return { number, bytes, damage };
       if (rest === 0) return { number, bytes };
-      // A loss of power destroys only data that was not synced. Anything else is damage.
+      // Search the unreadable rest for sync marks. A loss of power destroys only unsynced data, so a mark that covers
+      // unreadable bytes proves damage.
       const syncedBytes = await findSyncedLength(file, bytes, headerChecksum);
       if (syncedBytes > bytes)
         return { number, bytes, damage: `${name} is damaged after ${bytes} of ${file.size} bytes` };
@@ -252,8 +257,9 @@ export class Recovery {
   }
 
   /**
-   * Merges the previous large frame before the next message is read, with a pause for the event loop every few
-   * milliseconds. The last frame of the folder is merged later, while the node already serves clients.
+   * Completes the previous frame before the next message is read: the replica defers merging the cells of a large
+   * frame. Also yields to the event loop every TURN_MS. The last frame of the folder is merged later, while the node
+   * already serves clients.
    */
   async #finishMerging(): Promise<void> {
     for (;;) {

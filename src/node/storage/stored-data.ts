@@ -21,9 +21,9 @@ export interface StoredDataOptions {
   readonly log: NodeLog;
   /** Called when further changes are on disk. */
   readonly onSynced: () => void;
-  /** Called between parts of the data while it is read. */
+  /** Called regularly while the folder is read. Throws OUT_OF_MEMORY if the data does not fit. */
   readonly checkMemory: () => void;
-  /** The memory that removed keys may take while the data is read. */
+  /** The memory that tombstones (ghosts) may take while the folder is read, in bytes. */
   readonly ghostBytes: number;
   /** Whether the node has no listener and no addresses to join, so that its cluster consists of itself. */
   readonly isAlone: () => boolean;
@@ -76,6 +76,7 @@ export class StoredData {
     const ms = Math.round(performance.now() - began);
     const { bytes } = this.journal.status;
     log.info({ folder: folder.path, keys: store.replica.keyCounts.total, bytes, ms }, 'read the data folder');
+    // `torn` describes files with an incomplete last record. Unlike `damage`, that is normal after a loss of power.
     for (const end of torn) log.warn({}, `${end}, as after a loss of power`);
     if (damage !== undefined) log.error({ code: 'BAD_DATA_FOLDER' }, damage);
     return members;
@@ -88,7 +89,7 @@ export class StoredData {
    */
   async close(isEvicted: boolean): Promise<boolean> {
     const { folder, log } = this.#options;
-    const succeeds = async (work: Promise<void>, message: string): Promise<boolean> => {
+    const awaitAndLogFailure = async (work: Promise<void>, message: string): Promise<boolean> => {
       try {
         await work;
         return true;
@@ -97,10 +98,10 @@ export class StoredData {
         return false;
       }
     };
-    const isSaved = await succeeds(this.journal.close(), 'the last writes are not on disk');
+    const isSaved = await awaitAndLogFailure(this.journal.close(), 'the last writes are not on disk');
     await this.members.close();
     const isFit = isEvicted
-      ? await succeeds(setAside(folder), 'empty the data folder, except objects/, before the next start')
+      ? await awaitAndLogFailure(setAside(folder), 'empty the data folder, except objects/, before the next start')
       : isSaved;
     await folder.close();
     return isFit;

@@ -1,4 +1,7 @@
-/** Adapts a stream to the file interface that `RecordReader` needs. The read position may only move forward. */
+/**
+ * Makes a stream look like a file, so that `RecordReader`, which parses data files, can also parse a streamed backup.
+ * The read position may only move forward, and must not skip bytes that were not read yet.
+ */
 import { wrongArgument } from '../../base/argument.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
@@ -7,11 +10,13 @@ import type { Readable } from './records.js';
 const STREAM_OF_BYTES = 'a backup must be a stream of bytes, such as createReadStream(path) or Readable.from(buffer)';
 
 export class StreamedFile implements Readable {
-  /** The memory that the file holds, also while it waits for the stream. */
+  /** The number of buffered bytes, for memory accounting. Up to date even while `read` waits for the stream. */
   bufferedBytes = 0;
-  /** Aborted if the node needs this memory. `read` then fails when the next piece arrives. */
+  /**
+   * Aborted if the node needs the buffer's memory back. `read` then fails when the next piece of the stream arrives.
+   */
   readonly signal: AbortSignal | undefined;
-  readonly #chunks: AsyncIterator<Uint8Array>;
+  readonly #stream: AsyncIterator<Uint8Array>;
   #buffer: Uint8Array = new Uint8Array(0);
   /** The position in the stream at which the buffer begins. */
   #bufferStart = 0;
@@ -21,7 +26,7 @@ export class StreamedFile implements Readable {
   /** Errors: BAD_ARGUMENT. */
   constructor(chunks: AsyncIterable<Uint8Array>, signal?: AbortSignal) {
     if (typeof Object(chunks)[Symbol.asyncIterator] !== 'function') throw wrongArgument(STREAM_OF_BYTES, chunks);
-    this.#chunks = chunks[Symbol.asyncIterator]();
+    this.#stream = chunks[Symbol.asyncIterator]();
     this.signal = signal;
   }
 
@@ -44,12 +49,12 @@ export class StreamedFile implements Readable {
   }
 
   async close(): Promise<void> {
-    await this.#chunks.return?.();
+    await this.#stream.return?.();
   }
 
   /** Reads the next piece into `#unread`. Returns false at the end of the stream. Errors: BAD_ARGUMENT. */
   async #receivePiece(): Promise<boolean> {
-    const { done, value } = await this.#chunks.next();
+    const { done, value } = await this.#stream.next();
     this.signal?.throwIfAborted();
     if (done === true) return false;
     // Leave the value out of the error message, because it contains user data.

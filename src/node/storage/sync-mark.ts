@@ -1,15 +1,17 @@
 /**
- * Sync marks tell damage to a journal from the incomplete end that a loss of power leaves. A mark states how many bytes
- * of its file were synced when it was written, and a loss of power only destroys later bytes. Example: a file can be
- * read up to byte 300. If a mark after that position states 500 synced bytes, the disk has damaged the file. Otherwise
- * the last record is merely incomplete.
+ * Sync marks let recovery distinguish a corrupted journal from a torn write at its end, which is normal after a power
+ * loss. A mark states how many bytes of its file had been fsynced when the mark was written. A power loss can only
+ * destroy later bytes.
+ *
+ * Example: a file can be read up to byte 300. If a mark after that position states 500 synced bytes, the disk has
+ * corrupted the file. If no mark states more than 300, the last record is merely incomplete.
  *
  *   mark = 8 fixed bytes, synced length (8 bytes, little endian), CRC-32 of the file's header (4),
  *          CRC-32 of all this (4)
  *
- * A mark is the payload of a record. It is recognised by its first bytes, so it is also found after the damage, where
- * the boundaries of records are unknown. The checksum of the header ties a mark to its file, so that a value of a
- * client that looks like a mark is not taken for one.
+ * A mark is the payload of a journal record. Beyond a damaged position, the boundaries of records are unknown, so marks
+ * are found by searching for their fixed bytes (MAGIC). A client's value could contain the same bytes. The checksum of
+ * the header ties a mark to its file, so that such a value is not mistaken for a mark.
  */
 import { crc32 } from 'node:zlib';
 import type { ReadableFile } from './disk.js';

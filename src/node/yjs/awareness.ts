@@ -1,6 +1,6 @@
 /**
- * Awareness: the names, cursors and other states that the editors of a doc publish, in the encoding of
- * y-protocols.
+ * Awareness: the names, cursors and other states that the editors of a doc publish, in the encoding of y-protocols. A
+ * *room* consists of the editors of one doc at one node.
  *
  * An editor is a connection; it publishes the states of one or more Yjs clients. Each state has a sequence number, its
  * *clock*. Clients ignore a clock that they have seen before, even if they have dropped the state. Example:
@@ -8,21 +8,24 @@
  *   1. Ann's client publishes her cursor as state 5. Ben sees it.
  *   2. Ben's connection breaks. His client drops all states of others, but keeps their clocks.
  *   3. Ben returns. If the node sent him state 5 again, he would ignore it.
- *   4. The node therefore reports to Ann's client that its state was removed. The client answers with state 6.
+ *   4. So the node *prompts* Ann's client: it reports her own state as removed. The client answers with state 6.
  *
- * A client that is new to this node may have been connected before, to another node or an earlier process. Other
- * clients may know its clock, so the node applies step 4 to it. It may also know their clocks, so the first such client
- * of a room triggers step 4 for all clients. This *request for all states* also goes to the other nodes, which carry
- * out step 4 for their own editors.
+ * A client that is new to a room may have been connected before, to another node or an earlier process. Other clients
+ * may know its clock, so the node prompts it. The new client may also know their clocks. So the first such client of a
+ * room, and every client that returns to it, triggers a *cluster prompt*: all nodes prompt all their clients.
  *
  * A provider, the Yjs library that connects an editor, echoes everything that it receives. So an update can contain
  * clients of other editors, and the node must decide to which editor each client belongs. A client belongs to the first
- * editor that names it. It moves to another editor only if that editor names it before it has received any states, so
- * that it cannot be an echo. States of the client from all other editors are ignored.
+ * editor that names it. It moves to another editor only through that editor's first update, which cannot be an echo,
+ * because the editor has received nothing yet. States of the client from all other editors are ignored.
  *
- * Other nodes receive the states through a key of the type presence, which applications cannot see. The states
- * disappear with the editor or with its node's process. States over 4 KB, and those beyond the thousandth client, stay
- * at the editor's own node.
+ * Nodes exchange states through a hidden *presence*: a replicated map, whose entries (*members*, each with a value
+ * `meta`) disappear with the process that wrote them. States over 4 KB, and clients beyond MAX_SHARED, are not shared.
+ *
+ *   a client that is   is kept in
+ *   local              `#states` with its editor, `#published`, and usually `#sharedClients`
+ *   at another node    `#states` without an editor, and `#remoteStates`
+ *   removed            `#removedClocks`, and later `#olderRemovedClocks`
  */
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
@@ -37,6 +40,8 @@ import type { Timers } from '../timers.js';
 const PREFIX = 'doc/';
 /** Maximum number of clients per doc that are shared with other nodes. */
 const MAX_SHARED = 1000;
+/** Maximum number of presence members that are read. They include this node's own members. */
+const MAX_READ_MEMBERS = 2 * MAX_SHARED;
 /** Maximum number of clients per editor. */
 const MAX_CLIENTS = 100;
 /**
@@ -48,18 +53,18 @@ const MAX_UPDATE_CLIENTS = 10_000;
 const CLIENTS_PER_STEP = 16;
 /** Limit for the total length of the new states in an update. */
 const MAX_NEW_LENGTH = 1 << 18;
-/** Delay of the request for all states. Editors often return together, and one request serves them all. */
-const REQUEST_DELAY_MS = 100;
+/** Delays a cluster prompt. Editors often return together, and one prompt serves them all. */
+const PROMPT_DELAY_MS = 100;
 /**
- * A request for all states advances each clock by this much. Advancing by 1 is not enough: another node may have raised
+ * A cluster prompt advances each clock by this much. Advancing by 1 is not enough: another node may have raised
  * the clock for its own editors (`#applyRemote`), and the republished state must exceed that clock too.
  */
 const CLOCK_LEAP = 8;
 /**
- * A node sends a request for all states by writing the presence member `!@node`. `!` sorts before all client ids, so
- * the limit of a listing does not cut requests off.
+ * A node sends a cluster prompt by writing the presence member `!@node`. `!` sorts before all client ids, so
+ * MAX_READ_MEMBERS does not cut prompts off.
  */
-const REQUEST = '!';
+const PROMPT_MEMBER = '!';
 /** The state of a removed client. */
 const REMOVED = 'null';
 /** The clock of a client of which no state is known. */
@@ -84,8 +89,8 @@ interface Published {
 interface KnownState extends ClientState {
   /** The connected editor that publishes the client; undefined if it is connected to another node. */
   readonly editor: object | undefined;
-  /** The clock with which `#requestOwnAgain` last reported the client as removed. Used to recognise the echo. */
-  readonly requestedClock?: number;
+  /** The clock with which `#promptLocalClients` last reported the client as removed. Used to recognise the echo. */
+  readonly promptedClock?: number;
 }
 
 export interface AwarenessOptions {
@@ -110,23 +115,21 @@ export class RoomAwareness {
   readonly #published = new WeakMap<object, Published>();
   /** Memory of the states that other nodes publish. */
   #remoteBytes = 0;
-  /** Set while the timer of `#requestAllAgain` is pending. */
-  #cancelRequest: (() => void) | undefined;
-  /**
-   * The id of this node's last request for all states: `client/clock` of the state that caused it, if there was one.
-   */
-  #lastRequest: string | undefined;
-  /** The id of each other node's last request, by presence member. A changed id means a new request. */
-  #remoteRequests = new Map<string, unknown>();
+  /** Set while the timer of `#scheduleClusterPrompt` is pending. */
+  #cancelPromptTimer: (() => void) | undefined;
+  /** The id of this room's last cluster prompt: `client/clock` of the state that caused it. Undefined before any. */
+  #lastPromptId: string | undefined;
+  /** The id of each other node's last cluster prompt, by presence member. A changed id means a new prompt. */
+  #remotePromptIds = new Map<string, unknown>();
   /** The replicated key through which nodes exchange states; undefined if its name would be too long. */
   readonly #presence: Presence | undefined;
   /** Writes this node's members of `#presence`. */
-  readonly #share: PresenceShare | undefined;
+  readonly #presenceWriter: PresenceShare | undefined;
   readonly #unwatch: () => void = () => undefined;
   /** Clients that are shared with other nodes. */
-  readonly #shared = new Set<number>();
+  readonly #sharedClients = new Set<number>();
   /** Clients of other nodes, with their last received states. */
-  #remote = new Map<number, ClientState>();
+  #remoteStates = new Map<number, ClientState>();
 
   constructor(options: AwarenessOptions) {
     const { store, key } = options;
@@ -134,7 +137,7 @@ export class RoomAwareness {
     try {
       this.#unwatch = store.watchReserved('presence', PREFIX + key, () => this.#applyRemote());
       this.#presence = store.reservedPresence(PREFIX + key);
-      this.#share = this.#presence.newShare();
+      this.#presenceWriter = this.#presence.newShare();
     } catch (error) {
       // With its prefix, the name of the presence can be too long. Then only the editors at this node see each other.
       if (!(error instanceof MerganserError)) throw error;
@@ -146,54 +149,58 @@ export class RoomAwareness {
    * Handles an update from an editor. For each client in it:
    *
    * - The client belongs to this editor: a state with a higher clock is stored and broadcast. A different state with an
-   *   old clock is requested again, because other clients would ignore it.
+   *   old clock causes a prompt, because other clients would ignore it.
    * - The client is new: it belongs to this editor from now on.
-   * - The client belongs to another editor or node, or was removed: the state is ignored, or, if `isFirst`, the client
-   *   moves to this editor.
+   * - The client belongs to another editor or node, or was removed: the state is ignored, or, if `isFirstUpdate`, the
+   *   client moves to this editor.
    *
    * Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder. After an error, nothing has
    * changed.
-   * @param isFirst whether nothing was sent to this editor yet, so that the update describes its own clients
+   * @param isFirstUpdate whether nothing was sent to this editor yet, so that the update describes its own clients
    */
-  *receiveInSteps(editor: object, update: Uint8Array, isFirst: boolean): Steps<void> {
+  *receiveInSteps(editor: object, update: Uint8Array, isFirstUpdate: boolean): Steps<void> {
     const changed = new Set<number>();
     const states = yield* this.#decodeInSteps(update);
     for (const [i, [client, state]] of states.entries()) {
       if (isPauseAfter(i)) yield;
       const known = this.#states.get(client);
-      if (known?.editor !== editor && !this.#tryAssign(client, editor, state, isFirst)) continue;
-      // Ignore the echo of a removal that `#requestOwnAgain` has sent. An editor echoes it if the client lives in
+      if (known?.editor !== editor) {
+        const wasAssigned = this.#tryAssign(client, editor, state, isFirstUpdate);
+        if (!wasAssigned) continue;
+      }
+      // Ignore the echo of a removal that `#promptLocalClients` has sent. An editor echoes it if the client lives in
       // another browser tab.
-      if (state.json === REMOVED && state.clock === known?.requestedClock) continue;
+      if (state.json === REMOVED && state.clock === known?.promptedClock) continue;
       if (state.clock > this.#lastClock(client)) {
-        this.#set(client, { ...known, ...state, editor });
+        this.#setState(client, { ...known, ...state, editor });
         changed.add(client);
-      } else if (state.json !== known?.json) this.#requestAgain(editor, client, state);
+      } else if (state.json !== known?.json) this.#promptClient(editor, client, state);
     }
     this.#broadcast([...changed], editor);
   }
 
   /** Assigns a client to an editor if the client is new or the update is the editor's first. Returns whether it did. */
-  #tryAssign(client: number, editor: object, state: ClientState, isFirst: boolean): boolean {
+  #tryAssign(client: number, editor: object, state: ClientState, isFirstUpdate: boolean): boolean {
     if (state.json === REMOVED || (this.#published.get(editor)?.clients.size ?? 0) >= MAX_CLIENTS) return false;
     const known = this.#states.get(client);
     const last = this.#lastClock(client);
     const isNew = known === undefined && state.clock > last;
-    if (!isNew && !isFirst) return false;
+    if (!isNew && !isFirstUpdate) return false;
     // A reconnecting client ignores the clocks that it knows from before, so all other clients must republish their
-    // states. It is reconnecting if this room has seen it, or possibly if its clock shows that it has published before.
-    const mayBeOlderThanRoom = state.clock > 0 && this.#lastRequest === undefined;
-    if (last !== UNSEEN || mayBeOlderThanRoom) this.#requestAllAgain(`${client}/${state.clock}`);
-    // The client is new here, but editors at other nodes may know this clock already, so request a higher one.
-    if (last === UNSEEN && state.clock > 0) this.#requestAgain(editor, client, state);
-    if (known !== undefined) this.#set(client, { ...known, editor });
+    // states. A client is certainly reconnecting if this room has seen it. An unseen client with a clock above 0 has
+    // published before, perhaps before this room existed; one cluster prompt per room covers those clients.
+    const mayBeOlderThanRoom = state.clock > 0 && this.#lastPromptId === undefined;
+    if (last !== UNSEEN || mayBeOlderThanRoom) this.#scheduleClusterPrompt(`${client}/${state.clock}`);
+    // The client is new here, but editors at other nodes may know this clock already, so prompt for a higher one.
+    if (last === UNSEEN && state.clock > 0) this.#promptClient(editor, client, state);
+    if (known !== undefined) this.#setState(client, { ...known, editor });
     return true;
   }
 
   /** Removes the clients of an editor that has left. A client that has moved to another node reappears at once. */
   leave(editor: object): void {
     const clients = this.#clientsOf(editor);
-    for (const client of clients) this.#set(client, undefined);
+    for (const client of clients) this.#setState(client, undefined);
     this.#broadcast(clients);
     this.#applyRemote();
   }
@@ -224,10 +231,10 @@ export class RoomAwareness {
 
   /** Removes all shared states after the last editor has left. */
   close(): void {
-    this.#cancelRequest?.();
+    this.#cancelPromptTimer?.();
     this.#unwatch();
-    for (const client of this.#shared) this.#shareWithNodes(client, undefined);
-    if (this.#lastRequest !== undefined) this.#tryToShare(REQUEST, undefined);
+    for (const client of this.#sharedClients) this.#shareWithNodes(client, undefined);
+    if (this.#lastPromptId !== undefined) this.#tryWritePresence(PROMPT_MEMBER, undefined);
   }
 
   #clientsOf(editor: object): number[] {
@@ -245,7 +252,7 @@ export class RoomAwareness {
   }
 
   /** Stores or removes the state of a client, and updates its editor's list and the presence for other nodes. */
-  #set(client: number, state: KnownState | undefined): void {
+  #setState(client: number, state: KnownState | undefined): void {
     this.#accountState(client, 'remove');
     if (state === undefined || state.json === REMOVED) {
       this.#removedClocks.set(client, state?.clock ?? this.#lastClock(client));
@@ -311,47 +318,49 @@ export class RoomAwareness {
   }
 
   /** Makes a client republish its state with a clock above `clock`, by reporting it to its own editor as removed. */
-  #requestAgain(editor: object, client: number, { clock }: ClientState): void {
+  #promptClient(editor: object, client: number, { clock }: ClientState): void {
     this.#options.send(editor, encodeStates([[client, { clock, json: REMOVED }]]));
   }
 
   /** Makes the clients of all nodes publish their states again, after a short delay. */
-  #requestAllAgain(request: string): void {
-    this.#lastRequest = request;
-    this.#cancelRequest ??= this.#options.timers.after(REQUEST_DELAY_MS, () => {
-      this.#cancelRequest = undefined;
-      this.#requestOwnAgain();
-      this.#tryToShare(REQUEST, this.#lastRequest);
+  #scheduleClusterPrompt(promptId: string): void {
+    this.#lastPromptId = promptId;
+    this.#cancelPromptTimer ??= this.#options.timers.after(PROMPT_DELAY_MS, () => {
+      this.#cancelPromptTimer = undefined;
+      this.#promptLocalClients();
+      this.#tryWritePresence(PROMPT_MEMBER, this.#lastPromptId);
     });
   }
 
   /** Makes the clients of this node publish their states again. */
-  #requestOwnAgain(): void {
+  #promptLocalClients(): void {
     for (const [client, state] of this.#states) {
       if (state.editor === undefined) continue;
       const clock = state.clock + CLOCK_LEAP;
-      this.#states.set(client, { ...state, requestedClock: clock });
-      this.#requestAgain(state.editor, client, { ...state, clock });
+      this.#states.set(client, { ...state, promptedClock: clock });
+      this.#promptClient(state.editor, client, { ...state, clock });
     }
   }
 
   /** Shares a client with other nodes as long as an editor here publishes it. */
   #shareWithNodes(client: number, state: KnownState | undefined): void {
-    const mayShare = state?.editor !== undefined && (this.#shared.has(client) || this.#shared.size < MAX_SHARED);
-    if (mayShare && this.#tryToShare(client, { clock: state.clock, json: state.json })) this.#shared.add(client);
+    const mayShare =
+      state?.editor !== undefined && (this.#sharedClients.has(client) || this.#sharedClients.size < MAX_SHARED);
+    const isShared = mayShare && this.#tryWritePresence(client, { clock: state.clock, json: state.json });
+    if (isShared) this.#sharedClients.add(client);
     // Withdraw the shared state. This includes a new state that is too large to share, because the old one is stale.
-    else if (this.#shared.delete(client)) this.#tryToShare(client, undefined);
+    else if (this.#sharedClients.delete(client)) this.#tryWritePresence(client, undefined);
   }
 
   /**
    * Sets the presence member `name@node` to `meta`, or removes it if `meta` is undefined. Returns false if the store
    * refuses the write, because `meta` is too large or the node is leaving the cluster.
    */
-  #tryToShare(name: number | string, meta: ClientState | string | undefined): boolean {
+  #tryWritePresence(name: number | string, meta: ClientState | string | undefined): boolean {
     const member = `${name}@${this.#options.store.replica.node}`;
     try {
-      if (meta === undefined) this.#share?.leave(member);
-      else this.#share?.join(member, meta);
+      if (meta === undefined) this.#presenceWriter?.leave(member);
+      else this.#presenceWriter?.join(member, meta);
       return true;
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
@@ -359,38 +368,45 @@ export class RoomAwareness {
     }
   }
 
-  /** Answers the new requests of other nodes for all states. */
-  #answerRequests(members: readonly Member[]): void {
-    const before = this.#remoteRequests;
-    const requests = members.filter(({ member }) => member.startsWith(REQUEST));
-    this.#remoteRequests = new Map(requests.map(({ member, meta }) => [member, meta]));
-    if (requests.some(({ member, meta }) => typeof meta === 'string' && before.get(member) !== meta))
-      this.#requestOwnAgain();
+  /** Prompts the local clients if another node has written a new cluster prompt. */
+  #handleRemotePrompts(members: readonly Member[]): void {
+    const before = this.#remotePromptIds;
+    const prompts = members.filter(({ member }) => member.startsWith(PROMPT_MEMBER));
+    this.#remotePromptIds = new Map(prompts.map(({ member, meta }) => [member, meta]));
+    if (prompts.some(({ member, meta }) => typeof meta === 'string' && before.get(member) !== meta))
+      this.#promptLocalClients();
   }
 
   /** Reads the states of other nodes from the presence, and broadcasts the differences to the editors at this node. */
   #applyRemote(): void {
-    const members = (this.#presence?.members({ limit: 2 * MAX_SHARED }) ?? []).filter(
+    const members = (this.#presence?.members({ limit: MAX_READ_MEMBERS }) ?? []).filter(
       ({ node }) => node !== this.#options.store.replica.node,
     );
-    this.#answerRequests(members);
-    const before = this.#remote;
-    this.#remote = newestStatesIn(members);
+    this.#handleRemotePrompts(members);
+    const before = this.#remoteStates;
+    this.#remoteStates = newestStatesIn(members);
     const changed: number[] = [];
-    for (const [client, state] of this.#remote) {
+    for (const [client, state] of this.#remoteStates) {
       const known = this.#states.get(client);
       if (known?.editor !== undefined) {
         // Ignores the state of the other node if the editor is connected here, or has published a newer state here.
         if (state.clock < known.clock || this.#options.isConnected(known.editor)) continue;
-      } else if (known !== undefined && before.get(client)?.clock === state.clock) continue; // unchanged
+      } else {
+        const isUnchanged = known !== undefined && before.get(client)?.clock === state.clock;
+        if (isUnchanged) continue;
+      }
       // Raise the clock above the last one that the editors here have seen, or they would ignore the state.
-      this.#set(client, { ...state, clock: Math.max(state.clock, this.#lastClock(client) + 1), editor: undefined });
+      this.#setState(client, {
+        ...state,
+        clock: Math.max(state.clock, this.#lastClock(client) + 1),
+        editor: undefined,
+      });
       changed.push(client);
     }
     // Removes the clients that other nodes no longer publish.
     for (const [client, { editor }] of this.#states) {
-      if (editor !== undefined || this.#remote.has(client)) continue;
-      this.#set(client, undefined);
+      if (editor !== undefined || this.#remoteStates.has(client)) continue;
+      this.#setState(client, undefined);
       changed.push(client);
     }
     this.#broadcast(changed);
@@ -401,6 +417,7 @@ export class RoomAwareness {
 function newestStatesIn(members: readonly Member[]): Map<number, ClientState> {
   const newest = new Map<number, ClientState>();
   for (const { member, meta } of members) {
+    // A member is named `client@node`. Cluster prompts fail `isClientState`, and are skipped.
     const client = Number.parseInt(member, 10);
     if (isClientState(meta) && (newest.get(client)?.clock ?? UNSEEN) < meta.clock) newest.set(client, meta);
   }

@@ -1,7 +1,16 @@
 /**
- * The connection of one editor, a Yjs provider at `/doc/KEY`. If the editor reads slowly, further updates are dropped.
- * Once it has read most of its data, the room (room.ts) sends it all missed changes as one update. Its unread data is
- * therefore never more than one state of the doc plus `FULL_BYTES`.
+ * The connection of one editor of a shared doc, at `/doc/KEY`. The *room* (room.ts) relays the changes among all
+ * editors of that doc. If an editor reads slowly, further updates for it are dropped. Once it has read most of its
+ * data, the room sends it all missed changes as one update. Its unread data is therefore never more than one state of
+ * the doc plus `FULL_BYTES`.
+ *
+ * A provider (the editor's client library) reconnects after 30 seconds without a complete message. So the room must
+ * split a long answer, such as a whole doc, if the connection is slow. It finds that out in this sequence:
+ *
+ *   1. The room sends some padding, and calls `measureAndHold`, which sends a ping. From now on, `send` drops messages.
+ *   2. The pong arrives. Its delay tells the room how fast the editor reads.
+ *   3. The room splits the held answer accordingly, and passes it to `sendHeld`.
+ *   4. The socket drains, and `onWritable` lets the room send the changes that were dropped meanwhile.
  */
 import type { WebSocket } from 'ws';
 import type { TcpConnection } from '../memory/connection-memory.js';
@@ -16,12 +25,13 @@ const MEASURING = 'measuring';
 /** The timeout of a measurement, checked by `probe`. */
 const MAX_MEASURING_MS = 5000;
 /** The number of calls of `pause` that are ignored during a measurement, so that the pong can still be read. */
-const MAX_READ_AHEAD = 16;
+const MAX_IGNORED_PAUSES = 16;
 
 export class Editor {
   readonly socket: WebSocket;
   readonly #tcp: TcpConnection;
   readonly #onWritable: () => void;
+  /** Sends to the socket, and tracks the memory of the messages that are still queued there. */
   readonly #unsent: UnsentMessages;
   /** Set by the room once it has sent this editor the awareness states (names, cursors) of the other editors. */
   isGreeted = false;
@@ -29,11 +39,12 @@ export class Editor {
   hasDeletedDoc = false;
   /** Received bytes that the room has not processed yet. */
   unprocessedBytes = 0;
-  #isFull = false;
+  /** Whether `send` drops messages, because the editor has too much unread data or an answer is held. */
+  #isDropping = false;
   /** The length of the answer for which `measureAndHold` was called; 0 after `sendHeld`. */
   #heldBytes = 0;
-  /** Set while `measureAndHold` waits for its pong. `readAhead` counts the calls of `pause` in that time. */
-  #measurement: { readonly startedAt: number; readonly end: () => void; readAhead: number } | undefined;
+  /** Set while `measureAndHold` waits for its pong. `pauseCalls` counts the calls of `pause` in that time. */
+  #measurement: { readonly startedAt: number; readonly end: () => void; pauseCalls: number } | undefined;
   /** The received bytes at the last probe. */
   #bytesRead = -1;
   /** The number of successive probes without any received byte. */
@@ -54,7 +65,7 @@ export class Editor {
 
   /** Whether messages are dropped at the moment. `onWritable` is called when that ends. */
   get isFull(): boolean {
-    return this.#isFull;
+    return this.#isDropping;
   }
 
   /**
@@ -63,10 +74,11 @@ export class Editor {
    */
   send(...parts: readonly Uint8Array[]): boolean {
     const { socket } = this;
-    if (this.#isFull) return false;
+    if (this.#isDropping) return false;
+    // A closing socket needs no catch-up, so the message does not count as dropped.
     if (socket.readyState !== socket.OPEN) return true;
     for (const [i, part] of parts.entries()) this.#unsent.send(part, i === parts.length - 1);
-    this.#isFull = this.#unsent.usedBytes > FULL_BYTES;
+    this.#isDropping = this.#unsent.usedBytes > FULL_BYTES;
     return true;
   }
 
@@ -88,9 +100,9 @@ export class Editor {
       socket.off('pong', notePong).off('close', end);
       if (socket.readyState === socket.OPEN) onMeasured(performance.now() - startedAt);
     };
-    this.#isFull = true;
+    this.#isDropping = true;
     this.#heldBytes = bytes;
-    this.#measurement = { startedAt, end, readAhead: 0 };
+    this.#measurement = { startedAt, end, pauseCalls: 0 };
     socket.on('pong', notePong).on('close', end).ping(MEASURING);
   }
 
@@ -98,7 +110,12 @@ export class Editor {
    * Applies backpressure: stops reading while a received message waits to be processed. The room resumes the socket.
    */
   pause(): void {
-    if (this.#measurement === undefined || ++this.#measurement.readAhead > MAX_READ_AHEAD) this.socket.pause();
+    if (this.#measurement !== undefined) {
+      // Keep reading for a while, because a paused socket would not deliver the pong.
+      this.#measurement.pauseCalls++;
+      if (this.#measurement.pauseCalls <= MAX_IGNORED_PAUSES) return;
+    }
+    this.socket.pause();
   }
 
   /**
@@ -128,7 +145,8 @@ export class Editor {
     const { bytesRead } = this.#tcp;
     this.#silentProbes = bytesRead === this.#bytesRead ? this.#silentProbes + 1 : 0;
     this.#bytesRead = bytesRead;
-    if (this.#silentProbes * FULL_BYTES > this.socket.bufferedAmount + this.#heldBytes) this.socket.terminate();
+    const toleratedProbes = (this.socket.bufferedAmount + this.#heldBytes) / FULL_BYTES;
+    if (this.#silentProbes > toleratedProbes) this.socket.terminate();
     else this.socket.ping();
     // Time out a measurement, because its pong can be stuck behind a long message from the editor.
     const measurement = this.#measurement;
@@ -137,8 +155,8 @@ export class Editor {
 
   /** Called as the socket drains. Stops dropping messages once the backlog is small and no answer is held. */
   #noteSent(): void {
-    if (!this.#isFull || this.#heldBytes > 0 || this.#unsent.usedBytes > FULL_BYTES / 2) return;
-    this.#isFull = false;
+    if (!this.#isDropping || this.#heldBytes > 0 || this.#unsent.usedBytes > FULL_BYTES / 2) return;
+    this.#isDropping = false;
     this.#onWritable();
   }
 }

@@ -1,10 +1,14 @@
 /**
  * A room is one doc, a text or another structure of Yjs, with the editors that are connected to it. It speaks the
- * protocol of y-websocket (y-protocols: sync and awareness), so unmodified Yjs providers can connect to `/doc/KEY`.
+ * protocol of y-websocket (y-protocols: sync and awareness), so unmodified Yjs providers can connect to `/doc/KEY`. A
+ * *provider* is the network library in the editor. *Awareness states* are the transient data of users, such as names
+ * and cursors.
  *
- * An editor's update first goes into the store, and reaches the other editors like updates from other regions. Nothing
- * is queued for slow editors (editor.ts). Messages are handled one after the other and in steps, so that a large
- * doc does not keep the node from serving others.
+ * An editor's update first goes into the store, and reaches the other editors like updates from other regions. Messages
+ * are handled one after the other and in steps, so that a large doc does not keep the node from serving others.
+ *
+ * Nothing is queued for a slow editor. While its socket is full (`isFull`), `Editor.send` drops each message and
+ * returns false. Once the socket has drained, `#catchUp` sends all missed changes as one update.
  *
  * Example of an editor that connects:
  *
@@ -14,8 +18,14 @@
  *   node     STEP_2: the operations that the editor lacks
  *   both     UPDATE: each further change
  *
- * An editor whose connection broke stays visible for the grace period, like the session of an SDK client, so a
- * reconnecting provider leaves no gap. An editor that closes its connection disappears at once.
+ * The life cycle of an editor:
+ *
+ *   connected   in `#editors`       from `enter` on
+ *   lost        in `#graceTimers`   its connection broke. Its awareness states stay visible while it reconnects
+ *   forgotten   in neither          the grace period is over, or the editor has closed its connection on purpose
+ *
+ * The room ends when its last editor is forgotten. It also reports its memory (`usedBytes`), and a node that is short
+ * of memory can end it early (`freeMemory`, `release`).
  */
 import * as decoding from 'lib0/decoding';
 import type { WebSocket } from 'ws';
@@ -52,7 +62,7 @@ export const TRY_AGAIN = 1013;
 /** The connection ended without a close frame. */
 const BROKEN = 1006;
 
-/** Longer content is sent as a fragment of its own, and so is not copied. */
+/** Content up to this size is copied behind its header. Longer content is sent as a separate WebSocket fragment. */
 const MAX_COPIED_BYTES = 1 << 18;
 
 /** Approximate memory of an editor whose connection broke, with its closed WebSocket. */
@@ -111,7 +121,8 @@ export class Room {
   readonly #awareness: RoomAwareness;
   readonly #editors = new Set<Editor>();
   /**
-   * For each slow editor: the clock of the first operation that it has missed, by Yjs client. `#catchUp` starts there.
+   * Where `#catchUp` must start for each slow editor. Yjs identifies an operation by its author (client) and a sequence
+   * number (clock). The inner map has the first missed clock of each client.
    */
   readonly #missed = new Map<Editor, Map<number, number>>();
   /** The state vector of each editor's unanswered STEP_1. */
@@ -121,11 +132,12 @@ export class Room {
   /** Runs the work on the doc, one task at a time. */
   readonly #tasks: TaskQueue;
   /** A separate queue for sending long answers. If they waited behind `#tasks`, many could pile up in memory. */
-  readonly #answers: TaskQueue;
-  /** Whether a task of `#follow` is queued and has not begun. */
+  readonly #longAnswers: TaskQueue;
+  /** Whether a task of `#queueFollow` is queued and has not begun. */
   #isFollowQueued = false;
   /** Whether the room ends to free its memory. */
   #isReleased = false;
+  /** Ends the room's subscriptions to the key, the Yjs doc and the awareness states. */
   readonly #stopFollowing: () => void;
 
   /** Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT, OUT_OF_MEMORY. */
@@ -133,13 +145,13 @@ export class Room {
     const { store, key, timers } = options;
     this.#options = options;
     this.#tasks = new TaskQueue(options.turns);
-    this.#answers = new TaskQueue(options.turns);
+    this.#longAnswers = new TaskQueue(options.turns);
     this.#doc = store.doc(key);
     // `followInSteps` brings the Yjs doc up to date with the store. Run its first step now, so that the constructor
     // throws if the key has another type. The remaining steps run as the first task.
     const opening = this.#doc.followInSteps();
     opening.next();
-    const unwatch = store.watch('doc', key, () => this.#follow());
+    const unwatch = store.watch('doc', key, () => this.#queueFollow());
     let unobserve = (): void => undefined;
     this.#enqueue(function* observed(this: Room) {
       yield* opening;
@@ -182,7 +194,7 @@ export class Room {
    */
   freeMemory(reason: MerganserError): void {
     const removals = this.#graceTimers.size * this.#editors.size;
-    if (removals <= MAX_REMOVALS && this.#lostBytes() > this.usedBytes() / 2) this.#endGrace();
+    if (removals <= MAX_REMOVALS && this.#lostBytes() > this.usedBytes() / 2) this.#forgetLostEditors();
     else this.release(reason);
   }
 
@@ -190,10 +202,12 @@ export class Room {
   release(reason: MerganserError): void {
     this.#isReleased = true;
     for (const editor of this.#editors) {
+      // If the socket has closed already, its close task is still queued. A released room aborts its tasks, so handle
+      // the close here.
       if (editor.socket.readyState === editor.socket.CLOSED) this.#handleClose(editor, BROKEN);
       else closeToFreeMemory(editor.socket, reason);
     }
-    this.#endGrace();
+    this.#forgetLostEditors();
   }
 
   /** Adds an editor. Returns a function that reports the memory used for this editor alone, in bytes. */
@@ -204,11 +218,11 @@ export class Room {
       this.#endIfEmpty();
       return () => 0;
     }
-    const editor: Editor = new Editor(socket, tcp, () =>
+    const onWritable = (): void =>
       this.#enqueue(function* catchUp(this: Room) {
         yield* this.#catchUp(editor);
-      }),
-    );
+      });
+    const editor: Editor = new Editor(socket, tcp, onWritable);
     this.#editors.add(editor);
     this.#options.pace.listen(socket, (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
     // Queue the close as a task, so that the messages received before it are handled first.
@@ -226,7 +240,9 @@ export class Room {
       editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedBytes(editor);
   }
 
-  /** Queues work on the doc after all earlier work. */
+  /**
+   * Queues work on the doc after all earlier work. `work` is a generator, and other clients can run at each `yield`.
+   */
   #enqueue(work: (this: Room) => Steps<void>): void {
     this.#tasks.add(this.#runGuarded(work.call(this)));
   }
@@ -249,7 +265,7 @@ export class Room {
   }
 
   /** Called when the key changes in the store. Queues a task that updates the Yjs doc, which triggers `#sendChange`. */
-  #follow(): void {
+  #queueFollow(): void {
     if (this.#isFollowQueued) return;
     this.#isFollowQueued = true;
     this.#enqueue(function* follow(this: Room) {
@@ -258,8 +274,9 @@ export class Room {
     });
   }
 
-  /** Disconnects silent editors, and requests a sign of life from the others. */
+  /** The periodic liveness check: disconnects silent editors, and pings the others. */
   probe(): void {
+    // Use the same interval to expire the tombstones of removed awareness states.
     this.#awareness.forgetRemoved();
     for (const editor of this.#editors) {
       editor.probe();
@@ -271,10 +288,10 @@ export class Room {
   /** Closes every connection, and ends all grace periods. */
   close(code: number, reason: string): void {
     for (const { socket } of this.#editors) socket.close(code, reason);
-    this.#endGrace();
+    this.#forgetLostEditors();
   }
 
-  #endGrace(): void {
+  #forgetLostEditors(): void {
     for (const [editor, cancel] of this.#graceTimers) {
       cancel();
       this.#forget(editor);
@@ -319,6 +336,7 @@ export class Room {
     editor.unprocessedBytes += length;
     this.#enqueue(function* receive(this: Room) {
       try {
+        // `splice` empties `fragments`, so that their memory can be freed once they are joined.
         const message = fragments.length === 1 ? (fragments[0] as Uint8Array) : yield* joinInSteps(fragments.splice(0));
         yield* this.#process(editor, decoding.createDecoder(message));
       } catch (error) {
@@ -338,6 +356,8 @@ export class Room {
     const kind = decoding.readVarUint(decoder);
     if (kind === SYNC) yield* this.#processSync(editor, decoder);
     else if (kind === AWARENESS) {
+      // Until `#sendFirstStates` has greeted the editor, the editor knows no states of other users. So all states in
+      // this message are its own.
       const isFirst = !editor.isGreeted;
       yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
       this.#sendFirstStates(editor);
@@ -358,6 +378,8 @@ export class Room {
       return;
     }
     if (step !== STEP_1) throw new MerganserError('MALFORMED_MESSAGE', `unknown sync step ${step}`);
+    // Keep a copy of the state vector, since `bytes` is a view of the whole message. If the editor's socket is full,
+    // `#catchUp` answers later.
     this.#stateRequests.set(editor, yield* joinInSteps([bytes]));
     if (!editor.isFull) yield* this.#answerStateRequest(editor);
   }
@@ -378,15 +400,20 @@ export class Room {
   }
 
   /**
-   * Like `#sendDoc`, but measures the connection first, and splits the answer if it is slow. A provider reconnects
-   * after 30 seconds without a complete message, so it would request an unsplit answer forever. Other long messages
-   * need no splitting: if they time out, the provider reconnects and receives their content through this method.
+   * Like `#sendDoc`, but measures the connection first, and splits the answer if the connection is slow. A provider
+   * reconnects after 30 seconds without a complete message, so it would request an unsplit answer forever. Other long
+   * messages need no splitting: if they time out, the provider reconnects and receives their content through this
+   * method.
    */
   #sendLongAnswer(editor: Editor, update: Uint8Array): void {
     if (!editor.send(...statesMessage(PADDED_NO_STATES))) return;
     this.#missed.delete(editor);
     this.#stateRequests.delete(editor);
-    editor.measureAndHold(update.length, (ms) => this.#answers.add(this.#runGuarded(sendInParts(editor, update, ms))));
+    // Measure how long the editor takes to read the padding. All other messages to the editor are dropped until
+    // `sendInParts` calls `sendHeld`.
+    editor.measureAndHold(update.length, (ms) =>
+      this.#longAnswers.add(this.#runGuarded(sendInParts(editor, update, ms))),
+    );
   }
 
   /** Sends everything that an editor lacks. If its socket has filled meanwhile, the next `#catchUp` tries again. */
@@ -398,7 +425,8 @@ export class Room {
 
   /**
    * Sends an editor the awareness states of the others, once. Call this only after the editor had the chance to send
-   * its own states: providers echo all states that they receive, and its own could not be told from these echoes.
+   * its own states: providers echo all states that they receive, and the room could not distinguish the editor's own
+   * states from these echoes.
    */
   #sendFirstStates(editor: Editor): void {
     if (editor.isGreeted) return;
@@ -435,6 +463,7 @@ export class Room {
  */
 function* sendInParts(editor: Editor, update: Uint8Array, ms: number): Steps<void> {
   const partBytes = Math.max((PADDED_NO_STATES.length * PART_MS) / ms, update.length / MAX_PARTS);
+  // If splitting fails, send the update whole, because the editor receives nothing else until `sendHeld`.
   let parts = [update];
   try {
     parts = yield* divideUpdate(update, partBytes);

@@ -1,6 +1,7 @@
 /**
- * Accepts the editors of docs (texts of Yjs), which connect over WebSockets. Each doc has one room (room.ts), for as
- * long as an editor is connected or may return.
+ * Accepts the editors of docs (shared Yjs texts). An editor connects over a WebSocket, through a Yjs client library
+ * called a *provider*. All editors of one doc share a *room* (room.ts), which relays their changes to each other and to
+ * the store. A room exists while an editor is connected, or may return within `graceMs`.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -27,6 +28,7 @@ const REASON_BYTES = 123;
 export interface RoomsOptions {
   readonly store: Engine;
   readonly log: NodeLog;
+  /** `report` converts any exception into a `MerganserError`, and logs unexpected ones. */
   readonly internalErrors: InternalErrors;
   readonly timers: Timers;
   readonly times: {
@@ -50,11 +52,13 @@ export interface Visitor {
 
 export class Rooms {
   readonly #options: RoomsOptions;
+  /** The queue in which long work waits for a later turn of the event loop, so that other clients are served. */
   readonly #turns: TurnQueue;
+  /** Limits how many messages of each socket are processed in one turn of the event loop. */
   readonly #pace = new MessagePace();
   readonly #rooms = new Map<string, Room>();
   #isStopping = false;
-  /** Called when the last room has ended. */
+  /** Set by `waitForEditors`, and called when the last room has ended. */
   #onLastEnded: (() => void) | undefined;
 
   constructor(options: RoomsOptions, turns: TurnQueue) {
@@ -84,12 +88,10 @@ export class Rooms {
     let isAccepted = false;
     socket.on('error', (error) => logSocketError(log, isAccepted, { key }, error, 'an editor failed'));
     // The socket is counted from now on. The editor's own memory is added once it has entered the room.
-    let ownBytes = (): number => 0;
-    connectionMemory.countSocket('documents', `editor of ${key}`, socket, tcp, { usedBytes: () => ownBytes() });
-    const refuse = ({ code, message }: MerganserError): void =>
-      socket.close(REFUSED, truncate(`${code}: ${message}`, REASON_BYTES));
+    let editorBytes = (): number => 0;
+    connectionMemory.countSocket('documents', `editor of ${key}`, socket, tcp, { usedBytes: () => editorBytes() });
     if (refusal !== undefined) {
-      refuse(refusal);
+      refuse(socket, refusal);
       return false;
     }
     if (this.#isStopping || !isReady()) {
@@ -97,20 +99,18 @@ export class Rooms {
       return false;
     }
     try {
-      this.#authorise(socket, key, token, (error) => {
-        refuse(error);
-        noteCredentialsEnd(tcp);
-      });
+      this.#authorise(socket, tcp, key, token);
     } catch (error) {
-      const refusal = internalErrors.report(error);
+      const failure = internalErrors.report(error);
       // A wrong token is answered late, to slow down guessing.
-      const isWrongToken = token !== undefined && refusal.code === 'NOT_AUTHENTICATED';
-      const delayMs = isWrongToken ? access.failures.noteFailure(from, refusal.code) : 0;
-      timers.after(delayMs, () => refuse(refusal));
+      const isWrongToken = token !== undefined && failure.code === 'NOT_AUTHENTICATED';
+      const delayMs = isWrongToken ? access.failures.noteFailure(from, failure.code) : 0;
+      timers.after(delayMs, () => refuse(socket, failure));
       return false;
     }
     try {
-      ownBytes = this.#room(key).enter(socket, tcp);
+      // `enter` returns a function that measures the memory of this editor.
+      editorBytes = this.#findOrOpenRoom(key).enter(socket, tcp);
       isAccepted = true;
       return true;
     } catch (error) {
@@ -121,17 +121,19 @@ export class Rooms {
   }
 
   /**
-   * Checks the permissions of an editor. Errors: NOT_AUTHENTICATED, NOT_ALLOWED.
-   * @param end called when the token expires or is revoked
+   * Checks the permissions of an editor, and arranges to disconnect it when its token expires or is revoked. Errors:
+   * NOT_AUTHENTICATED, NOT_ALLOWED.
    */
-  #authorise(socket: WebSocket, key: string, token: string | undefined, end: (error: MerganserError) => void): void {
+  #authorise(socket: WebSocket, tcp: Socket, key: string, token: string | undefined): void {
     const identity = this.#options.access.identify(token);
     identity.permissions.check('read', key);
     identity.permissions.check('write', key);
     const unfollow = identity.follow('editor', (error) => {
       // Stop handling messages at once, because the editor could ignore the close frame and keep writing.
       socket.removeAllListeners('message');
-      end(error);
+      refuse(socket, error);
+      // Until it has closed, the connection counts towards the limit on unauthenticated connections again.
+      noteCredentialsEnd(tcp);
     });
     socket.once('close', unfollow);
   }
@@ -170,7 +172,7 @@ export class Rooms {
   }
 
   /** Returns the room of a doc, and opens it if necessary. Errors: those of its constructor. */
-  #room(key: string): Room {
+  #findOrOpenRoom(key: string): Room {
     const existing = this.#rooms.get(key);
     if (existing !== undefined) return existing;
     const { store, timers, times, internalErrors, connectionMemory } = this.#options;
@@ -198,4 +200,9 @@ export class Rooms {
     this.#rooms.set(key, room);
     return room;
   }
+}
+
+/** Closes the connection of an editor with the code that tells its provider not to reconnect. */
+function refuse(socket: WebSocket, { code, message }: MerganserError): void {
+  socket.close(REFUSED, truncate(`${code}: ${message}`, REASON_BYTES));
 }

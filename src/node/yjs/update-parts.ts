@@ -7,6 +7,9 @@
  * operations until their predecessors arrive. The last part therefore has each client's first operation, and the
  * deletions.
  *
+ * Example: an update has the operations 1 to 7 of one client. The parts are [2, 3, 4], [5, 6, 7] and [1, deletions].
+ * The editor can apply nothing until operation 1 arrives.
+ *
  * Cost: the editor merges each new part with all buffered operations, so there should be few parts.
  */
 import * as decoding from 'lib0/decoding';
@@ -36,11 +39,11 @@ export function* divideUpdate(update: Uint8Array, partBytes: number): Steps<Uint
   if (update.length <= partBytes) return [update];
   const reader = new UpdateReader(update);
   const parts: Uint8Array[] = [];
-  const last = new Part();
+  const lastPart = new Part();
   let part = new Part();
   let pausedAt = 0;
   for (const operation of operationsIn(reader)) {
-    (operation.isFirst ? last : part).add(operation);
+    (operation.isFirst ? lastPart : part).add(operation);
     if (part.bytes >= partBytes) {
       parts.push(yield* part.finish(NO_DELETIONS));
       part = new Part();
@@ -50,7 +53,8 @@ export function* divideUpdate(update: Uint8Array, partBytes: number): Steps<Uint
     yield;
   }
   if (part.bytes > 0) parts.push(yield* part.finish(NO_DELETIONS));
-  return [...parts, yield* last.finish(update.subarray(reader.pos))];
+  const deletions = update.subarray(reader.pos);
+  return [...parts, yield* lastPart.finish(deletions)];
 }
 
 /**
@@ -58,7 +62,7 @@ export function* divideUpdate(update: Uint8Array, partBytes: number): Steps<Uint
  * (text or plain array values) is cut into pieces, each a valid operation of its own.
  */
 function* operationsIn(reader: UpdateReader): Generator<Operation> {
-  const { arr } = reader;
+  const bytes = reader.arr;
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     const count = decoding.readVarUint(reader);
     const client = reader.client();
@@ -66,28 +70,30 @@ function* operationsIn(reader: UpdateReader): Generator<Operation> {
     const position = { client, clock: firstClock };
     for (let i = 0; i < count; i++) {
       const start = reader.pos;
-      const { clock } = position;
+      const operationClock = position.clock;
+      // For a sequence, this reads up to its content. `sequence.left` is the length of the unread content.
       const sequence = openSequence(reader, position);
       if (sequence === undefined) {
         // Not a sequence, so the operation stays whole. Skipping it advances both `reader` and `position`.
         skipOperation(reader, position);
-        yield { client, clock, isFirst: i === 0, chunks: [arr.subarray(start, reader.pos)] };
+        yield { client, clock: operationClock, isFirst: i === 0, chunks: [bytes.subarray(start, reader.pos)] };
         continue;
       }
       while (sequence.left > 0) {
         const from = reader.pos;
-        const { left } = sequence;
+        const leftBefore = sequence.left;
         const isFirst = position.clock === firstClock;
-        // The first piece is a single character or value, to keep the last part short.
+        // Advance the reader to the end of the piece. A client's first piece is a single character or value, to keep
+        // the last part short.
         skipPiece(reader, sequence, from + (isFirst ? 1 : PIECE_BYTES));
         // In bytes for a text, and in values for an array.
-        const pieceLength = left - sequence.left;
+        const pieceLength = leftBefore - sequence.left;
         // The head states where to insert. The first piece keeps the original; the others follow their predecessor.
-        const head = position.clock === clock ? sequence.head : headOfPiece(sequence, position);
-        const chunks = [head, encodeNumbers(pieceLength), arr.subarray(from, reader.pos)];
+        const head = position.clock === operationClock ? sequence.head : headOfPiece(sequence, position);
+        const chunks = [head, encodeNumbers(pieceLength), bytes.subarray(from, reader.pos)];
         yield { client, clock: position.clock, isFirst, chunks };
         // In a text, the clock counts UTF-16 code units, not bytes.
-        position.clock += sequence.isText ? fromUtf8(arr, from, reader.pos).length : pieceLength;
+        position.clock += sequence.isText ? fromUtf8(bytes, from, reader.pos).length : pieceLength;
       }
     }
   }
