@@ -43,7 +43,7 @@ const COLLECTION_OPERANDS: typeof SDK_OPERANDS = [
 /** The arguments of a method before its options, which are its last parameter. */
 function operandsFor(object: object, method: Callable, methodName: string): unknown[] {
   const list = /\((?<list>.*?)\) \{/s.exec(method.toString())?.groups?.list ?? '';
-  if (!list.endsWith('...given')) {
+  if (!/\.{3}(given|args)$/.test(list)) {
     const names = list.split(',').map((parameter) => /\w*/.exec(parameter.trim())?.[0] ?? '');
     return names.slice(0, -1).map((name) => OPERANDS[name] ?? 'k');
   }

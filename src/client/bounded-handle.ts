@@ -1,7 +1,7 @@
 /**
- * Bounded counters. A right permits a node to change such a counter by one, and the rights are divided among the nodes.
- * If the node has too few rights for a change, it requests more from other regions, and the client retries the change
- * for a limited time.
+ * The client's handle for a bounded counter, which stays within its bounds even if regions change it concurrently. A
+ * *right* permits a node to change the counter by one, and the rights are divided among the nodes. If the node has too
+ * few rights for a change, it requests more from other regions, and the client retries for a limited time.
  *
  * Example: ten seats are free, and the node has the rights for four of them. A client that buys five waits until the
  * node has received one more right.
@@ -41,8 +41,10 @@ export class BoundedHandle extends Handle {
   }
 
   #change(code: number, n = 1, options?: RightsOptions): Promise<void> {
+    // `promised` turns a thrown error, such as for an invalid option, into a rejection.
     return this.calls.promised(() => {
       const { timeoutMs, ...writeOptions } = checkWriteOptions(options, RIGHTS_OPTIONS) ?? {};
+      // Pass on all options except `timeoutMs`, or undefined if the caller gave none.
       const send = (): Promise<void> => this.calls.send(code, options && writeOptions, n);
       // Inside a transaction (`isCollected`), do not retry this write, because the whole transaction is retried.
       return this.calls.isCollected ? send() : retryWhileRightsLack(timeoutMs, send);

@@ -19,7 +19,7 @@ export interface TimedSession {
   isConnected(): boolean;
   /** Explains why queued calls have not been sent, for the error message. */
   whyUnsent(): string;
-  /** Removes a call from the session, after it was rejected. */
+  /** Makes the session give up on a rejected call, and sets the call's `isCancelled`. */
   cancel(call: Call): void;
 }
 
@@ -67,6 +67,7 @@ function timeoutMessage({ kind, sent, durable, timeout }: Call, isConnected: boo
   if (!sent) return `${after} ${whyUnsent}; nothing was done`;
   const mayBeDone = kind === 'write' ? '; the write may be done' : '';
   if (!isConnected) return `${after} the connection to the node is lost${mayBeDone}`;
+  // `durable` is the number of other regions that must have a write before it is answered, or ON_DISK.
   if (durable === 0) return `${after} the node has not answered${mayBeDone}`;
   if (durable === ON_DISK) return `${after} the write is not on disk; it may be done`;
   return `${after} the write still waits for other regions (durable: ${durable}); it may be done`;

@@ -1,7 +1,9 @@
 /**
- * The calls of handles, collections and the database. They validate and copy their arguments, and pass the operation on
- * to the session. A write returns a promise that resolves when the write is done (see `durable`). A read sees all
- * earlier writes of this client. A subscription repeats a read after every change.
+ * The shared path of all SDK methods, from a handle, a collection or the database to the session. `Calls` validates the
+ * options, copies the arguments into an operation (`operationOf`), and passes the operation on.
+ *
+ * A write resolves once it is as durable as the option `durable` demands. A read sees all earlier writes of this
+ * client. A subscription repeats a read after every change.
  *
  * Invariant: a method that returns a promise does not throw, and every error is a `MerganserError`.
  */
@@ -36,7 +38,7 @@ export class Calls {
     this.target = target;
   }
 
-  /** Whether the writes are collected for a transaction, and not sent one by one. */
+  /** Whether writes are collected instead of sent one by one. True only in the subclass for transactions. */
   get isCollected(): boolean {
     return false;
   }
@@ -62,7 +64,7 @@ export class Calls {
     return this.promised(() => this.send(code, checkWriteOptions(options, knownOptions), ...operands));
   }
 
-  /** Sends a write whose options were checked. Errors: those of the operands. */
+  /** Sends a write with checked options. Throws for an invalid operand, so call it inside `promised`. */
   send<T = void>(code: number, options: KeyWriteOptions | undefined, ...operands: unknown[]): Promise<T> {
     return this.sink.write(this.target, operationOf(code, operands), options);
   }

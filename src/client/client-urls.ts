@@ -6,13 +6,17 @@ import { withCallerErrors } from './calls.js';
 
 /** Returns the URLs of the addresses, without duplicates. Errors: BAD_ARGUMENT. */
 export function clientUrls(addresses: readonly string[]): string[] {
+  // The wrapper gives errors the stack trace of the user's call.
   return withCallerErrors(() => {
     if (Array.isArray(addresses) && addresses.length > 0) return [...new Set(addresses.map(clientUrl))];
     throw wrongArgument('connect needs the address of a node, or an array of addresses', addresses);
   });
 }
 
-/** Like `clientUrls`, but the default scheme is `wss`. The addresses must already have passed `clientUrls`. */
+/**
+ * Like `clientUrls`, but the default scheme is `wss`. Used if the caller has passed a certificate authority (`ca`).
+ * Validate the addresses with `clientUrls` first, because this function assumes an array of strings.
+ */
 export function encryptedClientUrls(addresses: readonly string[]): string[] {
   return clientUrls(addresses.map((address) => withScheme(address, 'wss')));
 }

@@ -5,6 +5,10 @@
  * A *policy* defines the indexes, the expiry and the backing store of a collection. If the application opens a
  * collection with a policy, the client *declares* it to the node, in a write that precedes the collection's other
  * calls. If the node refuses the declaration, for example because it conflicts with the stored policy, they fail too.
+ *
+ * A `Calls` object sends reads, writes and subscriptions for one *target*: a key, or the whole store. An operation has
+ * a code (`Op`) and an *operand*, its arguments. `IN_PAGE` is true in the browser build, which omits some checks and
+ * optimisations to stay small.
  */
 import { checkFunction, checkOptions, isPlainObject, withoutUndefined, wrongArgument } from '../base/argument.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
@@ -110,7 +114,7 @@ export class CollectionWrites<T extends object> {
 
   /**
    * Sends a write to a document. Invalid arguments throw, and the public method's `promised` turns that into a
-   * rejection. Doing so here would lose the application's line from the stack trace, whose depth is limited.
+   * rejection. Calling `promised` here would add a frame, and push the application's line out of the stack trace.
    */
   protected write(code: number, id: string, options: KeyWriteOptions | undefined, operand: object): Promise<void> {
     return this.document(id).send(code, checkWriteOptions(options, KEY_WRITE_OPTIONS), operand);
@@ -136,7 +140,12 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   readonly #schema: StandardSchema<T> | undefined;
   /** The policy (indexes, expiry, backing store) in the options, as an operand; undefined if they contain none. */
   readonly #policy: unknown;
-  /** The write that declares the policy to the node; undefined after a refusal, so that the next call repeats it. */
+  /**
+   * The write that declares the policy. `#declare` stores its promise in two fields with different lifetimes:
+   *
+   *   `#declared`     prevents a second declaration; reset by a refusal, so that the next call retries
+   *   `declaration`   makes other calls fail with the declaration; reset by `configure`
+   */
   #declared: Promise<void> | undefined;
 
   /** Errors: BAD_KEY, BAD_ARGUMENT. */
@@ -205,8 +214,9 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
 
   /**
    * Hands out the first document that fulfils all conditions, to exactly one caller in all regions. It is deleted, or
-   * changed as `set` says. Resolves with undefined if there is none. If another node must pass the document on,
-   * waits for at most `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
+   * changed as `set` says. Resolves with undefined if there is none. Only one node at a time may hand out a
+   * document. If that is another node, it must first pass this right to the connected node. The call then retries for
+   * at most `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
    */
   take(query?: Query<T>, options?: TakeCallOptions<T>): Promise<Entry<T> | undefined> {
     return this.promised(() => {
@@ -219,10 +229,11 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
       // Test for the property, not its value. `set: undefined` is probably a mistake and must not delete the document,
       // so it is passed to `setAndRemoved`, which throws.
       const keepsDocument = 'set' in (options ?? {});
-      const send = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
+      /** Sends the `take`, and retries it while it fails with INSUFFICIENT_RIGHTS, for up to `timeoutMs`. */
+      const sendWithRetries = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
         const fields = keepsDocument ? setAndRemoved(changes as object) : {};
-        // `waiter` is [id, timeout]. The node recognises retries of this call by the id. `>>> 0` makes any timeout an
-        // integer that can be encoded; `retryWhileRightsLack` refuses an invalid timeout below.
+        // `waiter` is [id, timeout]. The node recognises retries by the id, and the timeout limits how long it insists
+        // on the first match. `>>> 0` makes even an invalid timeout encodable; `retryWhileRightsLack` refuses it below.
         const waiter = [Math.random(), timeoutMs >>> 0];
         // Encode the operand only once, because the caller may change its objects between two attempts.
         const operand = toOperand(
@@ -233,8 +244,8 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
           calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
         );
         if (IN_PAGE || timeoutMs === 0) return taken;
-        // To keep the order, the node may have waited all this time for another node to hand over the first match. So
-        // try once more with a waiter timeout of 0, which accepts any matching document that is available.
+        // The retries may all have failed because the node insisted on the first match, to keep the query's order.
+        // So try once more with a waiter timeout of 0, which accepts any matching document that is available.
         return taken.catch((error: unknown) => {
           if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
           const withoutWaiting = { ...((operand as EncodedValue).decode() as object), waiter: [waiter[0], 0] };
@@ -242,12 +253,17 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
         });
       };
       const schema = this.#schema;
-      if (schema === undefined || set === undefined) return send(query, set);
+      if (schema === undefined || set === undefined) return sendWithRetries(query, set);
       const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
-      // A schema can validate only a whole document, so check the changes against the first match. The final `true`
-      // tolerates existing faults in its other fields, so that an invalid document does not block a queue.
+      // A schema can validate only a whole document, so check the changes against the first match. Tolerate
+      // existing faults in its other fields, so that an invalid document does not block a queue.
       return this.find({ ...conditions, limit: 1 }, { timeout: options?.timeout, signal: options?.signal }).then(
-        ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given, true)),
+        ([first]) =>
+          first &&
+          sendWithRetries(
+            conditions,
+            validateChanges(schema, this.keyOf(first.id), first.doc, given, /* mayStayInvalid */ true),
+          ),
       );
     });
   }
@@ -259,10 +275,11 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
 
   /** The ids that begin with `prefix`, in order. `page` selects a part of them, as in the store's collections. */
   keys(prefix?: string, page?: CollectionKeysOptions, options?: CallOptions): Promise<string[]> {
-    const [start = '', part = {}] = [prefix, page];
+    // Apply the defaults here, because default parameters would change the arity that `refuseSecondOptions` relies on.
+    const [start = '', range = {}] = [prefix, page];
     return this.#read(
       Op.store.ids,
-      () => ({ prefix: start, options: withoutInfiniteLimit(definedFields(part)) }),
+      () => ({ prefix: start, options: withoutInfiniteLimit(definedFields(range)) }),
       options,
     );
   }
@@ -402,6 +419,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 }
 
+// Make the methods refuse a second options object, as in `set(id, doc, { ttl }, { durable: 1 })`.
 refuseSecondOptions(CollectionWrites);
 refuseSecondOptions(Collection);
 

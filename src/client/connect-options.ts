@@ -23,9 +23,9 @@ export interface ConnectOptions {
    */
   readonly durableTimeout?: number;
   /**
-   * A name that a page keeps over reloads, for example in `sessionStorage`: 16 to 64 letters, digits, dashes or
-   * underscores. When the page connects again, its earlier gauge shares and presences end at once instead of after a
-   * grace period.
+   * A session ID that a page keeps over reloads, for example in `sessionStorage`: 16 to 64 letters, digits, dashes or
+   * underscores. A client's contributions to gauges and presences normally outlive its connection by a grace period. If
+   * the reloaded page connects with the same ID, its old contributions are removed at once.
    */
   readonly session?: string | undefined;
   /**
@@ -44,13 +44,13 @@ export interface ConnectOptions {
    */
   readonly exactlyOnce?: boolean;
   /**
-   * A client with several addresses checks after this many milliseconds whether another node is much nearer than its
-   * own, and then again at longer and longer intervals. 15,000 by default, Infinity for never.
+   * A client with several addresses checks after this many milliseconds whether another node has a much lower latency
+   * than the current node, and then again at growing intervals. 15,000 by default, Infinity for never.
    */
   readonly recheck?: number;
   /** Maximum number of operations without an answer. Further ones are refused with QUEUE_FULL. */
   readonly maxQueued?: number;
-  /** How long `connect` tries to reach a node, in milliseconds. */
+  /** How long `connect` tries to reach a node, in milliseconds. 10,000 by default. */
   readonly connectTimeout?: number;
   /**
    * The access token, if the nodes require one. A function is called for each connection, and can return a new token
@@ -107,6 +107,7 @@ export function resolveConnectOptions(options: ConnectOptions): Settings {
     throw new MerganserError('BAD_ARGUMENT', `token is a string or a function, not ${typeof token}`);
   if (session !== undefined && (typeof session !== 'string' || !isSessionId(session)))
     throw new MerganserError('BAD_ARGUMENT', 'session must have 16 to 64 letters, digits, dashes or underscores');
+  // The browser build (`IN_PAGE`) does not use `ca`, so it omits this check.
   if (!IN_PAGE && ca !== undefined && typeof ca !== 'string' && typeof ca !== 'function' && !isBytes(ca))
     throw wrongArgument('ca must be the content of a PEM file, or a function that returns it', ca);
   if (typeof maxQueued !== 'number' || !(maxQueued > 0))

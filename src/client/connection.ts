@@ -2,8 +2,14 @@
  * Keeps a session connected. When an attempt fails, or the connection ends or falls silent (heartbeat.ts), the client
  * tries again after a pause. It gives up only after a permanent error, which no retry can fix.
  *
- * If a much nearer node answers (nearer-node.ts), the session moves there between two calls. It leaves its node only
- * after a *probe* has shown that the nearer one accepts the access token, and has the same data.
+ * The session (session.ts) owns the calls and the content of the messages; this class owns the socket. The handshake:
+ *
+ *   1. `Dial` tries the URLs until a node sends its greeting. `#useSocket` adopts that socket.
+ *   2. `#attach` hands the socket to the session, which sends HELLO with the *access token*, the client's credentials.
+ *   3. The node sends a welcome or an error. The session reports that by calling `welcomed` or `refused`.
+ *
+ * If a node with a much lower latency answers (nearer-node.ts), the session *moves* there between two calls. It leaves
+ * its node only after a *probe* has shown that the nearer node accepts the access token, and has the same data.
  */
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -49,7 +55,7 @@ const FATAL_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_TYPE',
 ]);
 
-/** If the attempts at all addresses fail with these errors, the client ends. */
+/** Permanent errors of dialling: if every URL fails with one of them, the client ends without a retry. */
 const REFUSAL_CODES: ReadonlySet<string> = new Set(['ORIGIN_REFUSED', 'HOST_REFUSED', 'BAD_ARGUMENT']);
 /**
  * Replaces REFUSAL_CODES for a client that has never been connected. Once a client has been connected, the three
@@ -64,7 +70,7 @@ const FIRST_REFUSAL_CODES: ReadonlySet<string> = new Set([
 
 /** After an interruption, the node that was used last is tried this long before the others. */
 const HEAD_START_MS = 250;
-/** How long each probe of a nearer node may take, including the wait for the answers to the calls that were sent. */
+/** How long each probe of a nearer node may take, including the wait for the calls in flight. */
 const MOVE_TIMEOUT_MS = 1_000;
 
 /** Interval for checking whether a full socket has room again. */
@@ -83,13 +89,13 @@ export class Connection {
   #socket: Socket | undefined;
   /** Parts of a large message that has not arrived completely. */
   #parts: Uint8Array[] = [];
-  /** The address of the connection, or the one that the next attempt begins with. */
+  /** The URL of the current connection. While there is none: the URL that the next attempt tries first. */
   #url: string;
   /** During a move to a nearer node: the previous URL, to fall back to. Cleared when the move succeeds or fails. */
   #formerUrl: string | undefined;
-  /** The furthest state that any attempt of this client has reached. */
+  /** The furthest state ever reached. Decides whether `#url` gets a head start, and which errors are permanent. */
   #furthestState: 'new' | 'greeted' | 'accepted' = 'new';
-  /** Number of attempts since a node last accepted the session. */
+  /** Number of failed attempts since a node last accepted the session. */
   #failures = 0;
   /**
    * Whether a connection has ended before its welcome. Its HELLO may still reach the node late and take over the
@@ -201,17 +207,22 @@ export class Connection {
     void this.#attach(socket);
   }
 
-  /** Moves to a nearer node, once it shows everything that the current one has answered. */
+  /** Moves the session to a nearer node, if that node has all the data that the client may have seen so far. */
   async #moveTo(url: string, socket: Socket): Promise<void> {
     const oldSocket = this.#socket as Socket;
-    // The connection may end or be replaced meanwhile. `stop` changes only the state, not `#socket`.
+    // The connection may end or be replaced during an `await`. Check the state too, because `stop` keeps `#socket`.
     const isCurrent = (): boolean => this.#socket === oldSocket && this.#state === 'accepted';
     const token = this.#accessToken();
     const probeSucceeds = async (pausesSession: boolean): Promise<boolean> =>
       isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pausesSession));
     // Probe twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
     // delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
-    if ((await probeSucceeds(false)) && (await probeSucceeds(true)) && isCurrent()) {
+    if (
+      (await probeSucceeds(/* pausesSession */ false)) &&
+      (await probeSucceeds(/* pausesSession */ true)) &&
+      isCurrent()
+    ) {
+      // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
       oldSocket.ignore();
       oldSocket.close();
       this.#session.detach();
@@ -233,6 +244,7 @@ export class Connection {
   async #probe(socket: Socket, token: Promise<string | undefined>, pausesSession: boolean): Promise<void> {
     const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pausesSession), token]);
     return new Promise((resolve, reject) => {
+      // There is no token if the session cannot move now, for example because it contributes to a gauge.
       if (sessionToken === undefined) return reject();
       // `readGreeting` returns the node's error, or undefined if the node is ready.
       socket.events = { received: (bytes) => (readGreeting(bytes) ? reject() : resolve()), closed: reject };
@@ -248,15 +260,16 @@ export class Connection {
   /** Requests the access token from the application, and sends HELLO if the socket is still in use by then. */
   async #attach(socket: Socket): Promise<void> {
     try {
-      const text = await this.#accessToken();
-      if (this.#socket === socket && this.#state === 'greeted') this.#session.attach(socket, text);
+      const accessToken = await this.#accessToken();
+      if (this.#socket === socket && this.#state === 'greeted') this.#session.attach(socket, accessToken);
     } catch (error) {
       if (this.#socket === socket) this.#abandon(`the function for the access token failed: ${String(error)}`);
     }
   }
 
-  /** Called when the attempts at all addresses have failed. */
+  /** Called when the attempts at all URLs have failed. Gives up if all errors are permanent, or else retries. */
   #unreachable(errors: readonly MerganserError[]): void {
+    // Save the problems of `#dial` before dropping it.
     this.#problem = this.lastProblem;
     this.#dial = undefined;
     const permanentCodes = this.#furthestState === 'accepted' ? REFUSAL_CODES : FIRST_REFUSAL_CODES;
@@ -270,6 +283,7 @@ export class Connection {
     this.#heartbeat.noteReceived();
     if (this.#state === 'stopped') return;
     try {
+      // Decodes the message, and passes its content to the session.
       readNodeMessage(bytes, this.#session, this.#parts);
       this.#session.noteReceived();
     } catch (error) {
@@ -299,7 +313,7 @@ export class Connection {
     if (this.#state === 'accepted') this.#problem = reason;
     else {
       this.#hasAbandonedHello = true;
-      // This node has not accepted the session, so another address gets the head start.
+      // This node has not accepted the session, so prefer another: the node before the move, or else the next URL.
       this.#url = formerUrl ?? (this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string);
     }
     // The application still considers itself connected during a move, so a failed move counts as a disconnect too.

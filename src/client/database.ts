@@ -1,6 +1,10 @@
 /**
- * `connect`, and the database that it returns. The database provides the handles of keys. It joins a session
- * (session.ts), which numbers calls and assigns answers to them, with a connection (connection.ts), which finds a node.
+ * `connect`, and the database that it returns. The database provides *handles*: objects with the methods of one key,
+ * such as `db.counter('calls')`. It wires three parts together:
+ *
+ *   `Calls`        turns method calls into operations of the session
+ *   `Session`      numbers the operations, sends them in batches, and matches the answers to them
+ *   `Connection`   finds a node, and reconnects or fails over; the session outlives each socket
  */
 import { checkFunction, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
@@ -106,13 +110,15 @@ export class Database extends KeyWrites {
     super();
     let addresses = clientUrls(urls);
     const settings = resolveConnectOptions(options);
-    // With `ca`, default to TLS, because the caller expects the node to be verified before it receives the token.
+    // With `ca`, default to TLS, because the caller expects the node to be verified before it receives the token. The
+    // browser bundle (`IN_PAGE`) omits this code.
     if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);
     this.#session = new Session(settings, {
       welcomed: (welcome, missing) => this.#connection.welcomed(welcome, missing),
       closingError: (error) => this.#connection.refused(error),
       problem: (error) => this.#reportError(error),
       flushSoon: () => {
+        // A client from `createClient` connects only now, with its first call.
         this.#connection.start();
         afterThisTurn(() => this.#session.flush());
       },
@@ -141,6 +147,7 @@ export class Database extends KeyWrites {
         const message = `no node could be reached within ${ms} ms; last: ${this.#connection.lastProblem}`;
         this.#failed(new MerganserError('CONNECT_FAILED', message));
       };
+      // The last callback runs if the caller's signal is aborted.
       cancelLimits = limitCall(this.#connectLimits, onTimeout, (reason) => {
         this.#end(new MerganserError('DISCONNECTED', 'the attempt to connect was aborted'));
         reject(reason);
@@ -156,16 +163,16 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * A session token: a short text for everything that the node shows. Pass it to `waitFor` of another client, or to
-   * `node.waitFor` of an embedded node.
+   * A session token: a short text that stands for all writes that are visible at the node now. Pass it to `waitFor` of
+   * another client, or to `node.waitFor` of an embedded node.
    */
   token(options?: CallOptions): Promise<string> {
     return this.calls.read(Op.store.token, options);
   }
 
   /**
-   * Resolves once the node shows everything that a session token covers. Rejects with LOST_WRITES if no node has some
-   * of it, and with BAD_TOKEN.
+   * Resolves once the node shows everything that a session token covers. Rejects with LOST_WRITES if some of these
+   * writes exist on no node any more, and with BAD_TOKEN if the token is invalid.
    */
   waitFor(token: string, options?: CallOptions): Promise<void> {
     return this.calls.read(Op.store.waitFor, options, token);
@@ -197,6 +204,7 @@ export class Database extends KeyWrites {
   async transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<void> {
     const { conditions, timeoutMs, write } = checkTransactionOptions(options);
     const writes = collectWrites(work, conditions);
+    // A node may change a bounded counter only within its quota (its *rights*). Retry while it obtains more.
     await retryWhileRightsLack(timeoutMs, () => this.calls.send(Op.store.transaction, write, writes));
   }
 
@@ -276,8 +284,8 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * Returns the same handle for the same key and options. A new handle would have a new target, and the client would
-   * have to send the key to the node again (target.ts).
+   * The inherited methods, such as `counter(key)`, get their handles here. Handles are cached by key and options,
+   * because each new handle has a new `Target`, for which the client must send the key to the node again.
    */
   protected handle(type: TypeName, key: string, given?: object): Handle {
     const options = given === undefined ? NO_OPTIONS : toKeyOptions(type, given);
@@ -292,6 +300,7 @@ export class Database extends KeyWrites {
     return handle;
   }
 
+  /** Called each time a node has accepted the session. */
   #welcomed(url: string, welcome: Welcome, missing: number): void {
     const { node, region, incarnation, isKnown: known } = welcome;
     this.#connected = { url, node, region, incarnation, known, missing };
@@ -352,4 +361,5 @@ export async function connect(url: string | readonly string[], options: ConnectO
   return database;
 }
 
+// Wrap the methods, so that they refuse a second object of options instead of silently ignoring it.
 refuseSecondOptions(Database);

@@ -7,6 +7,14 @@
  * Example: node A greets the client after 40 ms, B after 10 ms, and C does not answer. The client stays at B and closes
  * the other connections. When the connection to B breaks, the client tries B first, and A and C a moment later.
  *
+ * The state of an address follows from two maps:
+ *
+ *   in neither          not tried yet
+ *   in `#opening`       an attempt is in flight; if it is a retry, the address is in `#errors` too
+ *   only in `#errors`   failed, and waiting for its retry
+ *
+ * IN_PAGE is true in the browser build, which cannot resolve host names and so uses only the given URLs.
+ *
  * Source: RFC 8305 (Happy Eyeballs), with the node's greeting as the sign of success, because a hanging process still
  * accepts connections.
  */
@@ -127,6 +135,7 @@ export class Dial {
     if (this.#isOver) return;
     const failed = (reason: string, code: MerganserError['code']): void => {
       const socket = this.#opening.get(url);
+      // Detach the listeners before closing the socket, so that its close event does not call `failed` again.
       socket?.ignore();
       socket?.abandon();
       this.#opening.delete(url);
@@ -138,8 +147,10 @@ export class Dial {
     try {
       const received = (bytes: Uint8Array): void => {
         if (this.#isOver) return;
+        // The first message is the greeting. It contains an error if the node refuses this client.
         const refusal = readGreeting(bytes);
         if (refusal !== undefined) return failed(`${refusal.code}: ${refusal.message}`, refusal.code);
+        // Remove the winner first, because `stop` closes all sockets in `#opening`.
         this.#opening.delete(url);
         this.stop();
         this.#events.found(IN_PAGE ? url : withoutIpAddress(url), socket);
@@ -161,8 +172,8 @@ export class Dial {
     this.#errors.set(url, new MerganserError(code, `${url}: ${reason}`));
     if (this.#errors.size < this.#urls.length) return;
     this.stop();
-    // Report only the errors of the given URLs. The client gives up if all reported errors are permanent, and an
-    // unreachable IP address from DNS must not hide such a refusal.
+    // Leave out the `URL at IP` entries. The client gives up only if all reported errors are permanent, so a single
+    // unreachable IP address would make it retry even after a permanent refusal.
     this.#events.failed(
       IN_PAGE
         ? [...this.#errors.values()]

@@ -27,6 +27,7 @@ export function openByName(
   onFound: (addresses: string[]) => void,
 ): Socket {
   const { WebSocket, ws } = platform;
+  // Without the Node.js package "ws" and a DNS resolver, the lookup cannot be intercepted.
   if (ws?.dns === undefined) return new Socket(address, events, platform);
   const { dns } = ws;
   const [url = '', ip] = address.split(AT);
@@ -35,6 +36,7 @@ export function openByName(
     dns.lookup(ip ?? name, { ...options, all: true }, (error, found) => {
       if (error) return done(error, []);
       onFound(furtherAddresses(found as IpAddress[]).map((further) => url + AT + further.address));
+      // Pass the result to `done` in the form that the socket has requested: all addresses, or only the first.
       answerLookup(found as IpAddress[], name, options, done);
     });
   return new Socket(url, events, { WebSocket, ws: { ...ws, options: { ...ws.options, lookup } } });

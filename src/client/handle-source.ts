@@ -9,7 +9,7 @@ import type { Handle } from './handle.js';
 import type { HandleMethods } from './handles.js';
 import { refuseSecondOptions, withOneObjectOfOptions } from './second-options.js';
 
-/** A handle whose methods TypeScript does not know. */
+/** The default result of `open`: an untyped handle, on which any method may be called. */
 export type OpenHandle = Readonly<Record<string, (...given: unknown[]) => Promise<unknown>>>;
 
 /**
@@ -23,8 +23,10 @@ export abstract class HandleSource extends Methods {
   protected abstract handle(type: TypeName, key: string, options: object | undefined): Handle;
 
   static {
+    // JavaScript silently ignores a surplus argument, so a second options object would be lost. Make such a call throw:
+    // `refuseSecondOptions` wraps the methods of this class, and `withOneObjectOfOptions` wraps each generated method.
     refuseSecondOptions(HandleSource);
-    // Define one method per built-in type. The wrapper refuses a call with two option objects.
+    // Generate one method per built-in type.
     for (const type of TYPE_NAMES) {
       const value = function open(this: HandleSource, key: string, options?: object): Handle {
         return this.handle(type, key, options);

@@ -1,6 +1,7 @@
 /**
- * The base of all client handles. A handle stands for one key and has no other state. Its methods are created from the
- * table of methods (protocol/methods.ts).
+ * The base of all client handles. A handle, such as the result of `db.counter('visits')`, stands for one key and has no
+ * other state. Its methods are generated from the table in protocol/methods.ts, which gives each method's opcode
+ * (`code`) and operands. They forward to `Calls`, which validates the arguments and queues the operation for the node.
  */
 import type { TypeName } from '../crdt/crdt.js';
 import { isWrite, type Method, methodsOf } from '../protocol/methods.js';
@@ -33,19 +34,18 @@ export class Handle {
   static for(type: TypeName, Base: HandleClass): HandleClass {
     class TypeHandle extends Base {}
     const { writes = {}, reads = {}, live = {} } = methodsOf(type);
-    /** Adds a method, unless `Base` has a handwritten version. @param length its arity, including the options */
-    const defineMethod = (
-      name: string,
-      length: number,
-      value: (this: Handle, ...given: unknown[]) => unknown,
-    ): void => {
-      if (!IN_PAGE) Object.defineProperty(value, 'length', { value: length });
+    /** Adds a method, unless `Base` has a handwritten version. @param arity includes the options */
+    const defineMethod = (name: string, arity: number, value: (this: Handle, ...given: unknown[]) => unknown): void => {
+      // A function with rest parameters does not report its real arity. The browser build (`IN_PAGE`) omits this
+      // correction to stay small.
+      if (!IN_PAGE) Object.defineProperty(value, 'length', { value: arity });
       if (!(name in Base.prototype)) Object.defineProperty(TypeHandle.prototype, name, { value });
     };
     // `takes` names the method's list of operands in `SHAPES`.
     for (const [name, { code, takes = 'none' }] of Object.entries({ ...writes, ...reads })) {
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 1, function call(...given) {
+        // `optionsAt` returns the argument after the operands. It makes the call fail if more options follow.
         const options = optionsAt(given, operandCount) as CallOptions;
         const operands = given.slice(0, operandCount);
         return isWrite(code)

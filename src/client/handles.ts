@@ -1,6 +1,7 @@
 /**
  * The client's handles of the built-in types. A handle, such as `db.counter('calls')`, stands for one key. Each of its
- * methods sends an operation to the node through `this.calls` (calls.ts).
+ * methods sends an operation to the node through `this.calls` (calls.ts), as `send(code, options, ...operands)` for a
+ * write, or likewise with `read` or `subscribe`. `calls.promised` turns an exception of its callback into a rejection.
  *
  * The methods and their documentation are those of the store's handles (store/handles), with promises as results and
  * call options as the last argument. `Handle.for` (handle.ts) generates most of them. This file has three parts:
@@ -109,20 +110,20 @@ export class LogHandle<T> extends Handle {
   subscribeSince(listener: (page: LogPage<T>) => void, cursor?: string, options?: CallOptions): Unsubscribe {
     checkFunction('the listener', listener);
     // A subscription has a fixed cursor. So after each page, a new subscription begins at the cursor of that page.
-    let end: Unsubscribe;
-    const subscribeFrom = (start: string | undefined, limits: CallOptions | undefined): void => {
+    let unsubscribe: Unsubscribe;
+    const subscribeFrom = (start: string | undefined, callOptions: CallOptions | undefined): void => {
       const received = (page: LogPage<T>): void => {
         // A page without entries is still delivered if it reports that entries were missed.
         if (page.entries.length === 0 && !page.missed) return;
-        end();
+        unsubscribe();
         // The timeout applies only to the first page.
-        subscribeFrom(page.cursor, { ...limits, timeout: undefined });
+        subscribeFrom(page.cursor, { ...callOptions, timeout: undefined });
         listener(page);
       };
-      end = this.calls.subscribe(Op.log.since, received, limits, start);
+      unsubscribe = this.calls.subscribe(Op.log.since, received, callOptions, start);
     };
     subscribeFrom(cursor, options);
-    return () => end();
+    return () => unsubscribe();
   }
 }
 
@@ -288,7 +289,7 @@ type Live<H, Names> = {
     : never;
 };
 
-/** All methods that the schema of a type lists. */
+/** The generated methods. `Schema` lists the names of each type's writes, reads and subscriptions (`live`). */
 type Derived<Type extends BuiltIn, H> = Writes<H, keyof Schema[Type]['writes'] & keyof H> &
   Reads<H, keyof Schema[Type]['reads'] & keyof H> &
   Live<H, Schema[Type]['live']>;
@@ -303,7 +304,10 @@ export type ClientHandle<
   S = Type extends keyof Handwritten ? Handwritten[Type] : Handle,
 > = S & Omit<Derived<Type, H>, keyof S>;
 
-/** The methods that return a key's handle have the names, options and documentation of the store's. */
+/**
+ * The methods that return a key's handle, such as `db.counter(key)`. `Pick` carries over the documentation of the
+ * store's methods. Four are written out, because a mapped type would lose their type parameter `T`.
+ */
 export type HandleMethods = {
   readonly [Type in keyof Pick<Store, Exclude<BuiltIn, 'register' | 'list' | 'stream' | 'log'>>]: (
     ...given: Arguments<Store[Type]>

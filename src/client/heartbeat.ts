@@ -4,15 +4,15 @@
  * connection. Example: with an interval of 10 s, an idle client sends a ping after 10 s of silence, and abandons the
  * connection 5 s later.
  *
- * A large answer arrives as one message, and the connection is silent until it is complete. Each abandoned connection
- * therefore doubles the time that the next connection waits for an answer, until a node answers.
+ * A large answer arrives as one message, and the connection is silent until it is complete. A healthy connection can
+ * thus look dead. So each abandoned connection doubles the ping timeout of the next one, until a ping is answered.
  */
-/** The time without data after which a client with waiting calls sends a ping. */
+/** The silence after which a client with waiting calls sends a ping. Also the tolerance for a late timer. */
 const BUSY_MS = 1_000;
 const CHECKS_PER_INTERVAL = 5;
 /** The longest time between two checks. */
 const MAX_PAUSE_MS = 500;
-/** The longest wait for an answer, as a multiple of the usual wait. */
+/** The upper limit of `#timeoutFactor`. */
 const MAX_FACTOR = 32;
 
 export interface HeartbeatEvents {
@@ -49,7 +49,7 @@ export class Heartbeat {
     this.#events = events;
   }
 
-  /** Call it when a connection is open. HELLO counts as the first ping, because the node must answer it. */
+  /** Call it when a connection is open. The client's handshake counts as the first ping, as it needs an answer. */
   start(): void {
     this.stop();
     if (this.#intervalMs === Number.POSITIVE_INFINITY) return;
@@ -66,6 +66,7 @@ export class Heartbeat {
     this.#receivedAt = performance.now();
   }
 
+  /** Runs every `#pauseMs`. Sends a ping after a long silence, or reports the timeout of the ping in flight. */
   #check(now: number): void {
     const buffered = this.#events.buffered();
     // Restart the silence in two cases. If this check is very late, this process was suspended or busy, and could not

@@ -7,8 +7,9 @@ import { HandleSource } from './handle-source.js';
 import { anyTypeTarget } from './target.js';
 import { refuseSecondOptions } from './second-options.js';
 
+/** Adds deletion and expiry to `HandleSource`, which provides the typed handles such as `counter(key)`. */
 export abstract class KeyWrites extends HandleSource {
-  /** Calls to the store as a whole. */
+  /** Sends operations to the node. `calls.on(target)` returns a sender that addresses one key. */
   protected abstract readonly calls: Calls;
 
   /** Deletes the visible value of a key, whatever its type. Resolves with whether the key existed. */
@@ -34,7 +35,10 @@ export abstract class KeyWrites extends HandleSource {
     return this.#expire(key, () => ({ ttl: Number.POSITIVE_INFINITY }), options);
   }
 
-  /** @param expiry a function, so that the error of an invalid time becomes a rejection */
+  /**
+   * @param expiry validates and returns the expiry. It is a callback so that an invalid time rejects the promise
+   * instead of throwing synchronously
+   */
   #expire(key: string, expiry: () => ExpiryOptions, options: WriteOptions | undefined): Promise<void> {
     return this.#write(key, options, (calls, checked) => calls.send(Op.store.expire, { ...checked, ...expiry() }));
   }
@@ -49,4 +53,5 @@ export abstract class KeyWrites extends HandleSource {
   }
 }
 
+// Makes each method refuse a second options object, which JavaScript would silently ignore.
 refuseSecondOptions(KeyWrites);

@@ -12,7 +12,7 @@ import { Dial } from './dial.js';
 import type { Socket } from './socket.js';
 
 /**
- * Head start of the current node. Until the greeting, a connection takes three or four round trips, so another node
+ * Head start of the current node. A node's first message arrives after three or four round trips, so another node
  * must be nearer by at least five milliseconds.
  */
 const HEAD_START_MS = 20;
@@ -51,8 +51,9 @@ export class NearerNode {
     this.#dial?.stop();
   }
 
-  /** Searches again after a pause. */
+  /** Schedules the next search. The connection also calls this if moving the session to a found node has failed. */
   scheduleSearch(): void {
+    // The option `recheck` is the first interval in milliseconds. Infinity disables the searches.
     const { recheck } = this.#settings;
     if (this.#urls.length === 1 || recheck === Number.POSITIVE_INFINITY) return;
     // Add jitter, so that the clients of a recovered region do not all return at the same moment.
@@ -66,6 +67,7 @@ export class NearerNode {
     const headStart = { url: this.#current, ms: HEAD_START_MS };
     const searchLater = (): void => this.scheduleSearch();
     const found = (url: string, socket: Socket): void => {
+      // Another node has won this race and the previous one.
       const isConfirmed = url !== this.#current && url === this.#fastest;
       // The winner has changed, so reset the interval to confirm the new winner soon.
       if (url !== this.#fastest) this.#factor = 1;

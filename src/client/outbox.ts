@@ -1,9 +1,9 @@
 /**
  * Queues calls for sending, and divides them into batches.
  *
- * All calls of one turn of the event loop are sent in one batch, even if they had to wait for a connection. A batch has
- * a single value of `durable`, so a write with another value begins a new batch. The writes of a batch have consecutive
- * numbers.
+ * All calls of one turn of the event loop are sent in one batch, even if they waited for a connection. The header of
+ * a batch has one value of `durable` (the durability that its writes wait for), and the sequence number of its first
+ * write. So a write begins a new batch if it has another `durable`, or if its number is not the next one.
  *
  * Example: one turn calls `increment()`, `increment(1, { durable: 1 })` and `value()`. The first batch contains the
  * first increment, the second one the other two calls.
@@ -55,6 +55,7 @@ export class Outbox {
     if (isConnected) this.#items.push(item);
   }
 
+  /** Called by the session each time it flushes. Later items belong to the next turn. */
   endTurn(): void {
     this.#turn += 1;
   }
@@ -109,11 +110,14 @@ export class Outbox {
    */
   sendBatch(channel: Channel, items: readonly Item[], from: number): number {
     // Find the first write, because the batch header needs its number and its `durable`. On the way, `dropIfUnwanted`
-    // discards writes that were cancelled, or that depend on a refused collection policy.
-    let at = from;
-    while (at < items.length && (items[at]?.kind !== 'write' || this.#writes.dropIfUnwanted(items[at] as Call)))
-      at += 1;
-    const firstWrite = items[at] as Call | undefined;
+    // discards writes that were cancelled, or that depend on a refused collection policy, and returns true for them.
+    let writeIndex = from;
+    while (
+      writeIndex < items.length &&
+      (items[writeIndex]?.kind !== 'write' || this.#writes.dropIfUnwanted(items[writeIndex] as Call))
+    )
+      writeIndex += 1;
+    const firstWrite = items[writeIndex] as Call | undefined;
     const batch = this.newBatch(firstWrite?.durable, firstWrite?.id);
     let i = from;
     let { turn: previousTurn } = items[from] as Item;
@@ -125,6 +129,7 @@ export class Outbox {
       // End the batch at a write with another `durable`, or at a gap in the write numbers. Gaps arise when writes are
       // cancelled or resent.
       if (item.kind === 'write' && (item.durable !== firstWrite?.durable || item.id !== nextWriteId)) break;
+      // Within a turn only the hard limit applies, and between two turns the soft limit.
       if (batch.size >= (item.turn === previousTurn ? MAX_BATCH_BYTES : BATCH_BYTES)) break;
       if (item.kind === 'write') nextWriteId = item.id + 1;
       previousTurn = item.turn;

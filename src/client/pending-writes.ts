@@ -29,22 +29,31 @@ import { type Call, PendingCalls } from './pending.js';
 import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, ReplayState } from './shares.js';
 import type { Target } from './target.js';
 
+/**
+ * The base class numbers and stores the calls. Its `removeCall` removes one call without settling its promise, and its
+ * `drop` rejects and removes all calls that match a predicate.
+ */
 export class PendingWrites extends PendingCalls {
-  /** The errors and results of the writes up to this number have arrived, even if their answers have not. */
+  /**
+   * The present node has executed or refused all writes up to this number. Their errors and results have arrived, but a
+   * `durable` write among them may still wait for its confirmation.
+   */
   executedUpTo = 0;
   highestAnswered = 0;
-  /**
-   * The session's *shares*: its contributions to gauges and presences. This record and the next two accumulate the
-   * effect of executed writes, so that the session can restore it at a node after a reconnect (shares.ts).
-   */
+
+  // The three *records* below hold state that the session must restore at a node after a reconnect (shares.ts). A
+  // record queues a write in `noteCalled`, and adds the write's effect to its state in `noteExecuted`.
+
+  /** The session's *shares*: its contributions to gauges and presences. */
   readonly shareRecord: ReplayState = new ReplayState(applyShare);
-  /** The collection policies that the session has declared. */
+  /** The *policies* that the session has declared for collections: their indexes, TTL and backing store. */
   readonly #policyRecord = new ReplayState(applyPolicy);
   /** The sum of the session's increments of each counter. Set by `beginSession`, so only with `exactlyOnce`. */
   #sumRecord: ReplayState | undefined;
   /** For each policy declaration that a node has refused: its promise (`Target.declaration`) → the error. */
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
+  /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
   addWrite(target: Target, operation: Operation, durable: number): Call {
     const write = this.add('write', target, operation, durable);
     if (isShare(operation.code)) this.shareRecord.noteCalled(write);
@@ -53,6 +62,7 @@ export class PendingWrites extends PendingCalls {
     return write;
   }
 
+  /** With `exactlyOnce`, queues a write in `#sumRecord` if it changes the session's sum of a counter. */
   #noteForSums(write: Call): void {
     if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code)) this.#sumRecord.noteCalled(write);
   }
@@ -76,7 +86,8 @@ export class PendingWrites extends PendingCalls {
   /** Rejects a write with the node's error. */
   writeFailed(id: number, code: string, message: string): void {
     // This special id means that the session has moved to a node without a disk. Executed writes that wait for
-    // `durable: 'disk'` can never be confirmed there, so reject them all. The browser build lets them time out.
+    // `durable: 'disk'` can never be confirmed there, so reject them all. The browser build (IN_PAGE) omits this
+    // case, and lets them time out.
     if (!IN_PAGE && id === WRITES_AWAITING_DISK)
       return this.drop('TIMEOUT', message, (call) => call.durable === ON_DISK && call.id <= this.executedUpTo);
     const write = this.forget(id);
@@ -85,7 +96,10 @@ export class PendingWrites extends PendingCalls {
       this.#refusedPolicies.set(write.promise, errorOf(code, message));
   }
 
-  /** Adopts `done` of the node that has accepted the session, and removes the writes that must not be resent. */
+  /**
+   * Handles the node's first answer on a connection (see the header). Sets `executedUpTo` to the node's `done`, and
+   * removes the writes that must not be resent.
+   */
   welcome({ failures, done }: Welcome): void {
     // Handle the failures first. Otherwise `#noteExecuted` would add the refused writes to the records.
     for (const { from, to, code, message } of failures)
@@ -96,6 +110,7 @@ export class PendingWrites extends PendingCalls {
     // `#noteExecuted` only raises the position, but this node may be behind the previous node.
     this.executedUpTo = done;
     for (const write of this.all()) {
+      // A write that was sent on an earlier connection may have been executed, even if its retry fails.
       write.mayBeDone = write.sent;
       if (write.isCancelled) this.forget(write.id);
     }
@@ -131,8 +146,8 @@ export class PendingWrites extends PendingCalls {
   }
 
   /**
-   * Removes a queued write if it is cancelled, or if the node has refused the policy of its collection. Returns whether
-   * it did so.
+   * Removes a queued write if the client has given up on it (`isCancelled`, for example after a timeout), or if the
+   * node has refused the policy of its collection. Returns true if the write was removed, and so must not be sent.
    */
   dropIfUnwanted(write: Call): boolean {
     const refusal = this.refusalOf(write.target);

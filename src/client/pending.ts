@@ -2,6 +2,8 @@
  * The calls of a client that wait for an answer. A session has one table for its reads and one for its writes
  * (pending-writes.ts). Each table numbers its calls from 1.
  *
+ * IN_PAGE is true in the browser build, which omits two optimisations to stay small.
+ *
  * Cost: one object and one promise per call.
  */
 import { type ErrorCode, MerganserError } from '../base/error.js';
@@ -24,16 +26,17 @@ export class Call {
   readonly kind: 'write' | 'read';
   /** The number of a write, or the id of a read. */
   readonly id: number;
+  /** The key that the call addresses, with its type. */
   readonly target: Target;
   readonly operation: Operation;
-  /** Number of other regions that must hold a write before it is answered, or ON_DISK. */
+  /** How many other regions must have a write before it is answered. The special value ON_DISK waits for the disk. */
   readonly durable: number;
   readonly promise: Promise<unknown> = new Promise(captureResolve);
   /** Settles `promise`. This field must be declared right after it, because its creation sets `resolveLast`. */
   settle: Settle = resolveLast;
   /** Position among all reads, writes and subscriptions of the session. A reconnect resends them in this order. */
   sequence = 0;
-  /** The event loop turn in which the call was queued. The outbox sets it, to batch the calls of a turn together. */
+  /** The event loop turn in which the call was queued. The send queue sets it, to batch the calls of one turn. */
   turn = 0;
   /** Time of the call, in milliseconds of `performance.now()`. */
   calledAt = 0;
@@ -70,7 +73,7 @@ export class Call {
  */
 const MAX_SEPARATE_ERRORS = 100;
 
-/** Rejects calls for a reason other than the node's answer. */
+/** Rejects calls that fail on the client side, for example by a timeout, rather than by an answer of the node. */
 export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (call: Call) => string): void {
   const shared = new Map<string, Promise<never>>();
   for (const [i, call] of calls.entries()) {

@@ -1,6 +1,6 @@
 /**
- * The platform's WebSocket. Node.js uses the `ws` package, which is loaded with the first connection. The client for
- * web pages does not use this module (base/in-page.ts).
+ * Chooses the WebSocket class for the runtime. Node.js uses the `ws` package, which is loaded with the first
+ * connection. Other runtimes use their global WebSocket. The browser bundle omits this module.
  */
 import type { HandshakeError, HandshakeFailure } from '../base/handshake-failure.js';
 import { MAX_ANSWER_BYTES } from '../base/limits.js';
@@ -14,7 +14,7 @@ export interface AnySocket {
   readonly bufferedAmount: number;
   onmessage: ((event: { readonly data: unknown }) => void) | null;
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null;
-  /** Browsers give no reason. */
+  /** In browsers, the event has neither `message` nor `error`. */
   onerror: ((event: { readonly message?: string; readonly error?: HandshakeError }) => void) | null;
   send(data: Uint8Array): void;
   close(code?: number): void;
@@ -24,12 +24,14 @@ export interface AnySocket {
 
 export interface Platform {
   readonly WebSocket: new (url: string, protocols?: string[], options?: object) => AnySocket;
-  /** Undefined unless the class is that of `ws`. */
+  /** The extras of the `ws` package. Undefined if `WebSocket` is the runtime's own class. */
   readonly ws?: {
+    /** The third argument for the constructor of `WebSocket`. */
     readonly options: object;
     /**
-     * The `dns` module of Node.js. It is loaded with `process.getBuiltinModule`, because an import would break bundlers
-     * for browsers. Undefined if the runtime lacks that function.
+     * The `dns` module of Node.js, to find all nodes behind one host name. It is loaded with
+     * `process.getBuiltinModule`, because an import would break bundlers for browsers. Undefined if the runtime lacks
+     * that function.
      */
     readonly dns: { readonly lookup: Lookup } | undefined;
     /** Explains why a connection failed. Browsers hide the cause. */
@@ -37,7 +39,7 @@ export interface Platform {
   };
 }
 
-/** A message contains at most one answer of maximum size and a little more. */
+/** The limit of a received message. A message can be a little longer than the largest answer, hence the headroom. */
 const MAX_PAYLOAD_BYTES = 2 * MAX_ANSWER_BYTES;
 /** How long a closed socket keeps the program alive if the node does not confirm the close. */
 const CLOSE_MS = 2000;
@@ -48,6 +50,7 @@ const NO_BUFFER_UTIL = 'WS_NO_BUFFER_UTIL';
  * Loads `ws` in Node.js, and returns the platform's own class elsewhere. A test environment such as jsdom adds a
  * `document` and a WebSocket to Node.js, but that WebSocket fails with the events of Node.js, so `ws` is used there.
  * Throws if there is no WebSocket, or if `ca` is a function that throws.
+ * @param ca the certificate authorities to trust for TLS, or a function that loads them
  */
 export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform> {
   const { process, WebSocket } = globalThis as Partial<Platform> & {

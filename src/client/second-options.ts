@@ -2,18 +2,20 @@
  * Refuses a second object of options, as in `set(id, doc, { ttl }, { durable: 1 })`. JavaScript would drop it, and the
  * write would not be durable.
  *
- * Each handwritten method is wrapped in a function that looks for the extra argument. The wrapper finds the options by
- * the method's arity (`length`). So the options must be the last parameter, and no parameter may have a default value,
- * because `length` would not count it.
- * test/options.test.ts fails for a method that breaks these rules, and for a class without the check.
+ * `refuseSecondOptions` wraps each method of a client class in a function that looks for the extra argument. The
+ * wrapper finds the options by the method's arity (`length`). So the options must be the last parameter, and no
+ * parameter may have a default value, because `length` would not count it. test/options.test.ts fails for a method that
+ * breaks these rules, and for a class without the check.
+ *
+ * `IN_PAGE` is true in the browser build, which omits fast paths and other optional code to keep the bundle small.
  */
 import { isPlainObject } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 
 /**
- * A stand-in for the options that throws as soon as a method validates it. The error thus takes the method's usual
- * path: a synchronous method throws, and an asynchronous method rejects.
+ * A stand-in for the options that throws when a method lists its keys to validate them. The error thus takes the
+ * method's usual path: a synchronous method throws, and an asynchronous method rejects.
  */
 const REFUSED: object = /* @__PURE__ */ new Proxy(
   {},
@@ -25,20 +27,23 @@ const REFUSED: object = /* @__PURE__ */ new Proxy(
 );
 
 /** Returns the options, which are the argument at `position`. Returns `REFUSED` if a second object follows them. */
-export function optionsAt(given: readonly unknown[], position: number): unknown {
-  const options = given[position];
-  if ((!IN_PAGE && given.length <= position + 1) || !isPlainObject(given[position + 1])) return options;
+export function optionsAt(args: readonly unknown[], position: number): unknown {
+  const options = args[position];
+  // No second object follows. The length check is only a fast path for the check after it.
+  if ((!IN_PAGE && args.length <= position + 1) || !isPlainObject(args[position + 1])) return options;
   // If the options are not even an object, pass them on, so that the method reports that mistake first.
   return options === undefined || isPlainObject(options) ? REFUSED : options;
 }
 
 /** Wraps a method, so that it receives `REFUSED` as its options if the caller passes a second object. */
-export function withOneObjectOfOptions(method: (...given: never[]) => unknown): typeof method {
+export function withOneObjectOfOptions(method: (...args: never[]) => unknown): typeof method {
   const position = method.length - 1;
-  function checked(this: unknown, ...given: unknown[]): unknown {
-    if (IN_PAGE || given.length > position + 1) given[position] = optionsAt(given, position);
-    return method.apply(this, given as never[]);
+  function checked(this: unknown, ...args: unknown[]): unknown {
+    // Outside the browser, skip the check unless there is a surplus argument.
+    if (IN_PAGE || args.length > position + 1) args[position] = optionsAt(args, position);
+    return method.apply(this, args as never[]);
   }
+  // Outside the browser, give the wrapper the method's arity.
   return IN_PAGE ? checked : Object.defineProperty(checked, 'length', { value: position + 1 });
 }
 

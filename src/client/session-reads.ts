@@ -1,6 +1,5 @@
 /**
- * Shows a session with `read: 'session'` its own writes, and everything that it has read, also after it has moved to
- * another node.
+ * Implements `read: 'session'`: read-your-writes and monotonic reads, even after a failover to another node.
  *
  * The node ends its messages to such a session with a token: a short text that stands for all data that the node shows
  * (protocol/answer.ts). At another node, reads and subscriptions wait until that node shows everything that the token
@@ -30,11 +29,11 @@ export class SessionReads {
   /** The latest session token from a node. The session sets it whenever a token arrives. */
   lastToken: string | undefined;
   /**
-   * The tokens that the present node must cover before it receives reads. There are several only if the session has
-   * left a node that had not caught up.
+   * The tokens that the present node must cover before it receives reads. Each failover adds one, so there are several
+   * only if the session failed over again before a node had caught up.
    */
   #awaited: string[] = [];
-  /** Reads and subscriptions that wait for the node. */
+  /** The reads and subscriptions that are held back until the node covers the tokens in `#awaited`. */
   #waiting: Item[] = [];
 
   constructor(sender: ReadSender) {

@@ -2,9 +2,14 @@
  * A client session: numbers the calls of a client, and assigns the node's answers to them. It outlives connections.
  *
  * Reads and writes are numbered separately, and a write keeps its number (`id`) for ever. After a reconnect, the node's
- * first answer, the *welcome*, reports the last write that the node has executed. The session then sends the later
- * writes and all reads again, in their original order. pending-writes.ts has a picture of this, and the exceptions.
- * After a move to another node, session-reads.ts decides when reads are sent.
+ * first answer, the *welcome*, reports the last write that the node has executed (`done`). The session then sends the
+ * later writes and all reads again, in their original order.
+ *
+ * Example: the connection breaks while the writes 4, 5 and 6 are unanswered. The next welcome has `done` 5. So the
+ * session resolves 4 and 5, of which only the answers were lost, and resends 6.
+ *
+ * A client can also *move* to another node, which may lag behind the previous node. A *session token* describes the
+ * data that the session has seen, so that the new node can check whether it has caught up.
  *
  *   the application makes a call   `write`, `read`, `subscribe`: queue it in the outbox (outbox.ts)
  *   the turn ends                  `flush`: sends the queued calls
@@ -73,8 +78,9 @@ export interface SessionEvents {
 
 export class Session implements NodeMessageHandler {
   /**
-   * A bit set of the hash partitions of document keys that the connected node owns. `readNodeMessage` sets it, and
-   * `Collection.add` chooses ids in these partitions, so that the node can serve `take` for them by itself.
+   * Document keys are divided into hash partitions, and only the node that owns a partition can `take` its documents
+   * without contacting another node. This bit set has the partitions of the connected node. `readNodeMessage` sets it,
+   * and `Collection.add` chooses the ids of new documents in these partitions.
    */
   declare partsForNewIds?: number | undefined;
   /** The session id. It is random, because nodes deduplicate writes by id and write number, so it must be unique. */
@@ -89,6 +95,7 @@ export class Session implements NodeMessageHandler {
   /** With `read: 'session'`, holds back reads until a new node has all data that this session has seen. */
   readonly #sessionReads: SessionReads;
   readonly #subscriptions: SubscriptionTable;
+  /** The send queue. A call leaves it when it is sent, but stays in `#writes` or `#reads` until it is answered. */
   readonly #outbox = new Outbox(this.#writes);
   /** The socket, between `attach` and `detach`. */
   #channel: Channel | undefined;
@@ -165,6 +172,7 @@ export class Session implements NodeMessageHandler {
     return encodeHello({
       version: CLIENT_PROTOCOL,
       session: this.#id,
+      // A browser tab keeps this name across reloads, so that the node can end the presences of its previous session.
       page: this.#options.session,
       acked: this.#writes.answeredUpTo,
       isResumed: this.#nodeProcess !== undefined && this.#writes.lastId > 0,
@@ -178,7 +186,8 @@ export class Session implements NodeMessageHandler {
 
   /** Called when the connection has ended. Unanswered calls stay, and are queued again after the next welcome. */
   detach(): void {
-    // Stop choosing ids in this node's partitions. If the node has crashed, it cannot serve `take` for them.
+    // Stop choosing ids in this node's partitions. If the node has crashed, it cannot serve `take` for them. The
+    // browser build (`IN_PAGE`) omits this line.
     if (!IN_PAGE) this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
@@ -204,11 +213,11 @@ export class Session implements NodeMessageHandler {
     return this.#whenAnswered(() => this.queued === 0);
   }
 
-  /** Resolves once `isEnough` returns true. It is called now, and after each answer. */
-  #whenAnswered(isEnough: () => boolean): Promise<void> {
+  /** Resolves once `condition` returns true. It is called now, and after each answer. */
+  #whenAnswered(condition: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       const check = (): void => {
-        if (!isEnough()) return;
+        if (!condition()) return;
         this.#answerListeners.delete(check);
         resolve();
       };
@@ -222,7 +231,10 @@ export class Session implements NodeMessageHandler {
     for (const check of this.#answerListeners) check();
   }
 
-  /** Queues a write. The options must be checked, and the caller must not change the operation afterwards. */
+  /**
+   * Queues a write to `target`, such as a key or a collection. The caller must have validated the options, and must not
+   * change the operation afterwards.
+   */
   write<T = void>(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<T> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -231,14 +243,14 @@ export class Session implements NodeMessageHandler {
     return this.#startCall(this.#writes.addWrite(target, operation, durable === 'disk' ? ON_DISK : durable), options);
   }
 
-  /** Queues a read. The options must be checked, and the caller must not change the operation afterwards. */
+  /** Queues a read. The caller must have validated the options, and must not change the operation afterwards. */
   read<T>(target: Target, operation: Operation, options: CallOptions | undefined): Promise<T> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
     return this.#startCall(this.#reads.add('read', target, operation), options);
   }
 
-  /** Opens a subscription, and returns the function that ends it. The options must be checked. */
+  /** Opens a subscription, and returns the function that ends it. The caller must have validated the options. */
   subscribe(
     target: Target,
     operation: Operation,
@@ -250,9 +262,10 @@ export class Session implements NodeMessageHandler {
     // Take the id from the reads' series, because the protocol cancels both with the same unsubscribe item.
     const id = (this.#reads.lastId += 1);
     const subscription = this.#subscriptions.open(id, target, operation, (this.#lastSequence += 1), (value) => {
+      // A client can declare the settings (the *policy*) of a collection, and the node may have refused them.
       const refusal = this.#writes.refusalOf(target);
-      // End the subscription if the policy declared for its collection conflicts with the stored policy. Ignore other
-      // refusals of the declaration: a read-only access token, for example, may not declare, but may subscribe.
+      // End the subscription if the declared policy conflicts with the stored policy. Ignore other refusals: a
+      // read-only access token, for example, may not declare a policy, but may subscribe.
       if (refusal?.code !== 'CONFIG_CONFLICT') return listener(value);
       end();
       // `SubscriptionTable.deliver` catches this, and reports it like an exception of the listener.
@@ -265,6 +278,7 @@ export class Session implements NodeMessageHandler {
     // The React hooks (react/live-value.ts) use this to reopen a shared subscription that timed out or was refused.
     end.hasEnded = (): boolean | undefined => subscription.isCancelled;
     this.#queue(subscription);
+    // End the subscription if its signal is aborted, or if its first value does not arrive within the timeout.
     if (options !== undefined) this.#subscriptions.limit(subscription, options, end);
     return end;
   }
@@ -340,21 +354,26 @@ export class Session implements NodeMessageHandler {
     if (!this.#isAccepted) return new Promise(() => undefined);
     const read = this.#reads.add('read', STORE_TARGET, operationOf(code, operands));
     read.isInternal = true;
+    // Send a batch of this single read. 0 is the index of the first item to send.
     this.#outbox.sendBatch(this.#channel as Channel, [read], 0);
     return read.promise as Promise<T>;
   }
 
   /**
-   * Prepares a move to a nearer node. Resolves with a session token, which stands for the data that the nearer node
-   * must have. Resolves with undefined if the session cannot move now: it is disconnected, its node is catching up, or
-   * it contributes to gauges or presences, which would count at both nodes for a while.
-   * @param pauses whether to stop sending, and to wait for the calls in flight first, so that the token covers them too
+   * Prepares a move to a nearer node. Resolves with a session token for the data that the nearer node must have.
+   * Resolves with undefined if the session cannot move now:
+   *
+   * - It is disconnected.
+   * - Its reads still wait for the current node to catch up.
+   * - It contributes to gauges or presences (`shareRecord`). The contributions would count at both nodes for a while.
+   *
+   * @param shouldPause whether to stop sending and await the calls in flight first, so that the token covers them too
    */
-  async prepareMove(pauses: boolean): Promise<string | undefined> {
+  async prepareMove(shouldPause: boolean): Promise<string | undefined> {
     if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return undefined;
-    if (pauses) {
+    if (shouldPause) {
       this.#state = 'paused';
-      // Wait until no call is in flight, or the pause has ended. The scan after each answer lasts only that long.
+      // Wait until no call is in flight, or the pause has ended.
       await this.#whenAnswered(() => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent));
     }
     return this.#request(Op.store.token, []);
@@ -399,7 +418,7 @@ export class Session implements NodeMessageHandler {
     this.#state = 'accepted';
     this.#resume(channel, welcome);
     this.#noteAnswer();
-    // Another process may have answered writes that this node lacks. They are not sent again.
+    // Report how many writes a previous node has answered that this node lacks. Answered writes are never resent.
     this.#events.welcomed(welcome, Math.max(0, this.#writes.highestAnswered - welcome.done));
     this.#scheduleFlush();
   }
@@ -416,10 +435,13 @@ export class Session implements NodeMessageHandler {
     // Discard results from the previous connection, because a resent write can return a different result, or none.
     for (const write of missing) write.result = undefined;
     const reads = [...this.#subscriptions.all(), ...this.#reads.all()];
+    // Another node, or a restarted one, may lack data that the session has seen. `resume` decides whether reads wait.
     this.#sessionReads.resume(isOtherProcess, reads);
     // If reads must wait until the node has caught up, only the writes are queued.
     const items = this.#sessionReads.areWaiting ? missing : [...reads, ...missing];
     this.#outbox.replaceItems(items.sort((a, b) => a.sequence - b.sequence));
+    // Ahead of the queue, restore the session's state at the node: its contributions to gauges and presences, its
+    // counter sums and its collection policies. These operations are idempotent.
     this.#outbox.repeatShares(channel, this.#writes.repetitions());
     this.#confirm(channel, executed);
   }
@@ -437,9 +459,9 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Completes unanswered writes that the node has executed. Writes that need no durability are done. For the
-   * others, the node is requested to confirm their durability: one message for each run of writes with the same
-   * `durable`.
+   * Completes the writes that the node has executed, but that are unanswered after a reconnect. A write with `durable`
+   * 0 is resolved at once. Any other write must still reach the disk or other regions, so request a confirmation from
+   * the node. Consecutive writes with the same `durable` share one request.
    */
   #confirm(channel: Channel, executed: readonly Call[]): void {
     for (let i = 0; i < executed.length;) {
@@ -467,6 +489,7 @@ export class Session implements NodeMessageHandler {
     this.#channel?.send(batch.finish());
   }
 
+  /** Resolves the writes with the numbers `from` to `to`, inclusive. */
   writesDone(from: number, to: number): void {
     this.#writes.writesDone(from, to);
     this.#noteAnswer();

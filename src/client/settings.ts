@@ -1,6 +1,9 @@
 /**
- * Checks and copies the options of a key, such as the `cap` of a log, before anything is sent. The node checks them
- * again. In web pages, and for registered types, the options only have to be JSON-like and short.
+ * Checks and copies the options (*settings*) of a key, such as the `cap` of a log, before anything is sent. The node
+ * checks them again.
+ *
+ * In two cases, the client checks only that the options are JSON-like and short: in the browser build (`IN_PAGE`),
+ * which omits the detailed checks to stay small, and for custom data types that an application has registered.
  */
 import { checkKeyOptions, withoutUndefined } from '../base/argument.js';
 import type { EncodedValue } from '../base/encoded-value.js';
@@ -13,12 +16,13 @@ import type { TypeName } from '../crdt/crdt.js';
 import { boundsIn, checkRanges, spansIn } from '../crdt/settings.js';
 import { type HandleOptions, isBuiltIn } from '../protocol/key-target.js';
 
-/** Errors: BAD_ARGUMENT, BAD_VALUE, MESSAGE_TOO_LARGE, VALUE_TOO_LARGE. */
+/** Returns a validated copy of the options. Errors: BAD_ARGUMENT, BAD_VALUE, MESSAGE_TOO_LARGE, VALUE_TOO_LARGE. */
 export function toKeyOptions(type: TypeName, options: object): HandleOptions {
   const settings = { ...withoutUndefined(checkKeyOptions(type, options)) };
   if (Object.keys(settings).length === 0) return NO_OPTIONS;
   if (IN_PAGE || !isBuiltIn(type)) return copyChecked(settings);
-  // These functions throw for invalid settings. Their results are not needed.
+  // These functions throw for invalid settings. Their results are not needed. `checkRanges` serves all remaining
+  // types; the cast to 'log' only satisfies the compiler.
   if (type === 'bounded') boundsIn(settings);
   else if (type === 'window') spansIn(settings, DEFAULT_BUCKET_MS);
   else checkRanges(type as 'log', settings);
@@ -27,6 +31,7 @@ export function toKeyOptions(type: TypeName, options: object): HandleOptions {
 
 /** Copies options by encoding and decoding them, which checks that they are JSON-like and short. */
 function copyChecked(settings: object): HandleOptions {
+  // `toOperand` always returns an object in its encoded form.
   const value = toOperand(settings) as EncodedValue;
   const { length } = value.encoded;
   if (length <= MAX_SETTINGS_BYTES) return value.decode() as HandleOptions;

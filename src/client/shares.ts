@@ -12,8 +12,9 @@
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.
  *
- * Invariant: a record is the effect of exactly those writes that a node has executed. Writes are executed in the order
- * of their numbers, so these are all writes up to the highest executed number, except the refused ones.
+ * Invariant: the recorded state reflects exactly the writes that a node has executed. The session numbers its writes
+ * (`id`), and nodes execute them in that order. So once write 7 is executed, so are all earlier ones that were not
+ * refused.
  */
 import type { EncodedValue } from '../base/encoded-value.js';
 import type { CollectionOperand } from '../protocol/collections.js';
@@ -67,17 +68,23 @@ export class ReplayState {
   }
 }
 
-/** Records a write to a gauge or presence. A gauge has one entry, and a presence has one per joined member. */
+/**
+ * Records a write to a gauge or presence. A gauge has one entry, and a presence has one per joined member.
+ *
+ *   gauge.set        records a `set` with the operation's number `n`
+ *   gauge.add        records a `set` with the recorded number plus `n`
+ *   presence.join    records the `join` itself
+ *   presence.leave   deletes the member's entry
+ */
 export function applyShare(shares: Repetitions, { target, operation }: Call): void {
   const { code, value } = operation;
   // The name of a member is in `value` for `leave`, and in `operation.name` for `join`.
-  const name = JSON.stringify([target.type, target.key, code === Op.presence.leave ? value : operation.name]);
-  // `gauge.set` replaces the recorded number, and `add` adds to it.
-  const n = operation.n + (code === Op.gauge.set ? 0 : (shares.get(name)?.[1].n ?? 0));
-  if (code === Op.presence.join) shares.set(name, [target, operation]);
+  const entryKey = JSON.stringify([target.type, target.key, code === Op.presence.leave ? value : operation.name]);
+  const n = operation.n + (code === Op.gauge.set ? 0 : (shares.get(entryKey)?.[1].n ?? 0));
+  if (code === Op.presence.join) shares.set(entryKey, [target, operation]);
   // `n` is 0 after `leave`, or if the share of a gauge is back at 0. In both cases there is nothing to restore.
-  else if (n === 0) shares.delete(name);
-  else shares.set(name, [target, { ...operation, code: Op.gauge.set, n }]);
+  else if (n === 0) shares.delete(entryKey);
+  else shares.set(entryKey, [target, { ...operation, code: Op.gauge.set, n }]);
 }
 
 /** The writes that `applySum` needs. */
@@ -89,7 +96,8 @@ export const SUM_CODES: readonly number[] = [
 ];
 
 /**
- * Records an increment, reset or deletion of a counter. The recorded operation reuses three fields of `Operation`:
+ * Records an increment, reset or deletion of a counter. The entry is a `stateSum` operation, which tells the node the
+ * session's total. It reuses three general fields of `Operation`:
  *
  *   n      the sum of all increments of this session
  *   at     the write number of the last increment
@@ -105,6 +113,7 @@ export function applySum(sums: Repetitions, { id, target, operation }: Call): vo
   const { key } = target;
   const recorded = sums.get(key);
   if (operation.code !== Op.counter.increment) {
+    // A reset or deletion: mark the recorded operation, which is `recorded[1]`.
     if (recorded) recorded[1].step = 1;
     return;
   }
@@ -115,7 +124,10 @@ export function applySum(sums: Repetitions, { id, target, operation }: Call): vo
   sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step: 0 }]);
 }
 
-/** Records each distinct policy once. A policy with `replaces` (from `configure`) drops its collection's older ones. */
+/**
+ * Records the declaration of a collection's policy. The map key is the policy as JSON, so duplicates are recorded once.
+ * A policy from `configure` has the flag `replaces`, and first deletes all earlier policies of its collection.
+ */
 export function applyPolicy(policies: Repetitions, { target, operation }: Call): void {
   const policy = (operation.value as EncodedValue).decode() as CollectionOperand;
   const { name } = policy;

@@ -31,6 +31,7 @@ class SnapshotReads implements CallSink {
   }
 
   read<T>(target: Target, operation: Operation, options: CallOptions | undefined): Promise<T> {
+    // Encode the read of the key as the argument of `snapshotRead`, an operation on the whole store (STORE_TARGET).
     const bytes = writeSnapshotRead({ id: this.#id, target, operation });
     return this.#session.read(STORE_TARGET, operationOf(Op.store.snapshotRead, [bytes]), options);
   }
@@ -50,7 +51,10 @@ export type SnapshotCollection<T extends object = AnyDocument> = Pick<
   'name' | 'get' | 'find' | 'findUnique' | 'count' | 'keys'
 >;
 
-/** Use `database.snapshot()`. */
+/**
+ * A read-only view of the database at one moment, created by `database.snapshot()`. It inherits the methods that return
+ * handles, such as `counter(key)`. The node holds the data, so call `close` when done.
+ */
 export class Snapshot extends HandleSource {
   /** When the snapshot was taken, in milliseconds since 1970. */
   readonly time: number;
@@ -98,9 +102,11 @@ export class Snapshot extends HandleSource {
     return this.#database.read(Op.store.closeSnapshot, options, this.#id);
   }
 
+  /** Called by the inherited methods, such as `counter`. The handle reads from the snapshot. */
   protected override handle(type: TypeName, key: string, options: object | undefined): Handle {
     return newHandle(this.#reads, newTarget(type, key, options));
   }
 }
 
+// Makes the methods refuse a second object of options, which JavaScript would silently ignore.
 refuseSecondOptions(Snapshot);

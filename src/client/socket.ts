@@ -1,4 +1,7 @@
-/** One WebSocket, with the same interface in Node.js and browsers. */
+/**
+ * One WebSocket, with the same interface in Node.js and browsers. `IN_PAGE` is a constant that is true in the browser
+ * bundle, so that the bundler removes the branches for Node.js.
+ */
 import type { HandshakeFailure } from '../base/handshake-failure.js';
 import { IN_PAGE } from '../base/in-page.js';
 import type { AnySocket, Platform } from './platform.js';
@@ -8,7 +11,7 @@ export interface SocketEvents {
   received(bytes: Uint8Array): void;
   /**
    * Called once, even if the socket never opened.
-   * @param code CONNECT_FAILED if a further attempt can succeed, and always in browsers, which hide the cause
+   * @param code CONNECT_FAILED for a transient failure. Browsers hide the cause, so they always report this code
    */
   closed(reason: string, code: HandshakeFailure['code']): void;
 }
@@ -23,7 +26,11 @@ export class Socket {
   /** The callbacks. They are replaced when the socket changes its owner, as from dial.ts to connection.ts. */
   events: SocketEvents;
 
-  /** Throws an error of the platform for an invalid address. @param platform not needed in a page */
+  /**
+   * Begins to connect. The WebSocket class throws if the address is invalid.
+   * @param platform the WebSocket class to use instead of the global one. In Node.js, its `ws` has the options for that
+   *   class, and `explain`, which turns an error into a reason and a code
+   */
   constructor(address: string, events: SocketEvents, platform?: Platform) {
     this.events = events;
     const socket =
@@ -52,7 +59,7 @@ export class Socket {
     return this.#socket.bufferedAmount;
   }
 
-  /** Does nothing if the socket is not open: the session repeats everything without an answer after a reconnect. */
+  /** Does nothing if the socket is not open. That is safe, because unanswered requests are resent after a reconnect. */
   send(bytes: Uint8Array): void {
     if (this.#socket.readyState === OPEN) this.#socket.send(bytes);
   }

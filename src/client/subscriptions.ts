@@ -14,12 +14,14 @@ import type { Target } from './target.js';
 export interface Subscription {
   readonly kind: 'subscription';
   readonly id: number;
+  /** The type and the key that are watched. */
   readonly target: Target;
+  /** The read that produces the values. */
   readonly operation: Operation;
   readonly listener: (value: never) => void;
-  /** Its position among the calls of the session (`Call.sequence`). */
+  /** The subscription's position in the order of the session's calls. */
   readonly sequence: number;
-  /** The turn of the event loop in which the subscription was queued. */
+  /** The turn of the event loop in which the outbox queued the subscription. The outbox batches requests by turn. */
   turn: number;
   /** Whether it has ended. */
   isCancelled?: boolean;
@@ -56,6 +58,7 @@ export class SubscriptionTable {
     sequence: number,
     listener: (value: never) => void,
   ): Subscription {
+    // The browser build (`IN_PAGE`) leaves this check to the node.
     if (!IN_PAGE && this.size >= MAX_SUBSCRIPTIONS) {
       throw new MerganserError('TOO_MANY_SUBSCRIPTIONS', `${this.size} subscriptions are open`);
     }
@@ -74,7 +77,8 @@ export class SubscriptionTable {
       const { type, key } = subscription.target;
       this.#report(new MerganserError('TIMEOUT', `after ${ms} ms the subscription to ${type} "${key}" has no value`));
     };
-    // Two separate limits, because the first value cancels the timeout, while the signal stays in effect.
+    // `limitCall` runs `onTimeout` after the timeout or `end` on abort, and returns a function that cancels the limit.
+    // It is called twice, because the first value cancels the timeout, while the signal stays in effect.
     if (timeout !== undefined) subscription.cancelTimeout = limitCall({ timeout }, onTimeout, end);
     if (signal !== undefined) subscription.removeAbortListener = limitCall({ signal }, onTimeout, end);
   }

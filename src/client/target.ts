@@ -25,8 +25,9 @@ export class Target {
    */
   number = -1;
   /**
-   * For a document, a query or a `take`: the write that declares the policy of its collection. If the node refuses the
-   * policy, the session rejects the queued writes to this target, and ends its subscriptions.
+   * Set by collection.ts if the target belongs to a collection: the write that declares the collection's policy (its
+   * indexes and TTL). If the node refuses that write, the session rejects the queued writes to this target, and ends
+   * the target's subscriptions.
    */
   declaration: Promise<void> | undefined;
 
@@ -46,7 +47,7 @@ export class TargetNumbers {
   /** The next number to assign. It wraps around at `MAX_TARGETS`. */
   #next = 0;
 
-  /** The target's number. Adds its definition to `batch` if necessary. */
+  /** Returns the target's number. If it has none, assigns one, and adds the definition to the outgoing `batch`. */
   numberOf(target: Target, batch: BatchWriter): number {
     if (this.#targets[target.number] === target) return target.number;
     const number = this.#next;

@@ -6,6 +6,13 @@
  *       tx.counter('sold').increment();
  *       tx.set('free seats').delete('A7');
  *     }
+ *
+ * `collectWrites` is the entry point. A transaction reuses the ordinary handles, and replaces the layers around them:
+ *
+ *   role                          usually      in a transaction
+ *   opens handles                 `Database`   `CollectingHandles`, the `tx` above
+ *   validates arguments           `Calls`      `CollectedCalls`, which throws instead of rejecting
+ *   receives the valid writes     `Session`    `WriteCollector`, which encodes them instead of sending them
  */
 import { checkFunction } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
@@ -41,6 +48,7 @@ const TRANSACTION_OPTIONS: Readonly<Record<keyof TransactionOptions, true>> = {
 
 interface CheckedOptions {
   readonly conditions: readonly VersionCondition[];
+  /** How long to retry while the node lacks the rights (the escrow quota) to change a bounded counter. */
   readonly timeoutMs: number | undefined;
   /** The options for sending the transaction as one write. */
   readonly write: WriteOptions;
@@ -55,8 +63,8 @@ export function checkTransactionOptions(options: TransactionOptions | undefined)
 }
 
 /**
- * The promise of a write within a transaction. It never settles, because the result belongs to the promise of the
- * transaction.
+ * The write methods of handles must return a promise, and within a transaction they all return this placeholder. It
+ * never settles, because only the transaction as a whole has an outcome.
  */
 const COLLECTED = new Promise<never>(() => undefined);
 
@@ -74,8 +82,8 @@ class WriteCollector implements CallSink {
     if (options?.durable !== undefined || options?.timeout !== undefined || options?.signal !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'pass the options to the transaction, not to one of its writes');
     this.#writer.add(target, { ...operation, expiry: expiryIn(options) });
-    // Return a new promise that never settles. Helpers such as `whetherExisted` await it, and awaiting the shared
-    // COLLECTED would keep them in memory for ever.
+    // Only the code of the handle sees this promise; the application receives COLLECTED. Do not return COLLECTED here:
+    // some handles attach callbacks to the result, and a global promise that never settles would leak them.
     return new Promise(() => undefined);
   }
 
@@ -103,6 +111,7 @@ class CollectedCalls extends Calls {
     return true;
   }
 
+  /** Runs the body of a write method. `withCallerErrors` converts any thrown error to a `MerganserError`. */
   override promised<T>(call: () => Promise<T>): Promise<T> {
     void withCallerErrors(call);
     return COLLECTED;
@@ -110,7 +119,8 @@ class CollectedCalls extends Calls {
 }
 
 /**
- * The writing methods of the handle `H`, recognised by returning `Promise<Result>`. Here they return nothing.
+ * Keeps only the write methods of the handle `H`, which are the methods that return `Promise<Result>`, and makes them
+ * return nothing. For a counter, `increment(n): Promise<void>` becomes `increment(n): void`, and reads are omitted.
  */
 type Writes<H, Result = void> = {
   readonly [Name in keyof H as H[Name] extends (...given: never[]) => Promise<Result> ? Name : never]: (
@@ -124,7 +134,7 @@ export type Transaction = {
     ...given: Parameters<HandleMethods[Type]>
   ) => Writes<ReturnType<HandleMethods[Type]>>;
 } & {
-  /** The handle of a key of any type, also of a registered one. */
+  /** The handle of a key of any type, including a custom type. */
   open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): Writes<H>;
   /** The writes of a collection. */
   collection<T extends object = AnyDocument>(name: string): Writes<CollectionWrites<T>, unknown>;
@@ -146,7 +156,8 @@ class CollectingHandles extends KeyWrites {
   }
 
   collection<T extends object>(name: string, ...surplus: unknown[]): CollectionWrites<T> {
-    // Refuse options. The browser build uses the generic error message, to stay small.
+    // Unlike `Database.collection`, this method takes no options. Both branches refuse them; the browser build
+    // (IN_PAGE) uses the generic error message, to stay small.
     if (IN_PAGE) checkKnown(surplus[0] ?? NO_OPTIONS, NO_OPTIONS);
     else if (surplus[0] !== undefined)
       throw new MerganserError(
@@ -167,8 +178,8 @@ export function collectWrites(work: (tx: Transaction) => void, conditions: reado
   const collector = new WriteCollector(conditions);
   try {
     const result: unknown = work(new CollectingHandles(collector));
-    // Refuse an async `work`. COLLECTED is exempt, because a synchronous arrow function such as `(tx) =>
-    // tx.set(key).add(1)` returns it. The test is inline, because `isThenable` would enlarge the bundle.
+    // Refuse a `work` that returns a promise. COLLECTED is exempt, because a synchronous arrow
+    // function such as `(tx) => tx.set(key).add(1)` returns it.
     if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED) {
       // `work` keeps running, and its later writes throw. Swallow that rejection, so that it does not end the process.
       Promise.resolve(result).catch(() => undefined);
