@@ -95,8 +95,9 @@ export function usePresence(
   ...options: [options?: MembersOptions]
 ): Member[] | undefined {
   // The effect depends on the JSON text, because it would run again for a new object with the same content.
-  const text = JSON.stringify(meta);
-  // Two effects, because the member must not leave when only `meta` changes.
+  const metaJson = JSON.stringify(meta);
+  // The first effect leaves when the member's last component unmounts. The second joins, and joins again to update
+  // `meta`. They are separate, so that a change of `meta` causes no leave. `writeMember` retries after overload errors.
   useEffect(() => {
     if (member === undefined) return undefined;
     const releaseComponent = countComponent(presence, member);
@@ -107,10 +108,10 @@ export function usePresence(
   }, [presence, member]);
   useEffect(() => {
     if (member !== undefined)
-      writeMember(presence, member, () => presence.join(member, JSON.parse(text), NO_TIMEOUT)).catch(
+      writeMember(presence, member, () => presence.join(member, JSON.parse(metaJson), NO_TIMEOUT)).catch(
         reportUnlessClosed,
       );
-  }, [presence, member, text]);
+  }, [presence, member, metaJson]);
   return useValue(presence, ...options);
 }
 
@@ -122,7 +123,7 @@ export function usePresence(
 function markNonJson(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   // A signal ends a subscription, so only components with the same signal may share one.
   if (name === 'signal' && isSignal(value)) return `(signal ${signalId(value)})`;
-  // The value before `toJSON`.
+  // `value` has already passed through `toJSON`, so a date is a string by now. Read the original from its parent.
   const given = this[name];
   const isJson = given === value && value !== undefined && (typeof value !== 'number' || Number.isFinite(value));
   return isJson ? value : { [`(${typeof given})`]: String(value) };
@@ -133,13 +134,13 @@ function isSignal(value: unknown): value is AbortSignal {
   return typeof (value as Partial<AbortSignal> | null | undefined)?.addEventListener === 'function';
 }
 
-const SIGNALS = new WeakMap<AbortSignal, number>();
-let lastSignal = 0;
+const SIGNAL_IDS = new WeakMap<AbortSignal, number>();
+let lastSignalId = 0;
 
 /** Returns a unique number for a signal, which is assigned on first use. */
 function signalId(signal: AbortSignal): number {
-  const number = SIGNALS.get(signal) ?? (lastSignal += 1);
-  SIGNALS.set(signal, number);
+  const number = SIGNAL_IDS.get(signal) ?? (lastSignalId += 1);
+  SIGNAL_IDS.set(signal, number);
   return number;
 }
 
@@ -147,8 +148,11 @@ function signalId(signal: AbortSignal): number {
 type Missing<T> = undefined extends T ? null : never;
 
 /**
- * Subscribes a component to a shared subscription, or to none if `source` is null.
+ * Returns the current value of a subscription, and renders the component again when it changes. Components with the
+ * same `source` and `name` share one subscription.
+ * @param source the handle or collection; null subscribes to nothing
  * @param name identifies the subscription among those of `source`
+ * @param open opens the subscription, if no other component has done so
  */
 function useShared<T>(
   source: object | null,
@@ -162,13 +166,13 @@ function useShared<T>(
   );
   // Throws if `name` changes with every render, which would resubscribe in an endless loop.
   useStableName(name, current);
-  return useSyncExternalStore(subscribe, current, nothing).value as Exclude<T, undefined> | undefined;
+  return useSyncExternalStore(subscribe, current, getNothing).value as Exclude<T, undefined> | undefined;
 }
 
 /** The value while a server renders the page, and during hydration in the browser. */
 const NOTHING: Current<never> = { value: undefined };
-const nothing = (): Current<never> => NOTHING;
-const NO_SUBSCRIPTION: SharedValue<never> = { subscribe: () => () => undefined, current: nothing };
+const getNothing = (): Current<never> => NOTHING;
+const NO_SUBSCRIPTION: SharedValue<never> = { subscribe: () => () => undefined, current: getNothing };
 
 /** No time limit, so that a member joins as soon as there is a connection. */
 const NO_TIMEOUT = { timeout: Number.POSITIVE_INFINITY };

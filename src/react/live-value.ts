@@ -3,8 +3,8 @@
  * component that is mounted again at once, as React does in strict mode, costs no message.
  *
  * Invariant: a subscription is opened and stored only when React calls `subscribe` in an effect, never during a render.
- * So server rendering leaks nothing. And a component that was hidden for long looks the subscription up again, instead
- * of using one that has ended.
+ * Server rendering runs no effects, so it leaks no subscriptions. Each call of `subscribe` looks the subscription up
+ * again, because the previous subscription may have ended while the component was hidden.
  */
 import type { Unsubscribe } from '../client/index.js';
 
@@ -22,39 +22,40 @@ export interface Current<T> {
   readonly value: T | null | undefined;
 }
 
+/** One subscription, its latest value, and the components that share it. */
 class LiveValue<T> {
   /** Undefined until the first value has arrived. */
   current: Current<T> | undefined;
   /** For each subscribed component, the callback that notifies React of a new value. */
-  readonly #components = new Set<() => void>();
+  readonly #listeners = new Set<() => void>();
   readonly #open: Subscribe<T>;
   #close: Close;
   /** Removes this subscription from SHARED. */
   readonly #onEnded: () => void;
   #lingerTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(open: Subscribe<T>, ended: () => void) {
-    this.#onEnded = ended;
+  constructor(open: Subscribe<T>, onEnded: () => void) {
+    this.#onEnded = onEnded;
     this.#open = open;
-    this.#close = this.#subscribe();
+    this.#close = this.#openSubscription();
   }
 
-  #subscribe(): Close {
+  #openSubscription(): Close {
     return this.#open((value) => {
       this.current = { value: value ?? null };
-      for (const component of this.#components) component();
+      for (const listener of this.#listeners) listener();
     });
   }
 
   /** Adds a component. Returns the function that removes it. */
   add(changed: () => void): Unsubscribe {
     // Reopen a subscription that has timed out or was refused. The existing components receive its values too.
-    if (this.#close.hasEnded?.() === true) this.#close = this.#subscribe();
+    if (this.#close.hasEnded?.() === true) this.#close = this.#openSubscription();
     clearTimeout(this.#lingerTimer);
-    this.#components.add(changed);
+    this.#listeners.add(changed);
     return () => {
-      this.#components.delete(changed);
-      if (this.#components.size === 0) this.#lingerTimer = setTimeout(() => this.#end(), LINGER_MS);
+      this.#listeners.delete(changed);
+      if (this.#listeners.size === 0) this.#lingerTimer = setTimeout(() => this.#end(), LINGER_MS);
     };
   }
 
@@ -74,23 +75,28 @@ export interface SharedValue<T> {
   readonly current: () => Current<T>;
 }
 
-/** Gives a component access to the shared subscription with this name, which `open` opens if there is none. */
+/**
+ * Gives a component access to a shared subscription. Components share it if they pass the same `source` and `name`.
+ * @param source the watched handle, such as `db.counter('calls')`, or the watched collection
+ * @param name distinguishes the subscriptions of one source, for example by their arguments as JSON
+ * @param open opens the subscription if no other component has done so
+ */
 export function sharedValue<T>(source: object, name: string, open: Subscribe<T>): SharedValue<T> {
   if (typeof source !== 'object' || source === null)
     throw new TypeError(
       `a hook takes a handle or a collection, as in useValue(db.counter('calls')), not ${String(source)}`,
     );
-  const values = (SHARED.get(source) ?? new Map()) as Map<string, LiveValue<T>>;
-  SHARED.set(source, values);
+  const subscriptions = (SHARED.get(source) ?? new Map()) as Map<string, LiveValue<T>>;
+  SHARED.set(source, subscriptions);
   // Create a separate placeholder for each call. React compares snapshots by identity, so with a shared constant it
   // would not notice that a component has switched to another subscription.
   const waiting: Current<T> = { value: undefined };
   return {
     subscribe(changed) {
-      const value = values.get(name) ?? new LiveValue(open, () => values.delete(name));
-      values.set(name, value);
-      return value.add(changed);
+      const subscription = subscriptions.get(name) ?? new LiveValue(open, () => subscriptions.delete(name));
+      subscriptions.set(name, subscription);
+      return subscription.add(changed);
     },
-    current: () => values.get(name)?.current ?? waiting,
+    current: () => subscriptions.get(name)?.current ?? waiting,
   };
 }

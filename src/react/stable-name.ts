@@ -17,6 +17,7 @@ const MAX_CHANGES = 50;
  *   its own function, so a different function means that the query has changed
  */
 export function useStableName(name: string, current: () => Current<unknown>): void {
+  // The subscription of the previous render, and the number of consecutive results that each led to a new query.
   const last = useRef({ read: current, changes: 0 });
   useEffect(() => {
     const { read: readPrevious, changes } = last.current;
@@ -24,15 +25,15 @@ export function useStableName(name: string, current: () => Current<unknown>): vo
     // The loop continues only if the new query still waits for its result, which will cause another render. Otherwise
     // the count restarts: the query is unchanged, or another component has its result already.
     const awaitsNewResult = isChanged && current().value === undefined;
-    let count = 0;
+    let loopCount = 0;
     if (awaitsNewResult) {
       const hadPreviousResult = readPrevious().value !== undefined;
-      count = hadPreviousResult ? changes + 1 : changes;
+      loopCount = hadPreviousResult ? changes + 1 : changes;
     }
-    if (count > MAX_CHANGES) {
+    if (loopCount > MAX_CHANGES) {
       const message = `the query changes with each rendering, now to ${name.slice(0, 200)}; compute times such as Date.now() once, for example in useState, and declare the policy of a collection outside components`;
       throw new MerganserError('BAD_ARGUMENT', message);
     }
-    last.current = { read: current, changes: count };
+    last.current = { read: current, changes: loopCount };
   });
 }
