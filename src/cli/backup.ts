@@ -11,15 +11,18 @@ import { DEFAULT_ADDRESS, readStatus } from './request.js';
 import { bytes } from './table.js';
 
 interface CommonFlags {
+  /** The address of the node. */
   readonly at?: string;
   readonly json?: boolean;
 }
 
 export interface BackupFlags extends CommonFlags {
+  /** Overwrite an existing file. */
   readonly force?: boolean;
 }
 
 export interface RestoreFlags extends CommonFlags {
+  /** Accept a backup that is not signed with this cluster's secret. */
   readonly unsigned?: boolean;
 }
 
@@ -32,6 +35,8 @@ export async function backup(
   // A stream (`-`, a pipe or a device) may be stdout, so print the summary to stderr to keep it out of the backup.
   const summaryOutput = (await isStream(file)) ? process.stderr : process.stdout;
   try {
+    // `download` writes the file, and passes the same chunks to the callback. `readBackup` validates them, and its
+    // summary becomes `result`.
     const { size, result } = await download(file, { node: at, path: '/v1/backup', force }, (content, written) =>
       readBackup(endOnDisconnect(content), {
         progress: (share) => progress.show(`${bar(share)} ${bytes(written())}`),
@@ -70,6 +75,7 @@ export async function restore(
   }
 }
 
+/** Warns if object storage has content that is neither in the backup nor in an external backing store. */
 function warnOfObjects({ lacksObjectBytes }: BackupSummary): void {
   if (lacksObjectBytes !== true) return;
   const remedy = 'they need a copy of their own: see "Objects" in docs/backup.md';

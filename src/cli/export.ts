@@ -8,13 +8,17 @@ import { DEFAULT_ADDRESS, requestStream } from './request.js';
 import { bytes } from './table.js';
 
 export interface ExportFlags {
+  /** The address of the node. */
   readonly at?: string;
   readonly prefix?: string;
+  /** Whether to overwrite an existing file. */
   readonly force?: boolean;
 }
 
 export interface ImportFlags {
+  /** The address of the node. */
   readonly at?: string;
+  /** Whether to replace existing keys instead of skipping them. */
   readonly replace?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
@@ -33,7 +37,8 @@ export async function exportKeys(
   // A stream (a pipe or a device) may be stdout, so print the summary to stderr to keep it out of the export.
   const summaryOutput = (await isStream(file)) ? process.stderr : process.stdout;
   try {
-    const { size, result } = await download(file, { node: at, path, force }, async (content, written) => {
+    // `download` writes the file itself. The callback sees each chunk after it was written, and only counts lines.
+    const { size, result: lineCount } = await download(file, { node: at, path, force }, async (content, written) => {
       let lines = 0;
       for await (const chunk of failOnDisconnect(content)) {
         for (const byte of chunk) if (byte === NEWLINE) lines++;
@@ -42,7 +47,7 @@ export async function exportKeys(
       return lines;
     });
     progress.clear();
-    summaryOutput.write(`${file}: ${result} lines, ${bytes(size)}\n`);
+    summaryOutput.write(`${file}: ${lineCount} lines, ${bytes(size)}\n`);
   } finally {
     progress.clear();
   }

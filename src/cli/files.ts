@@ -71,12 +71,16 @@ export async function download<T>(
   });
   try {
     // Always creates a new file (`x`), because an existing one could belong to another user.
-    await onDisk(file, () => rm(partial, { force: true }));
-    const out = await onDisk(file, () => open(partial, 'wx', PRIVATE_FILE));
+    await withWriteErrors(file, () => rm(partial, { force: true }));
+    const out = await withWriteErrors(file, () => open(partial, 'wx', PRIVATE_FILE));
     try {
-      const result = await copy({ node, path }, (chunk) => onDisk(file, () => out.writeFile(chunk)), inspect);
-      await onDisk(file, () => out.sync());
-      await onDisk(file, () => rename(partial, target));
+      const result = await streamResponse(
+        { node, path },
+        (chunk) => withWriteErrors(file, () => out.writeFile(chunk)),
+        inspect,
+      );
+      await withWriteErrors(file, () => out.sync());
+      await withWriteErrors(file, () => rename(partial, target));
       // Make the rename durable, but ignore a failure: some file systems cannot sync a folder, and the user may lack
       // the permission to read it.
       await syncFolder(dirname(target)).catch(() => undefined);
@@ -94,11 +98,13 @@ export async function download<T>(
 }
 
 /**
- * Refuses a pipe or device that another user owns or, if root runs the command, could replace. That user may have
- * planted it in a shared folder to receive the data. Errors: BAD_ARGUMENT, BAD_CONFIG.
+ * Refuses a pipe or device that another user owns, because that user may have planted it to receive the data. If root
+ * runs the command, `refuseForeignFolder` also refuses a path on which another user could replace the file. Errors:
+ * BAD_ARGUMENT, BAD_CONFIG.
  */
 async function checkStreamOwner(file: string): Promise<void> {
-  if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return refuseForeignFolder(file);
+  const { uid } = await withWriteErrors(file, () => lstat(file));
+  if (!isOtherUser(uid)) return refuseForeignFolder(file);
   const remedy = 'choose another name, or write to standard output with -';
   throw new MerganserError('BAD_ARGUMENT', `${file} belongs to another user, who would receive the data; ${remedy}`);
 }
@@ -109,17 +115,18 @@ async function downloadToStream<T>(
   inspect: (content: AsyncIterable<Uint8Array>, written: () => number) => Promise<T>,
 ): Promise<{ readonly size: number; readonly result: T }> {
   await readStatus(source.node);
-  if (file === STDIO) return copy(source, (chunk) => onDisk('standard output', () => print(chunk)), inspect);
-  const out = await onDisk(file, () => open(file, 'w'));
+  if (file === STDIO)
+    return streamResponse(source, (chunk) => withWriteErrors('standard output', () => print(chunk)), inspect);
+  const out = await withWriteErrors(file, () => open(file, 'w'));
   try {
-    return await copy(source, (chunk) => onDisk(file, () => out.writeFile(chunk)), inspect);
+    return await streamResponse(source, (chunk) => withWriteErrors(file, () => out.writeFile(chunk)), inspect);
   } finally {
     await out.close();
   }
 }
 
 /** Requests the path, and passes each chunk of the response first to `write` and then to `inspect`. */
-async function copy<T>(
+async function streamResponse<T>(
   { node, path }: Pick<Download, 'node' | 'path'>,
   write: (chunk: Uint8Array) => Promise<void>,
   inspect: (content: AsyncIterable<Uint8Array>, written: () => number) => Promise<T>,
@@ -230,7 +237,7 @@ async function statOf(file: string): Promise<Stats | undefined> {
 }
 
 /** Runs a file operation. Errors: BAD_ARGUMENT if the path is wrong, otherwise DISK_FAILED. */
-async function onDisk<T>(file: string, work: () => Promise<T>): Promise<T> {
+async function withWriteErrors<T>(file: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {

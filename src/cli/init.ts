@@ -49,6 +49,7 @@ export function printNextSteps(): void {
 /**
  * Whether the files may be written: none of them exists, or the user agrees to replace them.
  * Errors: BAD_CONFIG or BAD_ARGUMENT if another user could redirect a write, through a folder or a symbolic link.
+ * @param yes the flag `--yes`, which agrees without a prompt
  */
 export async function mayWrite(files: readonly string[], yes: boolean): Promise<boolean> {
   for (const file of files) refuseForeignFolder(file);
@@ -62,7 +63,7 @@ export async function mayWrite(files: readonly string[], yes: boolean): Promise<
 /**
  * Writes settings to a file, and a secret beside it if the node needs one and has none. Errors: BAD_CONFIG,
  * DISK_FAILED.
- * @param settings with paths relative to the working directory
+ * @param settings the list of values for each option name. Paths are relative to the working directory
  * @param writtenBefore files that the caller has already written, to include in the "wrote …" message
  */
 export async function writeNode(file: string, settings: SettingTexts, writtenBefore: string[] = []): Promise<void> {
@@ -74,15 +75,16 @@ export async function writeNode(file: string, settings: SettingTexts, writtenBef
   const data = settings.data?.[0] ?? resolve(folder, DATA_FOLDER);
   const written = [file, ...writtenBefore.map((path) => relative('', path))];
   if (secret?.isNew === true) {
+    // When run as root, refuse a folder through which another user could redirect the write.
     refuseForeignFolder(secret.path);
-    await writePrivately(secret.path, `${newSecret()}\n`, secret);
+    await writePrivately(secret.path, `${newSecret()}\n`, { isNew: true });
     written.push(relative('', secret.path));
   }
   await writeSettings(file, {
-    ...withPathsFrom(folder, settings),
-    ...(isPublic && { advertise: settings.advertise ?? [addressOf(listen)] }),
-    ...(secret !== undefined && { 'secret-file': [pathFrom(folder, secret.path)] }),
-    data: data === NO_DATA_FOLDER ? undefined : [pathFrom(folder, data)],
+    ...withPortablePaths(folder, settings),
+    ...(isPublic && { advertise: settings.advertise ?? [advertisedAddress(listen)] }),
+    ...(secret !== undefined && { 'secret-file': [portablePath(folder, secret.path)] }),
+    data: data === NO_DATA_FOLDER ? undefined : [portablePath(folder, data)],
   });
   process.stdout.write(`wrote ${written.join(' and ')}\n`);
   if (settings.region === undefined)
@@ -118,19 +120,19 @@ export async function secretFileFor(file: string, settings: SettingTexts): Promi
 }
 
 /** The address for other nodes. It has no scheme, because encryption depends on whether the node has a secret. */
-function addressOf({ host, port }: ListenAddress): string {
+function advertisedAddress({ host, port }: ListenAddress): string {
   return urlHost({ host: hostForOthers(host), port });
 }
 
-/** Converts each path among the settings with `pathFrom`, for a merganser.toml in `folder`. */
-function withPathsFrom(folder: string, settings: SettingTexts): SettingTexts {
+/** Converts each path among the settings with `portablePath`, for a merganser.toml in `folder`. */
+function withPortablePaths(folder: string, settings: SettingTexts): SettingTexts {
   const paths = SERVER_OPTIONS.filter(({ name, isPath }) => isPath === true && settings[name] !== undefined);
-  const converted = paths.map(({ name }) => [name, settings[name]?.map((path) => pathFrom(folder, path))] as const);
+  const converted = paths.map(({ name }) => [name, settings[name]?.map((path) => portablePath(folder, path))] as const);
   return { ...settings, ...Object.fromEntries(converted) };
 }
 
 /** Formats a path for merganser.toml: relative if it is inside `folder`, so that the folder can be moved. */
-function pathFrom(folder: string, path: string): string {
+function portablePath(folder: string, path: string): string {
   const relativePath = relative(folder, resolve(path));
   // Write a folder that is really called `none` as `./none`, because `none` means "keep the data in memory only".
   if (relativePath === NO_DATA_FOLDER) return `./${relativePath}`;
@@ -161,7 +163,7 @@ async function askForSettings(): Promise<Flags> {
 /** The settings of a node that other machines reach at this address. @param address a host, with or without a port */
 function reachableAt(address: string): Flags {
   const { host, port } = parseListen(/:\d+$/.test(address) ? address : `${address}:${DEFAULT_PORT}`);
-  return { listen: listenAddressFor({ host, port }), advertise: [addressOf({ host, port })] };
+  return { listen: listenAddressFor({ host, port }), advertise: [advertisedAddress({ host, port })] };
 }
 
 /** The `listen` setting for a node with this public address: all interfaces, IPv6 or IPv4 like the address. */

@@ -38,23 +38,28 @@ export async function invite({ at = DEFAULT_ADDRESS, expires = DEFAULT_EXPIRY }:
 
 /**
  * Prepares a node in the working directory, as `merganser init` does, with the secret and the addresses of a cluster.
+ * Writes the settings file and the secret file, but does not start the node.
  * @param code the invitation code; if undefined, it is read from the terminal or standard input
  */
 export async function join(address: string, code: string | undefined, flags: Flags): Promise<void> {
   // Hides the code from other users of this machine: the title replaces the arguments, which everyone can read.
   process.title = 'merganser join';
   const file = String(flags.config ?? DEFAULT_FILE);
+  // Each setting is a list of texts, even if it has only one value.
   const settings = settingsIn(flags);
   const secretFile = await secretFileFor(file, settings);
   const invitation = new InvitationCode(code ?? (await readCode()));
   const addresses = await addressesToward(address, settings.listen?.[0]);
+  // Prompts before existing files are replaced, unless `--yes` is set.
   if (!(await mayWrite([file, secretFile.path], flags.yes === true))) return;
   const region = settings.region ?? [await regionFromTerminal()];
   // Redeem the invitation only now, after all prompts and checks that can fail, because it works only once. The node's
   // response is encrypted, and `open` decrypts it.
   const { cluster, secrets, join: seeds } = invitation.open(await acceptInvitation(address, invitation.request));
   if (secrets.length > 0) await writePrivately(secretFile.path, `${secrets.join('\n')}\n`, secretFile);
+  // A cluster without a secret runs with `--insecure`, and so must the new node.
   const access = secrets.length > 0 ? { 'secret-file': [secretFile.path] } : { insecure: ['true'] };
+  // `writeNode` writes the settings file, and prints its name together with these files.
   const writtenFiles = access['secret-file'];
   await writeNode(
     file,
@@ -90,6 +95,7 @@ async function regionFromTerminal(): Promise<string> {
 async function addressesToward(address: string, configured: string | undefined): Promise<SettingTexts> {
   const { hostname, port } = urlOf(address);
   const signal = AbortSignal.timeout(timeoutMs());
+  // Strip the brackets of an IPv6 address.
   const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) || DEFAULT_PORT });
   try {
     await once(socket, 'connect', { signal });

@@ -1,6 +1,9 @@
 /**
  * The command line. Each command's module is loaded when the command is called. An error is printed in one line with
  * its code, followed by its remedy.
+ *
+ * Most of the file declares the commands, in the order of `--help`. The loops at the end add the options and hooks that
+ * many commands share: credentials, `--timeout`, and the format of usage errors.
  */
 import { styleText } from 'node:util';
 import { Command, Option } from 'commander';
@@ -51,15 +54,15 @@ const ONLY_FOR_FILES = { dryRun: '--dry-run', prefix: '--prefix', force: '--forc
  */
 function isRedis(argument: string, flags: object): boolean {
   const isServer = /^rediss?:\/\//.test(argument);
-  const [, inapplicable] =
-    Object.entries(isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS).find(([name]) => name in flags) ?? [];
+  const forbidden = isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS;
+  const [, inapplicable] = Object.entries(forbidden).find(([name]) => name in flags) ?? [];
   if (inapplicable === undefined) return isServer;
   const kind = isServer ? 'a file, not to a Redis server' : 'a Redis server, not to a file';
   throw new MerganserError('BAD_ARGUMENT', `${inapplicable} applies to ${kind}; nothing was copied. Omit the option`);
 }
 
 /** The option that selects the node which a command contacts. `--url` is an alias of `--at`. */
-function at(whichNode: string, note = ''): [flags: string, description: string] {
+function atOption(whichNode: string, note = ''): [flags: string, description: string] {
   return [
     '--url, --at <url>',
     `${whichNode} (default: that of merganser.toml, or http://127.0.0.1:${DEFAULT_PORT})${note}`,
@@ -173,19 +176,19 @@ program
 program
   .command('ready')
   .description('wait until a node serves; exit status 1 if it does not in time')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .option('--timeout <time>', 'how long to wait, like 30s; 0 checks once (default: without limit)')
   .option('--quiet', 'do not print why the node is not ready')
   .action(async (flags: ReadyFlags) => (await import('./ready.js')).ready(flags));
 
 program.commandsGroup('Read and write data:');
 
-for (const command of addDataCommands(program)) command.option(...at('any node of the cluster'));
+for (const command of addDataCommands(program)) command.option(...atOption('any node of the cluster'));
 
 program
   .command('prompt')
   .description('read commands like these from a prompt with completion, or from standard input')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .action(async (flags: PromptFlags) => (await import('./data/prompt.js')).prompt(flags));
 
 program.commandsGroup('Show the state of a cluster:');
@@ -193,7 +196,7 @@ program.commandsGroup('Show the state of a cluster:');
 program
   .command('status')
   .description('show the state of a node and its peers; with several nodes, also whether their data is equal')
-  .option(...at('the node', '; repeatable'), collect)
+  .option(...atOption('the node', '; repeatable'), collect)
   .option('--digest', 'compute a digest of all data on each node; equal digests mean equal data')
   .option('--json', 'print JSON')
   .action(async (flags: StatusFlags) => (await import('./status.js')).status(flags));
@@ -201,7 +204,7 @@ program
 program
   .command('members')
   .description('list the members of the cluster')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .option('--json', 'print JSON')
   .action(async (flags: MembersFlags) => (await import('./members.js')).members(flags));
 
@@ -210,7 +213,7 @@ program
   .description(
     'compare the data of a node and its peers now; exit status 1 if anything differs, 2 if a peer was not compared',
   )
-  .option(...at('a node that compares with its peers', '; repeatable'), collect)
+  .option(...atOption('a node that compares with its peers', '; repeatable'), collect)
   .option('--repair', 'repair differences, also where the correct value is uncertain')
   .option(...YES)
   .option('--json', 'print JSON')
@@ -219,7 +222,7 @@ program
 program
   .command('slowlog')
   .description('list the last commands of clients that took longer than --slow-ms of the node')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .option('--json', 'print JSON')
   .action(async (flags: SlowlogFlags) => (await import('./slowlog.js')).slowlog(flags));
 
@@ -229,26 +232,26 @@ program
   .command('invite')
   .description('print the line that joins a new machine to this cluster')
   .option('--expires <time>', 'how long the line works (default: 1h)')
-  .option(...at('the node that it joins first'))
+  .option(...atOption('the node that it joins first'))
   .action(async (flags: InviteFlags) => (await import('./invite.js')).invite(flags));
 
 program
   .command('upgrade-check')
   .description('check whether a node can be restarted with this release; exit status 1 if not')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .option('--json', 'print JSON')
   .action(async (flags: UpgradeFlags) => (await import('./upgrade.js')).upgradeCheck(flags));
 
 program
   .command('drain')
   .description('move the clients and data of a node to others, so that it can be restarted without haste')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .action(async (flags: UpgradeFlags) => (await import('./upgrade.js')).drain(flags));
 
 program
   .command('leave')
   .description('remove this node from its cluster for good: it hands over its data and ends')
-  .option(...at('the node that leaves'))
+  .option(...atOption('the node that leaves'))
   .option(...YES)
   .option('--force', 'even if no other member has received all data in time')
   .action(async (flags: MembersFlags) => (await import('./members.js')).leave(flags));
@@ -257,7 +260,7 @@ program
   .command('evict')
   .description('remove a node that will not return; if it still runs, it restarts empty')
   .argument('<node>', 'the name of the node to remove')
-  .option(...at('the node that removes it'))
+  .option(...atOption('the node that removes it'))
   .option(...YES)
   .option('--force', 'even if the node still responds')
   .action(async (node: string, flags: MembersFlags) => (await import('./members.js')).evict(node, flags));
@@ -265,7 +268,7 @@ program
 program
   .command('bootstrap')
   .description('confirm, once, that a cluster is new; bounded counters can then be used')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option(...YES)
   .action(async (flags: MembersFlags) => (await import('./members.js')).bootstrap(flags));
 
@@ -275,7 +278,7 @@ program
   .command('backup')
   .description('write all data of one moment to a file while the node serves')
   .argument('<file>', 'the new file, or - for standard output')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option('--force', 'replace an existing file')
   .option('--json', 'print JSON')
   .action(async (file: string, flags: BackupFlags) => (await import('./backup.js')).backup(file, flags));
@@ -284,7 +287,7 @@ program
   .command('restore')
   .description('merge a backup into the data of a cluster; data that was removed since stays removed')
   .argument('<file>', 'a file that merganser backup has written, or - for standard input')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option('--unsigned', 'accept a file without a signature of this cluster; its author can change all data and tokens')
   .option('--json', 'print JSON')
   .action(async (file: string, flags: RestoreFlags) => (await import('./backup.js')).restore(file, flags));
@@ -293,7 +296,7 @@ program
   .command('export')
   .description('write keys of one moment as JSON, one line per key')
   .argument('[file]', 'the new file, - for standard output, or redis://HOST:PORT for a Redis server', '-')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option('--prefix <text>', 'only keys that begin with this text')
   .option('--force', 'replace an existing file')
   .option('--json', 'accepted for uniformity; the output is always JSON')
@@ -309,7 +312,7 @@ program
   .command('import')
   .description('create keys from lines that merganser export, or another program, has written')
   .argument('<file>', 'the file, - for standard input, or redis://HOST:PORT for a Redis server')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option('--replace', 'replace keys that exist (default: leave them; a copy from Redis always replaces them)')
   .option('--dry-run', 'check all lines, and change nothing')
   .option('--json', 'print JSON')
@@ -324,7 +327,7 @@ program
 program
   .command('failed-uploads')
   .description('list the changes that a node cannot write to a backing store')
-  .option(...at('the node'))
+  .option(...atOption('the node'))
   .option('--json', 'print JSON')
   .action(async (flags: UploadsFlags) => (await import('./uploads.js')).listFailed(flags));
 
@@ -333,7 +336,7 @@ program
   .description('give up a write or deletion of an object that its backing store refuses')
   .argument('<bucket>', 'the bucket of the object')
   .argument('<key>', 'its key')
-  .option(...at('the node that lists the failure'))
+  .option(...atOption('the node that lists the failure'))
   .option(...YES)
   .action(async (bucket: string, key: string, flags: UploadsFlags) =>
     (await import('./uploads.js')).discard(bucket, key, flags),
@@ -368,12 +371,12 @@ token
   .argument('<name>', 'a name for operators, which also appears in errors')
   .option('--allow <permission>', "what it permits, like 'read,write:cart/*', monitor or admin; repeatable", collect)
   .option('--expires <time>', 'when it expires, like 90d (default: never)')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .action(async (name: string, flags: TokenFlags) => (await import('./token.js')).create(name, flags));
 token
   .command('list')
   .description('list the access tokens, which are shown by name only')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .option('--json', 'print JSON')
   .action(async (flags: TokenFlags) => (await import('./token.js')).list(flags));
 token
@@ -382,19 +385,19 @@ token
   .argument('<name>')
   .option('--overlap <time>', 'how long both are valid (default: 24h)')
   .option('--expires <time>', 'when the new text expires, like 90d (default: after as long as the previous one)')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .action(async (name: string, flags: TokenFlags) => (await import('./token.js')).rotate(name, flags));
 token
   .command('s3')
   .description('print the keys with which S3 clients use an access token')
   .argument('<name>')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .action(async (name: string, flags: TokenFlags) => (await import('./token.js')).s3(name, flags));
 token
   .command('revoke')
   .description('end an access token at once, and the connections that use it')
   .argument('<name>')
-  .option(...at('any node of the cluster'))
+  .option(...atOption('any node of the cluster'))
   .action(async (name: string, flags: TokenFlags) => (await import('./token.js')).revoke(name, flags));
 
 program.commandsGroup('Other:').helpCommand('help [command]', 'show the options of a command');
@@ -428,6 +431,7 @@ for (const command of contactingCommands)
 // By default, these commands contact the node of this folder, with the address and the secret in its settings.
 program.hook('preAction', async (_, command) => {
   if (!contactingCommands.includes(command)) return;
+  // If npm has started this command, end the command when npm dies.
   stopWithNpm();
   (await import('./settings/own-node.js')).useOwnNode(command);
 });

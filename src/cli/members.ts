@@ -10,9 +10,12 @@ import { duration } from './duration.js';
 import { table } from './table.js';
 
 export interface MembersFlags {
+  /** The address of the node that receives the command. */
   readonly at?: string;
   readonly json?: boolean;
+  /** Skips the confirmation prompt. */
   readonly yes?: boolean;
+  /** Evicts a member although it runs, or lets a node leave although data may be lost. */
   readonly force?: boolean;
 }
 
@@ -47,10 +50,12 @@ export async function bootstrap({ at = DEFAULT_ADDRESS, yes }: MembersFlags): Pr
     process.stdout.write(`nothing to do: ${node} already knows all members of its cluster\n`);
     return;
   }
+  // Seeds are the nodes that this node was configured to join.
   const missingSeeds = seeds.filter(({ synced }) => !synced).map(({ url }) => `, but not ${url}`);
   const knowledge = `${node} knows ${all.map((member) => member.node).join(', ')}${missingSeeds.join('')}.`;
   const consequence = `${knowledge} If ${cluster} has another running node, reachable or not, bounded counters can exceed their bounds.`;
   if (!(await confirm({ yes, consequence, question: 'Is the cluster new?' }))) return;
+  // Unlike `post`, `postTo` is refused unless it reaches the same process that `status` describes.
   await postTo(status, at, '/v1/admin/bootstrap', {});
   process.stdout.write(`${cluster} is confirmed as new; bounded counters and take can be used\n`);
 }

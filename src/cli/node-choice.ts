@@ -20,11 +20,13 @@ const chosen = new Map<string, string | undefined>();
 export function chooseNode(url: URL, signal: AbortSignal): Lookup {
   const isChosen = ({ address }: IpAddress): boolean => address === chosen.get(url.host);
   const answer = async (found: IpAddress[], ...lookupArgs: Parameters<Lookup>): Promise<void> => {
-    // The first probe connects as usual, with all addresses. Each address of a further node gets its own probe.
+    // The first IPv4 and the first IPv6 address are assumed to be one node, and `further` has the other addresses. The
+    // first probe connects as usual, with all addresses. Each further address gets a probe of its own.
     const further = furtherAddresses(found);
     if (further.length > 0 && !found.some(isChosen))
       chosen.set(url.host, await firstToAnswer(url, [found, ...further.map((one) => [one])], signal));
     const chosenFirst = found.toSorted((a, b) => Number(isChosen(b)) - Number(isChosen(a)));
+    // Pass the addresses to the socket's callback, in the form that its options request.
     answerLookup(chosenFirst, ...lookupArgs);
   };
   return (name, options, done) =>
@@ -52,6 +54,7 @@ async function firstToAnswer(
   const probe = async (addresses: IpAddress[], position: number): Promise<string | undefined> => {
     const signal = AbortSignal.any([requestSignal, ended.signal]);
     await pause(position * NEXT_ADDRESS_MS, undefined, { signal });
+    // Pin the probe to its addresses, with a fake DNS lookup that answers asynchronously like the real one.
     const lookup: Lookup = (...lookupArgs) => setImmediate(() => answerLookup(addresses, ...lookupArgs));
     const request = { signal, lookup, authorise: () => undefined };
     // The probe sends no credentials, so it can skip the certificate check. The real request does that check.

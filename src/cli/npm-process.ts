@@ -17,7 +17,7 @@ const CHECK_MS = 250;
 const BACKGROUND = /(?<![&<>])&(?!&)|[<>]\(|\bcoproc\s/;
 /** Matches `source`, `eval` and `.`. They run code that is not visible here, and that may start a background job. */
 const RUNS_OTHER_CODE = /(?:^|[\s;&|(])(?:source|eval)\s|(?:^|[\n;&|({]|\b(?:then|else|do)\s)\s*\.\s/;
-/** A script that consists of this command alone, as with `npx merganser`. */
+/** Matches a script that is a single `merganser` command with any arguments, as with `npx merganser`. */
 const ONLY_COMMAND = /^["']?merganser["']?(?: (?:[^\n;&|`(]|>&)*)?$/;
 
 /** Calls `onEnd` once the npm process that waits for this one has ended. Does nothing if there is none. */
@@ -32,27 +32,38 @@ export function watchNpm(onEnd: () => void): void {
   timer.unref();
 }
 
-/** Returns a function that tests whether npm has ended; undefined if no npm process is known to wait for this one. */
+/**
+ * Returns a function that tests whether npm has ended; undefined if no npm process is known to wait for this one.
+ * The test relies on reparenting: when a process dies, the system gives its children another parent.
+ *
+ *   process tree                      npm has ended if
+ *   npm → shell → this                this process or the shell has a new parent
+ *   npm → this                        this process has a new parent (bash uses `exec` for its last command)
+ *   other package manager → … → this  this process has a new parent
+ *   npm → … → launcher → this         unknown, because a launcher may start the server and then exit normally
+ */
 export function endOfNpm(env: NodeJS.ProcessEnv): (() => boolean) | undefined {
   // npm and other package managers pass the script's text and their own name in these variables.
-  const { npm_lifecycle_script: script = '', npm_config_user_agent: tool = '' } = env;
+  const { npm_lifecycle_script: script = '', npm_config_user_agent: packageManager = '' } = env;
   if (!/\bmerganser\b/.test(script) || BACKGROUND.test(script) || RUNS_OTHER_CODE.test(script)) return undefined;
 
-  // The parent is the shell of the script, or npm if the shell has replaced itself by its last command, as bash does.
   const parent = process.ppid;
-  const [program = '', flag, text] = readProc(parent, 'cmdline')?.split('\0') ?? [];
-  const isParentShell = flag === '-c' && `${text} `.startsWith(`${script} `);
-  // The system assigns another parent to a process whose parent has ended.
+  const [program = '', flag, shellCommand] = readProc(parent, 'cmdline')?.split('\0') ?? [];
+  // The script's shell runs as `sh -c "SCRIPT ARGUMENTS"`. The appended spaces make the match end at a word boundary.
+  const isParentShell = flag === '-c' && `${shellCommand} `.startsWith(`${script} `);
   const hasNewParent = (): boolean => process.ppid !== parent;
-  // In a more complex script, the parent may be a launcher that starts the server and then exits normally. So watch the
-  // parent only if it is npm itself.
-  if (!isParentShell && !ONLY_COMMAND.test(script)) return program.startsWith('npm ') ? hasNewParent : undefined;
+  const mayHaveLauncher = !isParentShell && !ONLY_COMMAND.test(script);
+  if (mayHaveLauncher) {
+    const isParentNpm = program.startsWith('npm ');
+    return isParentNpm ? hasNewParent : undefined;
+  }
   // Other package managers may `exec` the script, so the process above it can be the user's shell. Watch only the
   // direct parent.
-  if (!tool.startsWith('npm/')) return hasNewParent;
+  if (!packageManager.startsWith('npm/')) return hasNewParent;
   const npmPid = isParentShell ? statusOf(parent)?.parent : undefined;
+  const childOfNpm = isParentShell ? parent : process.pid;
   // npm may have been killed while this program was loading.
-  if (isOrphan(isParentShell ? parent : process.pid)) return () => true;
+  if (isOrphan(childOfNpm)) return () => true;
   // If only npm is killed, the shell survives and gets a new parent. An unreadable status counts as unchanged.
   const hasShellLostNpm = (): boolean => npmPid !== undefined && (statusOf(parent)?.parent ?? npmPid) !== npmPid;
   return () => hasNewParent() || hasShellLostNpm();

@@ -1,7 +1,6 @@
 /**
  * `merganser ready`: waits until a node serves clients. Service managers, containers and scripts run it after starting
- * a node. The readiness check needs no credentials; the secret named in merganser.toml is needed only to verify the
- * node's certificate.
+ * a node. The check needs no credentials.
  *
  * Exit status: 0 if the node is ready; 1 after the timeout, or if the node's systemd service has exited.
  */
@@ -18,7 +17,7 @@ export interface ReadyFlags {
 const CHECK_MS = 200;
 
 export async function ready({ at = DEFAULT_ADDRESS, timeout, quiet = false }: ReadyFlags): Promise<void> {
-  const end = timeout === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeOf('--timeout', timeout);
+  const deadline = timeout === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeOf('--timeout', timeout);
   let lastReason: string | undefined;
   for (;;) {
     const reason = await readiness(at);
@@ -26,7 +25,7 @@ export async function ready({ at = DEFAULT_ADDRESS, timeout, quiet = false }: Re
     if (reason !== lastReason && !quiet) process.stderr.write(`${reason ?? 'ready'}\n`);
     if (reason === undefined) return;
     lastReason = reason;
-    if (performance.now() >= end || hasServiceEnded()) break;
+    if (performance.now() >= deadline || hasServiceEnded()) break;
     await pause(CHECK_MS);
   }
   process.exitCode = 1;

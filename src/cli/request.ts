@@ -1,15 +1,16 @@
 /**
  * Sends the HTTP requests of commands to a node, with the credentials in the environment variables.
  *
- *   get, post       send a request, and return the JSON of the answer
+ *   get, post       send a request, and return the JSON of the response
  *   postTo          like `post`, but only the intended node carries out the request
  *   readStatus      returns the status, and makes sure that a node has answered
- *   request         returns the answer unread, for bodies that are large or not JSON
+ *   request         returns the response unread, for bodies that are large or not JSON
  *   requestStream   like `request`, but returns only the body
+ *   requestWhole    like `request`, but buffers the body
  *
  * All of them end in `send`, which adds the credentials, and gives up if the node hangs (silence.ts). Their parameter
  * `node` is an address in the format of `--at`. `workMs` extends the timeout for slow requests: it is how long the node
- * may take to answer, provided that it responds to liveness probes meanwhile. With 0, only `--timeout` applies.
+ * may take to answer, provided that it responds to liveness probes meanwhile.
  * Errors: CONNECT_FAILED, NOT_A_NODE, BAD_ARGUMENT, and any code that the node returns.
  */
 import type { Socket } from 'node:net';
@@ -33,6 +34,10 @@ import { NoAnswer, RequestWatchdog, timeoutMs } from './silence.js';
 export const DEFAULT_ADDRESS: string = `${DEFAULT_HOST}:${DEFAULT_PORT}`;
 /** The default port of http:// URLs. */
 const HTTP_PORT = '80';
+/** The `workMs` of a quick request, to which only `--timeout` applies. */
+const NO_EXTRA_TIME = 0;
+/** The `authorise` callback of a request without an Authorization header. */
+const noCredentials = (): undefined => undefined;
 
 /** Codes of a failed request that mean that no node could be reached at the address. */
 export const UNREACHABLE: ReadonlySet<string> = new Set([
@@ -42,7 +47,7 @@ export const UNREACHABLE: ReadonlySet<string> = new Set([
   'TLS_REQUIRED',
 ]);
 
-interface Content extends Omit<NodeRequest, 'authorise'> {
+interface RequestOptions extends Omit<NodeRequest, 'authorise'> {
   /** True for an event stream. The timeout then ends with the response headers, and the caller must detect stalls. */
   readonly isLive?: boolean;
 }
@@ -50,12 +55,12 @@ interface Content extends Omit<NodeRequest, 'authorise'> {
 interface ParsedResponse {
   readonly response: Response;
   readonly text: string;
-  /** Empty if the answer has no JSON object. */
-  readonly answer: Answer;
+  /** Empty if the response has no JSON object. */
+  readonly json: JsonBody;
 }
 
-/** The JSON object in an answer. */
-interface Answer {
+/** The JSON object in a response. */
+interface JsonBody {
   /** The error code, if the node refuses the request. */
   readonly code?: string;
   /** The cause of the error. */
@@ -69,15 +74,15 @@ interface Answer {
 export async function readStatus<Status extends NodeStatus = NodeStatus>(
   node: string,
   query = '',
-  workMs = 0,
+  workMs: number = NO_EXTRA_TIME,
 ): Promise<Status> {
-  const url = address(node, `/status${query}`);
-  const { response, answer } = await sendAndParse(url, {}, workMs);
+  const url = urlAt(node, `/status${query}`);
+  const { response, json } = await sendAndParse(url, {}, workMs);
   // Another server may also serve `/status`, so recognise a node by the field `incarnation`.
-  if (response.ok && 'incarnation' in answer) return answer as Status;
-  if (answer.code === 'NOT_READY') throw notReadyError(url, answer.detail);
-  if (isErrorCode(answer.code ?? '')) throw new MerganserError(answer.code as ErrorCode, `${answer.detail}`);
-  throw unexpectedAnswer(url, response);
+  if (response.ok && 'incarnation' in json) return json as Status;
+  if (json.code === 'NOT_READY') throw notReadyError(url, json.detail);
+  if (isErrorCode(json.code ?? '')) throw new MerganserError(json.code as ErrorCode, `${json.detail}`);
+  throw unexpectedResponse(url, response);
 }
 
 /**
@@ -86,19 +91,19 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
  * message.
  */
 export async function readiness(node: string): Promise<string | undefined> {
-  const url = address(node, '/readyz');
+  const url = urlAt(node, '/readyz');
   try {
-    const { response, answer, text } = await sendAndParse(url, {}, 0);
-    return response.ok ? undefined : (answer.detail ?? text.trim());
+    const { response, json, text } = await sendAndParse(url, {}, NO_EXTRA_TIME);
+    return response.ok ? undefined : (json.detail ?? text.trim());
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code === 'BAD_ARGUMENT') throw error;
     return error.message;
   }
 }
 
-/** Sends a command to a node, and returns its answer. */
+/** Sends a command to a node, and returns its response. */
 export function post<T>(node: string, path: string, body: object, workMs?: number): Promise<T> {
-  return postContent(node, path, JSON.stringify(body), workMs);
+  return postJson(node, path, JSON.stringify(body), workMs);
 }
 
 /**
@@ -113,57 +118,57 @@ export function postTo(
   workMs?: number,
 ): Promise<unknown> {
   const content = (socket: Socket): string => JSON.stringify({ ...body, recipient: recipientOver(socket, status) });
-  return postContent(node, path, content, workMs);
+  return postJson(node, path, content, workMs);
 }
 
-function postContent<T>(node: string, path: string, body: NodeRequest['body'], workMs = 0): Promise<T> {
+function postJson<T>(node: string, path: string, body: NodeRequest['body'], workMs = NO_EXTRA_TIME): Promise<T> {
   return requestJson(
-    address(node, path),
+    urlAt(node, path),
     { method: 'POST', headers: { 'content-type': 'application/json' }, body },
     workMs,
   );
 }
 
 /**
- * Redeems an invitation, and returns the encrypted answer. The certificate need not be checked, because only the node
- * that issued the invitation can encrypt a valid answer (node/access/invitations.ts).
+ * Redeems an invitation to join a cluster, and returns the encrypted answer. The certificate need not be checked,
+ * because only the node that issued the invitation can encrypt a valid answer (node/access/invitations.ts).
  */
 export async function acceptInvitation(node: string, invitation: string): Promise<string> {
-  const url = address(node, `/v1/join/${invitation}`);
-  const { response, answer } = await receiveWithin(url, timeoutMs(), (signal) =>
-    requestNode(url, { method: 'POST', signal, lookup: chooseNode(url, signal), authorise: () => undefined }, () => ({
-      rejectUnauthorized: false,
-    })),
-  );
-  return answerOrThrow<{ answer: string }>(url, response, answer).answer;
+  const url = urlAt(node, `/v1/join/${invitation}`);
+  const { response, json } = await receiveWithin(url, timeoutMs(), (signal) => {
+    const lookup = chooseNode(url, signal);
+    const acceptAnyCertificate = () => ({ rejectUnauthorized: false });
+    return requestNode(url, { method: 'POST', signal, lookup, authorise: noCredentials }, acceptAnyCertificate);
+  });
+  return jsonOrThrow<{ answer: string }>(url, response, json).answer;
 }
 
 /** Requests data from the administration interface of a node. */
 export function get<T>(node: string, path: string): Promise<T> {
-  return requestJson(address(node, path), {}, 0);
+  return requestJson(urlAt(node, path), {}, NO_EXTRA_TIME);
 }
 
-/** Returns the JSON of a successful answer, and throws the error of any other answer. */
-async function requestJson<T>(url: URL, request: Content, workMs: number): Promise<T> {
-  const { response, answer } = await sendAndParse(url, request, workMs);
-  return answerOrThrow(url, response, answer);
+/** Returns the JSON of a successful response, and throws the error of any other response. */
+async function requestJson<T>(url: URL, request: RequestOptions, workMs: number): Promise<T> {
+  const { response, json } = await sendAndParse(url, request, workMs);
+  return jsonOrThrow(url, response, json);
 }
 
-/** Returns the answer, or throws the error that it contains. */
-function answerOrThrow<T>(url: URL, response: Response, answer: Answer): T {
-  if (response.ok) return answer as T;
-  const { code = '', detail } = answer;
+/** Returns the JSON of a successful response. Otherwise throws the error that the JSON describes. */
+function jsonOrThrow<T>(url: URL, response: Response, json: JsonBody): T {
+  if (response.ok) return json as T;
+  const { code = '', detail } = json;
   if (isErrorCode(code)) throw new MerganserError(code, `${detail}`);
-  throw unexpectedAnswer(url, response);
+  throw unexpectedResponse(url, response);
 }
 
-/** Sends a request and reads the whole answer, whatever its status. Errors: those of `connectionError`. */
-function sendAndParse(url: URL, request: Content, workMs: number): Promise<ParsedResponse> {
+/** Sends a request and reads the whole response, whatever its status. Errors: those of `connectionError`. */
+function sendAndParse(url: URL, request: RequestOptions, workMs: number): Promise<ParsedResponse> {
   return receiveWithin(url, Math.max(workMs, timeoutMs()), (signal) => send(url, { ...request, signal }, workMs));
 }
 
 /**
- * Sends a request with `begin`, and reads its short answer. The deadline `ms` covers the whole exchange, because a
+ * Sends a request with `begin`, and reads its short response. The deadline `ms` covers the whole exchange, because a
  * server that is not a node might send an endless body.
  */
 async function receiveWithin(
@@ -175,21 +180,21 @@ async function receiveWithin(
   try {
     const response = await begin(signal);
     const text = await response.text();
-    return { response, text, answer: parseAnswer(text) };
+    return { response, text, json: parseJsonBody(text) };
   } catch (error) {
     throw signal.aborted ? new NoAnswer(url.origin, ms) : connectionError(url, error as Error);
   }
 }
 
-/** The error for an answer that is not from a node. A 5xx status may come from a proxy whose node is down. */
-function unexpectedAnswer({ origin }: URL, { status }: Response): MerganserError {
+/** The error for a response that is not from a node. A 5xx status may come from a proxy whose node is down. */
+function unexpectedResponse({ origin }: URL, { status }: Response): MerganserError {
   return status >= 500
     ? new MerganserError('CONNECT_FAILED', `${origin} answered ${status}`)
     : new MerganserError('NOT_A_NODE', `another server answers at ${origin}`);
 }
 
 /**
- * Returns the body of a long answer. The request may take any time.
+ * Returns the body of a long response. The request may take any time.
  * @param body if given, it is sent in a POST request
  */
 export async function requestStream(
@@ -201,25 +206,25 @@ export async function requestStream(
   return response.body as ReadableStream<Uint8Array>;
 }
 
-/** Sends a request, and returns the answer of the node if it accepts the request. */
+/** Sends a request, and returns the response of the node if it accepts the request. */
 export async function request(
   node: string,
   path: string,
-  content: Content,
+  options: RequestOptions,
   workMs: number = Number.POSITIVE_INFINITY,
 ): Promise<Response> {
-  const url = address(node, path);
+  const url = urlAt(node, path);
   let response: Response;
-  let answer: Answer;
+  let json: JsonBody;
   try {
-    response = await send(url, content, workMs);
+    response = await send(url, options, workMs);
     if (response.ok) return response;
-    answer = parseAnswer(await response.text());
+    json = parseJsonBody(await response.text());
   } catch (error) {
     throw connectionError(url, error as Error);
   }
-  if (answer.code === 'NOT_READY') throw notReadyError(url, answer.detail);
-  return answerOrThrow(url, response, answer);
+  if (json.code === 'NOT_READY') throw notReadyError(url, json.detail);
+  return jsonOrThrow(url, response, json);
 }
 
 /** Like `request`, but buffers the body, so that a connection that breaks midway also throws a MerganserError. */
@@ -229,7 +234,7 @@ export async function requestWhole(...parameters: Parameters<typeof request>): P
   try {
     return response.body === null ? response : new Response(await response.arrayBuffer(), response);
   } catch (error) {
-    throw connectionError(address(node, path), error as Error);
+    throw connectionError(urlAt(node, path), error as Error);
   }
 }
 
@@ -237,7 +242,7 @@ function notReadyError({ origin }: URL, reason: string | undefined): MerganserEr
   return new MerganserError('CONNECT_FAILED', `${origin} does not serve yet: ${reason}`);
 }
 
-/** The error for a request without an answer. */
+/** The error for a request without a response. */
 function connectionError({ origin }: URL, error: Error): MerganserError {
   if (error instanceof NoAnswer) return error;
   const { reason, code } = handshakeFailure(error);
@@ -247,10 +252,11 @@ function connectionError({ origin }: URL, error: Error): MerganserError {
 }
 
 /** Sends a request with the credentials of the environment. Errors: BAD_CONFIG, and those of the connection. */
-async function send(url: URL, { isLive, ...request }: Content, workMs: number): Promise<Response> {
+async function send(url: URL, { isLive, ...request }: RequestOptions, workMs: number): Promise<Response> {
   const [token, secret] = [tokenInEnvironment(), secretInEnvironment()];
   const { method } = request;
   const target = `${url.pathname}${url.search}`;
+  // Returns the Authorization header. `channel` identifies the TLS session, and is empty without TLS.
   const authorise = (channel: string, body: RequestBody): string | undefined => {
     if (token !== undefined) return `Bearer ${token}`;
     // The secret itself is never sent, only a proof that this command knows it. To prevent a replay at another node,
@@ -259,17 +265,20 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
     const port = isEncrypted ? undefined : url.port || HTTP_PORT;
     return secret && administratorHeader(secret, { method, target, channel, port, body });
   };
-  const limit = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url, signal));
-  const signal = AbortSignal.any([limit.signal, ...(request.signal === undefined ? [] : [request.signal])]);
-  const onSocket = (socket: Socket): void => limit.watch(socket);
+  // The watchdog aborts the request through its signal if the node hangs.
+  const watchdog = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url, signal));
+  const signal = AbortSignal.any([watchdog.signal, ...(request.signal === undefined ? [] : [request.signal])]);
+  const onSocket = (socket: Socket): void => watchdog.watch(socket);
+  // A host name can resolve to several nodes. `chooseNode` picks a responsive one, and keeps it for later requests.
   const lookup = chooseNode(url, signal);
   try {
     const response = await requestNode(url, { ...request, authorise, signal, onSocket, lookup }, () =>
       trustedAuthorities(url),
     );
-    if (isLive === true && response.ok) limit.end();
+    if (isLive === true && response.ok) watchdog.end();
     return response;
   } catch (error) {
+    // Let the next request choose a node again.
     forgetNode(url);
     throw error;
   }
@@ -278,14 +287,15 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
 /** The liveness probe: resolves once the node has answered `/livez`, which needs neither work nor credentials. */
 async function probeLiveness(node: URL, signal: AbortSignal): Promise<void> {
   const url = new URL('/livez', node);
-  (
-    await sendToNode(url, { signal, lookup: chooseNode(url, signal), authorise: () => undefined }, () =>
-      trustedAuthorities(url),
-    )
-  ).destroy();
+  const lookup = chooseNode(url, signal);
+  const response = await sendToNode(url, { signal, lookup, authorise: noCredentials }, () => trustedAuthorities(url));
+  response.destroy();
 }
 
-/** Which certificates of a node are accepted; by default, those that Node.js accepts. Errors: BAD_CONFIG. */
+/**
+ * Returns the TLS options for verifying a node's certificate; empty for the defaults of Node.js. MERGANSER_CA is the
+ * file that `--ca` names. Errors: BAD_CONFIG.
+ */
 export async function trustedAuthorities(
   url: URL,
 ): Promise<{ readonly ca?: string | string[]; readonly servername?: string }> {
@@ -315,9 +325,9 @@ export function secretInEnvironment(): ClusterSecret | undefined {
   return new ClusterSecret(file === undefined ? splitSecrets(`${secret}`) : secretsOfFile(file, readTextFile(file)));
 }
 
-function parseAnswer(text: string): Answer {
+function parseJsonBody(text: string): JsonBody {
   try {
-    return Object(JSON.parse(text)) as Answer;
+    return Object(JSON.parse(text)) as JsonBody;
   } catch {
     return {};
   }
@@ -325,11 +335,11 @@ function parseAnswer(text: string): Answer {
 
 /** The URL of a node. Errors: BAD_ARGUMENT. */
 export function urlOf(node: string): URL {
-  return address(node, '/');
+  return urlAt(node, '/');
 }
 
 /** The URL of a path at a node. Errors: BAD_ARGUMENT. */
-function address(text: string, path: string): URL {
+function urlAt(text: string, path: string): URL {
   const full = withScheme(text, defaultScheme(text)).replace(/^ws/, 'http');
   if (lacksHost(text) || !URL.canParse(full) || !/^https?:/.test(full))
     throw new MerganserError('BAD_ARGUMENT', `"${text}" is not an address; it looks like http://${DEFAULT_ADDRESS}`);
@@ -337,8 +347,8 @@ function address(text: string, path: string): URL {
 }
 
 /**
- * The scheme for an address without one. Credentials leave this machine without encryption only if the address begins
- * with http://.
+ * Chooses the scheme for an address that has none. The default never sends credentials to another machine unencrypted;
+ * for that, the user must write http:// explicitly.
  */
 function defaultScheme(host: string): string {
   if (tokenInEnvironment() !== undefined) {

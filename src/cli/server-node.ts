@@ -1,6 +1,6 @@
 /**
- * The node of a server process. If it is evicted, it starts again by itself: empty, as a new incarnation at the same
- * address. If it has left its cluster, the process ends.
+ * The node of a server process. If the cluster evicts the node (removes it from the members), it starts again by
+ * itself: empty, as a new incarnation at the same address. If the node has left its cluster, the process ends.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
@@ -14,11 +14,11 @@ import type { Settings } from './settings/settings.js';
 
 /** The pause between attempts to start the node, or to restart it after an eviction. */
 const RETRY_MS = 200;
-/** How often `start` still retries after the stopping node that occupies the address has ceased to answer. */
+/** A stopping node can cease to answer before its address is free. `start` then retries this many more times. */
 const MAX_RETRIES = 10;
 /** The timeout for asking the node that occupies the address whether it is stopping. */
-const STATE_LIMIT_MS = 2_000;
-/** How long a node that reaches no peer delays its readiness, so that members from before its restart can dial it. */
+const PROBE_TIMEOUT_MS = 2_000;
+/** If a starting node reaches no peer, it waits this long before it serves, so that its former peers can dial it. */
 const RETURN_MS = 1_000;
 
 export class ServerNode {
@@ -48,7 +48,7 @@ export class ServerNode {
         return await this.#open();
       } catch (error) {
         if (!(error instanceof MerganserError) || error.code !== 'ADDRESS_IN_USE') throw error;
-        if (await isStopping(this.#listen)) {
+        if (await isStoppingNodeAt(this.#listen)) {
           if (retriesLeft === 0)
             this.#log.warn({}, `waiting for the node at ${urlHost(this.#listen)}, which is stopping`);
           retriesLeft = MAX_RETRIES;
@@ -128,10 +128,10 @@ export class ServerNode {
 }
 
 /** Whether the node at an address is stopping. */
-async function isStopping({ host, port }: ListenAddress): Promise<boolean> {
+async function isStoppingNodeAt({ host, port }: ListenAddress): Promise<boolean> {
   const address = urlHost({ host: WILDCARD_HOSTS.has(host) ? DEFAULT_HOST : host, port });
   try {
-    const response = await readLocalNode(`http://${address}/readyz`, STATE_LIMIT_MS);
+    const response = await readLocalNode(`http://${address}/readyz`, PROBE_TIMEOUT_MS);
     return (await response.text()).startsWith('stopping:');
   } catch {
     return false;

@@ -45,6 +45,7 @@ const PARENT_MODE = 0o755;
 const DATA_ENTRY = /^(?:\d{6,}|lock|members|objects|spill|lost\+found)(?:\.|$)/;
 const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
+/** Writes the systemd unit for the node of merganser.toml, and starts it. With `--print`, only prints the unit. */
 export async function install({ name = DEFAULT_NAME, config, print = false }: ServiceFlags): Promise<void> {
   const file = resolve(config ?? DEFAULT_FILE);
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
@@ -53,12 +54,13 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   if (config === undefined) refuseSharedFolder(owner);
   // Refuse a folder in which a third user could replace the file, and so run a node with the rights of its owner.
   refuseForeignFolder(file, owner);
+  // Use only the settings of the file. The empty objects stand for the flags and the environment variables.
   const { node } = resolveSettings(combineSettings({}, {}, settings));
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
   const files = defined(secretFile, tlsCert, tlsKey, tlsCa);
   const folders = defined(data, ...backingFolders(objects));
   const ports = defined(listen.port, redisPort, s3Port);
-  const user = owner === ROOT_UID ? SYSTEM_USER : nameOf(owner, file);
+  const user = owner === ROOT_UID ? SYSTEM_USER : userNameOf(owner, file);
   const unit = unitText({ file, user, command: PROGRAM, files, folders, ports, stopMs });
   if (print) {
     process.stdout.write(unit);
@@ -66,13 +68,13 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   }
   await refuseOtherNode(name, file);
   // This first reload is only a test: on a machine without systemd, it fails before anything has been changed.
-  system('systemctl', ['daemon-reload']);
-  // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
+  runCommand('systemctl', ['daemon-reload']);
+  // Certificates and existing folders for objects keep their owners, because other programs may use them too.
   if (owner === ROOT_UID) await giveToService(defined(file, secretFile, data), folders);
   prepareFiles([file, ...files], folders, user);
-  await write(unitFile(name), unit);
-  system('systemctl', ['daemon-reload']);
-  system('systemctl', ['enable', '--now', name]);
+  await writeUnit(unitFile(name), unit);
+  runCommand('systemctl', ['daemon-reload']);
+  runCommand('systemctl', ['enable', '--now', name]);
   checkStart(name);
   process.stdout.write(`the service ${name} runs as user ${user}, and starts after a reboot
   merganser status, logs, restart, stop      manage it
@@ -85,16 +87,16 @@ export async function uninstall(flags: ServiceFlags): Promise<void> {
   const file = unitFile(name);
   if (!(await exists(file)))
     throw new MerganserError('SERVICE_FAILED', `there is no service ${name}: ${file} does not exist`);
-  system('systemctl', ['disable', '--now', name]);
+  runCommand('systemctl', ['disable', '--now', name]);
   await rm(file);
-  system('systemctl', ['daemon-reload']);
+  runCommand('systemctl', ['daemon-reload']);
   process.stdout.write(`removed the service ${name}; its settings and data remain\n`);
 }
 
 /** Stops the service. The node first hands over its data, for at most `--stop-timeout`. */
 export async function stop(flags: ServiceFlags): Promise<void> {
   const name = await serviceOf(flags);
-  system('systemctl', ['stop', name]);
+  runCommand('systemctl', ['stop', name]);
   const restartCommand = `merganser restart${name === DEFAULT_NAME ? '' : ` --name ${name}`}`;
   process.stdout.write(`stopped the service ${name}; ${restartCommand} or a reboot starts it again\n`);
 }
@@ -102,7 +104,7 @@ export async function stop(flags: ServiceFlags): Promise<void> {
 /** Restarts the service, or starts it if it is stopped. Errors: SERVICE_FAILED, also if the node does not serve. */
 export async function restart(flags: ServiceFlags): Promise<void> {
   const name = await serviceOf(flags);
-  system('systemctl', ['restart', name]);
+  runCommand('systemctl', ['restart', name]);
   checkStart(name);
 }
 
@@ -110,13 +112,13 @@ export async function restart(flags: ServiceFlags): Promise<void> {
 export async function logs({ follow = false, lines = '100', ...flags }: ServiceFlags): Promise<void> {
   const name = await serviceOf(flags);
   // Check first that the log is not empty. Otherwise journalctl would print nothing, or wait for ever with `--follow`.
-  const lastLine = capture('journalctl', ['--unit', name, '--lines', '1', '--output', 'cat', '--quiet']);
+  const lastLine = captureOutput('journalctl', ['--unit', name, '--lines', '1', '--output', 'cat', '--quiet']);
   if (lastLine.status === 0 && lastLine.stdout === '')
     throw new MerganserError(
       'SERVICE_FAILED',
       `systemd shows no log of a service ${name}. Without a service, the output of merganser start is the log`,
     );
-  system('journalctl', ['--unit', name, '--lines', lines, '--output', 'cat', ...(follow ? ['--follow'] : [])]);
+  runCommand('journalctl', ['--unit', name, '--lines', lines, '--output', 'cat', ...(follow ? ['--follow'] : [])]);
 }
 
 /**
@@ -151,7 +153,7 @@ async function refuseOtherNode(name: string, file: string): Promise<void> {
  * Errors: SERVICE_FAILED if the node did not become ready.
  */
 function checkStart(name: string): void {
-  const { stdout } = capture('systemctl', ['show', '--property', 'ExecStartPost', name]);
+  const { stdout } = captureOutput('systemctl', ['show', '--property', 'ExecStartPost', name]);
   if (!/code=exited ; status=[1-9]/.test(stdout)) return;
   throw new MerganserError(
     'SERVICE_FAILED',
@@ -166,12 +168,12 @@ function unitFile(name: string): string {
 
 function createUser(): void {
   if (spawnSync('id', [SYSTEM_USER]).status === 0) return;
-  system('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', SYSTEM_USER]);
+  runCommand('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', SYSTEM_USER]);
 }
 
 /** The name for a user ID. Errors: SERVICE_FAILED if it has none, because an empty `User=` would mean root. */
-function nameOf(owner: number, file: string): string {
-  const name = capture('id', ['-un', String(owner)]).stdout.trim();
+function userNameOf(owner: number, file: string): string {
+  const name = captureOutput('id', ['-un', String(owner)]).stdout.trim();
   if (name !== '') return name;
   throw new MerganserError(
     'SERVICE_FAILED',
@@ -192,18 +194,18 @@ async function giveToService(paths: readonly string[], folders: readonly string[
   const given = new Set([...paths, ...missing]);
   for (const path of given) {
     refuseForeignFolder(path);
-    await refuseOtherFiles(path, given);
+    await refuseUnrelatedFiles(path, given);
   }
   createUser();
   for (const folder of missing) {
     await mkdir(dirname(folder), { recursive: true, mode: PARENT_MODE });
     await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER });
   }
-  system('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
+  runCommand('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
 }
 
-/** Protects unrelated files from the recursive `chown`. Errors: BAD_CONFIG if `path` is a folder that has any. */
-async function refuseOtherFiles(path: string, given: ReadonlySet<string>): Promise<void> {
+/** Protects unrelated files from the recursive `chown`. Errors: BAD_CONFIG if the folder `path` contains one. */
+async function refuseUnrelatedFiles(path: string, given: ReadonlySet<string>): Promise<void> {
   const entries = await readdir(path).catch(() => []);
   const other = entries.find((entry) => !DATA_ENTRY.test(entry) && !given.has(join(path, entry)));
   if (other === undefined) return;
@@ -245,7 +247,7 @@ function prepareFiles(files: readonly string[], folders: readonly string[], user
   );
 }
 
-async function write(file: string, text: string): Promise<void> {
+async function writeUnit(file: string, text: string): Promise<void> {
   try {
     await writeFile(file, text, { mode: UNIT_MODE });
   } catch (error) {
@@ -254,7 +256,7 @@ async function write(file: string, text: string): Promise<void> {
 }
 
 /** Runs a command of the system, with its output on this terminal. Errors: SERVICE_FAILED. */
-function system(command: string, args: readonly string[]): void {
+function runCommand(command: string, args: readonly string[]): void {
   const { status, stderr, error } = spawnSync(command, args, {
     stdio: ['inherit', 'inherit', 'pipe'],
     encoding: 'utf8',
@@ -264,6 +266,6 @@ function system(command: string, args: readonly string[]): void {
 }
 
 /** Runs a command of the system, and returns its output. */
-function capture(command: string, args: readonly string[]): SpawnSyncReturns<string> {
+function captureOutput(command: string, args: readonly string[]): SpawnSyncReturns<string> {
   return spawnSync(command, args, { encoding: 'utf8' });
 }

@@ -4,6 +4,8 @@
  *
  * The handlers must be installed before the node starts, because PID 1 in a container ignores signals for which it has
  * no handler.
+ *
+ * The server uses `onShutdown`. Other commands use `onStopSignals` and `stopWithNpm`.
  */
 import { isatty } from 'node:tty';
 import type { NodeLog } from '../node/log.js';
@@ -21,10 +23,10 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
  */
 export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () => void): void {
   const hasTerminal = isOnTerminal();
-  let stoppedAt: number | undefined;
-  const begin = (cause: string): void => {
-    if (stoppedAt !== undefined) return;
-    stoppedAt = performance.now();
+  let stopBeganAt: number | undefined;
+  const beginStop = (cause: string): void => {
+    if (stopBeganAt !== undefined) return;
+    stopBeganAt = performance.now();
     log.info({ cause }, 'stopping; a second signal ends the process at once');
     stop().then(
       () => end(0, hasTerminal),
@@ -35,8 +37,9 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
     );
   };
   const onSignal = (signal: NodeJS.Signals): void => {
-    if (stoppedAt !== undefined && performance.now() - stoppedAt > SAME_SIGNAL_MS) process.exit(1);
-    begin(signal);
+    const isSecondSignal = stopBeganAt !== undefined && performance.now() - stopBeganAt > SAME_SIGNAL_MS;
+    if (isSecondSignal) process.exit(1);
+    beginStop(signal);
   };
   process.on('SIGTERM', onSignal).on('SIGINT', onSignal);
   // SIGHUP means that the terminal was closed. Without a terminal, an operator has sent it, to reload the credentials.
@@ -48,8 +51,8 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
     }
   });
   // Emitted when the program that started this process with a channel (IPC) has ended.
-  process.once('disconnect', () => begin('disconnect'));
-  watchNpm(() => begin('the npm process that started the server has ended'));
+  process.once('disconnect', () => beginStop('disconnect'));
+  watchNpm(() => beginStop('the npm process that started the server has ended'));
 }
 
 /** Whether a handler of `onStopSignals` has received a signal. */
@@ -86,7 +89,8 @@ function isOnTerminal(): boolean {
  * which Node.js would abort because it cannot reset the terminal.
  */
 function end(status: number, hadTerminal: boolean): void {
-  if (!hadTerminal || isOnTerminal()) process.exit(status);
+  const wasTerminalClosed = hadTerminal && !isOnTerminal();
+  if (!wasTerminalClosed) process.exit(status);
   process.removeAllListeners('SIGHUP');
   process.kill(process.pid, 'SIGHUP');
 }

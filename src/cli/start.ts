@@ -1,5 +1,6 @@
 /** `merganser start`: runs a node until the process is stopped (shutdown.ts), and shows its addresses and its state. */
 import { styleText } from 'node:util';
+import { DEFAULT_PORT } from '../base/address.js';
 import type { MerganserNode } from '../node/node.js';
 import { permitMoreInlining } from '../node/compiler.js';
 import { urlHost } from '../node/config.js';
@@ -22,19 +23,19 @@ export async function start(flags: Flags): Promise<void> {
   refuseOtherUser(collected, 'start its service with merganser restart');
   const settings = resolveSettings(collected);
   const progress = new ProgressLine(process.stdout);
+  // The progress line is a status line on the terminal. Erase it before each log entry, so that the two do not mix.
   const log = processLog(settings.jsonLogs, settings.logLevel, () => progress.clear());
+  // Keep a closed or stalled output pipe from crashing or blocking the server.
   for (const stream of [process.stdout, process.stderr]) detachFromReader(stream);
   const server = new ServerNode(settings, log);
-  onShutdown(
-    () => server.stop(),
-    log,
-    () => void server.node?.reloadCredentials(),
-  );
+  const reloadOnSighup = (): void => void server.node?.reloadCredentials();
+  onShutdown(() => server.stop(), log, reloadOnSighup);
   // This process runs nothing but the node, so the node may raise V8's process-wide limit for inlining.
   permitMoreInlining();
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.
   const hasBackingStore = Object.keys(node.status().objects.uploads).length > 0;
+  // Streaming from a backing store such as S3 allocates many buffers, which would trigger constant full GCs.
   if (hasBackingStore) collectSmallHeapLessOften();
   // Log the non-default settings for auditing, except on a terminal, where the operator has just entered them.
   if (!process.stdout.isTTY)
@@ -47,6 +48,7 @@ export async function start(flags: Flags): Promise<void> {
   if (settings.jsonLogs) return;
   progress.clear();
   process.stdout.write(greeting(node, settings));
+  // Prefer `server.node`, because the server replaces its node after an eviction.
   progress.follow(() => describeActivity(server.node ?? node));
 }
 
@@ -74,7 +76,9 @@ function greeting(node: MerganserNode, { node: { listen, join, tls, secret, secr
   // With a secret, `--at` is shown without a scheme, so that the command chooses TLS even on this machine.
   const usesTls = tls !== false && (secret ?? secretFile) !== undefined;
   const isLocal = isLoopback(listen.host);
-  const nextAddress = `${listen.host}:${listen.port === 0 ? 7401 : listen.port + 1}`;
+  // Suggest the next port for a second node on this machine. Port 0 means that the system has chosen a random port.
+  const nextPort = (listen.port === 0 ? DEFAULT_PORT : listen.port) + 1;
+  const nextAddress = `${listen.host}:${nextPort}`;
   const addNodeCommand = isLocal ? `start --region other --listen ${nextAddress} --join ${webSocketUrl}` : 'invite';
   const rows = [
     `${styleText('bold', 'merganser')}  node ${node.name}, region ${node.region}, cluster ${node.cluster}`,

@@ -25,13 +25,15 @@ export interface StatusFlags {
 
 /** The timeout for computing a digest, a hash of all data. An idle node hashes about a million keys per second. */
 const DIGEST_MS = 300_000;
+/** A certificate's fingerprint is cut to its first eight bytes, written as `AB:CD:…`. */
+const FINGERPRINT_CHARACTERS = 23;
 
 export async function status(flags: StatusFlags): Promise<void> {
   const urls = flags.at ?? [DEFAULT_ADDRESS];
   const answers = await Promise.all(urls.map((url) => readOrError(url, flags.digest === true)));
   const statuses = answers.filter((result): result is DetailedStatus => !(result instanceof MerganserError));
-  const missing = answers.filter((result): result is MerganserError => result instanceof MerganserError);
-  if (answers.length === 1 && missing[0] !== undefined) throw missing[0];
+  const unreachable = answers.filter((result): result is MerganserError => result instanceof MerganserError);
+  if (answers.length === 1 && unreachable[0] !== undefined) throw unreachable[0];
   const comparison = compare(statuses);
   if (flags.json === true) {
     const results = answers.map((result, i) =>
@@ -40,18 +42,19 @@ export async function status(flags: StatusFlags): Promise<void> {
     process.stdout.write(`${JSON.stringify(results.length === 1 ? results[0] : results, null, 2)}\n`);
   } else {
     const pages = answers.map((result) =>
-      result instanceof MerganserError ? describeMissing(result) : describeNode(result),
+      result instanceof MerganserError ? describeUnreachable(result) : describeNode(result),
     );
-    const verdict = missing.length > 0 ? `${comparison.text} (of those that answered)` : comparison.text;
+    const verdict = unreachable.length > 0 ? `${comparison.text} (of those that answered)` : comparison.text;
     process.stdout.write(pages.join('\n') + (statuses.length < 2 ? '' : `\n${verdict}\n`));
   }
   if (comparison.isDifferent || statuses.some(({ healthy, ready }) => !healthy || !ready)) process.exitCode = 1;
-  if (missing.length > 0) process.exitCode = 2;
+  if (unreachable.length > 0) process.exitCode = 2;
 }
 
 /** The status of a node, or the error if it cannot be reached. */
 async function readOrError(url: string, withDigest: boolean): Promise<DetailedStatus | MerganserError> {
   try {
+    // Both answers include the node's version vector (`vv`), which `compare` needs.
     if (withDigest) return await readStatus<DetailedStatus>(url, '?digest', DIGEST_MS);
     return await readStatus<DetailedStatus>(url, '?vv');
   } catch (error) {
@@ -60,7 +63,7 @@ async function readOrError(url: string, withDigest: boolean): Promise<DetailedSt
   }
 }
 
-function describeMissing(error: MerganserError): string {
+function describeUnreachable(error: MerganserError): string {
   return `${styleText('yellow', '!')} ${error.message}\n`;
 }
 
@@ -139,7 +142,7 @@ function describeMemoryParts({ parts, rssBytes }: NodeStatus['memory']): string 
     .join(', ');
 }
 
-function describeMovedValues({ diskBytes }: NodeStatus['memory']): string[] {
+function describeValuesOnDisk({ diskBytes }: NodeStatus['memory']): string[] {
   return diskBytes === 0 ? [] : [`  ${bytes(diskBytes)} of values are on disk, because they do not fit into memory`];
 }
 
@@ -164,7 +167,8 @@ function describeObjects({ objects }: NodeStatus): string[] {
           `  ${waiting} ${waiting === 1 ? 'change' : 'changes'} of the bucket ${bucket} ${waiting === 1 ? 'waits' : 'wait'} for its backing store, since ${timeOfDay(oldest)}`,
         ],
   );
-  return [...(bytesInMemory + bytesOnDisk + misses === 0 ? [] : [stored]), ...pendingUploads];
+  const isUnused = bytesInMemory + bytesOnDisk + misses === 0;
+  return [...(isUnused ? [] : [stored]), ...pendingUploads];
 }
 
 /** Shows open snapshots, because one that was forgotten takes more and more memory. */
@@ -180,14 +184,18 @@ function describeSlowCommands({ slowCommands }: NodeStatus['clients']): string[]
     : [`  slow commands since the start: ${slowCommands}; merganser slowlog lists the last ones`];
 }
 
+/**
+ * The cluster secrets and the TLS certificate of a node. `secrets` holds only fingerprints, which are safe to print.
+ */
 function describeCredentials({ secrets, certificate }: NodeStatus['credentials']): string[] {
   const lines = secrets.length === 0 ? [] : [`  secret ${secrets.join(' and ')}`];
   if (certificate === undefined) return lines;
   const { fingerprint, file, until } = certificate;
   const source = file === undefined ? 'issued by the node' : `from ${file}`;
+  const lastDay = new Date(until).toISOString().slice(0, 10);
   return [
     ...lines,
-    `  certificate ${fingerprint.slice(0, 23)}…, ${source}, valid until ${new Date(until).toISOString().slice(0, 10)}`,
+    `  certificate ${fingerprint.slice(0, FINGERPRINT_CHARACTERS)}…, ${source}, valid until ${lastDay}`,
   ];
 }
 
@@ -225,7 +233,7 @@ function describeNode(node: DetailedStatus): string {
     `  ${summary.join(', ')}`,
     `  memory: ${describeMemoryParts(node.memory)}`,
     `  data ${describeStorage(node.storage)}`,
-    ...describeMovedValues(node.memory),
+    ...describeValuesOnDisk(node.memory),
     ...describeCaches(node.memory),
     ...describeObjects(node),
     ...describeSnapshots(node.memory),
@@ -272,8 +280,10 @@ function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: b
   if (vectors.size > 1)
     return { isDifferent: false, text: styleText('yellow', 'catching up: some nodes lack writes of others') };
   const digests = new Set(statuses.map(({ digest }) => digest));
-  const isReported = statuses.some(({ peers }) => peers.some(({ agreement: { state } }) => state === 'DIFFERENT'));
-  if (digests.size > 1 || isReported)
+  const hasKnownDifference = statuses.some(({ peers }) =>
+    peers.some(({ agreement: { state } }) => state === 'DIFFERENT'),
+  );
+  if (digests.size > 1 || hasKnownDifference)
     return {
       isDifferent: true,
       text: styleText('red', 'DIFFERENT: the nodes have received the same writes but hold different data'),
@@ -281,8 +291,8 @@ function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: b
   const newcomer = statuses.find(({ joining }) => joining !== undefined);
   if (newcomer !== undefined)
     return { isDifferent: false, text: styleText('yellow', `catching up: ${newcomer.node} is still joining`) };
-  const isExact = statuses.every(({ digest }) => digest !== undefined);
-  const how = isExact
+  const hasAllDigests = statuses.every(({ digest }) => digest !== undefined);
+  const how = hasAllDigests
     ? 'all nodes hold the same data'
     : 'all nodes have received the same writes, and no difference is known';
   return { isDifferent: false, text: styleText('green', `equal: ${how}`) };

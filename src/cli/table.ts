@@ -9,14 +9,20 @@ const STYLE = /(\u001b\[(?:1|22|3[1-6]|39|90)m)/;
 /** Returns the lines of a table. Cells can have colours. Other control characters come from data, and are replaced. */
 export function table(head: readonly string[], cells: readonly (readonly string[])[]): string {
   const rows = cells.map((row) => row.map(printableCell));
-  const width = (text: string): number => stripVTControlCharacters(text).length;
-  const widths = head.map((title, i) => rows.reduce((most, row) => Math.max(most, width(row[i] ?? '')), width(title)));
+  const columnWidths = head.map((title, i) =>
+    rows.reduce((widest, row) => Math.max(widest, visibleWidth(row[i] ?? '')), visibleWidth(title)),
+  );
   const line = (row: readonly string[]): string =>
-    widths
-      .map((size, i) => pad(row[i] ?? '', size - width(row[i] ?? '')))
+    columnWidths
+      .map((width, i) => pad(row[i] ?? '', width))
       .join('  ')
       .trimEnd();
   return [styleText('bold', line(head)), ...rows.map(line)].map((text) => `  ${text}\n`).join('');
+}
+
+/** The length of a text without its colour codes. */
+function visibleWidth(text: string): number {
+  return stripVTControlCharacters(text).length;
 }
 
 /** Replaces unsafe characters, but keeps the colour codes: `split` returns them too, because STYLE captures them. */
@@ -28,8 +34,8 @@ function printableCell(cell: string): string {
 }
 
 /** Aligns a cell: numbers, also with a unit, to the right, and all others to the left. */
-function pad(cell: string, spaces: number): string {
-  const space = ' '.repeat(spaces);
+function pad(cell: string, width: number): string {
+  const space = ' '.repeat(width - visibleWidth(cell));
   return /^[\d.,]+( \w+)?$/.test(stripVTControlCharacters(cell)) ? space + cell : cell + space;
 }
 

@@ -1,13 +1,20 @@
-/** `merganser token`: creates, lists, rotates and revokes the access tokens of clients. */
+/**
+ * `merganser token`: creates, lists, rotates and revokes the access tokens of clients. A token has a name, permissions,
+ * and a secret *text* that clients present. Each function sends one request to the administration API of a node.
+ */
 import type { TokenStatus } from '../node/access/tokens.js';
 import { timeOf } from './duration.js';
 import { DEFAULT_ADDRESS, get, post } from './request.js';
 import { table } from './table.js';
 
 export interface TokenFlags {
+  /** The address of the node. */
   readonly at?: string;
+  /** The permissions of a new token, such as `read,write:cart/*`. */
   readonly allow?: readonly string[];
+  /** The lifetime of the new text, such as `24h`. */
   readonly expires?: string;
+  /** How long the previous text stays valid after a rotation. */
   readonly overlap?: string;
   readonly json?: boolean;
 }
@@ -16,10 +23,11 @@ const PATH = '/v1/admin/tokens';
 const DEFAULT_OVERLAP = '24h';
 
 export async function create(name: string, { at = DEFAULT_ADDRESS, allow = [], expires }: TokenFlags): Promise<void> {
-  const { token } = await post<{ token: string }>(at, PATH, { name, allow, ttl: validity(expires) });
+  const { token } = await post<{ token: string }>(at, PATH, { name, allow, ttl: lifetimeMs(expires) });
   process.stdout.write(`${token}\n`);
 }
 
+/** Gives a token a new text, and prints it. */
 export async function rotate(
   name: string,
   { at = DEFAULT_ADDRESS, overlap = DEFAULT_OVERLAP, expires }: TokenFlags,
@@ -27,7 +35,7 @@ export async function rotate(
   const { token } = await post<{ token: string }>(at, `${PATH}/rotate`, {
     name,
     overlap: timeOf('--overlap', overlap),
-    ttl: validity(expires),
+    ttl: lifetimeMs(expires),
   });
   process.stdout.write(`${token}\n`);
 }
@@ -53,7 +61,7 @@ export async function list({ at = DEFAULT_ADDRESS, json = false }: TokenFlags): 
 }
 
 /** The time in `--expires`, in milliseconds. Errors: BAD_ARGUMENT. */
-function validity(expires: string | undefined): number | undefined {
+function lifetimeMs(expires: string | undefined): number | undefined {
   return expires === undefined ? undefined : timeOf('--expires', expires);
 }
 
@@ -63,6 +71,7 @@ function row({ name, allow, created, until, previousUntil, hasEnded }: TokenStat
     name,
     allow.join(' '),
     dateAndTime(created),
+    // A token ends when the cluster secret that signed it has been replaced.
     hasEnded ? 'ended with the previous secret' : end,
     dateAndTime(previousUntil),
   ];

@@ -41,6 +41,7 @@ export function checkType(type: string): BuiltIn {
   throw new MerganserError('BAD_ARGUMENT', `there is no type "${type}"; ${remedyFor(type, TYPE_NAMES)}`);
 }
 
+/** Suggests the valid name that is most similar to a mistyped one, or else lists all valid names. */
 function remedyFor(name: string, valid: readonly string[]): string {
   const nearest = nearestTo(name, valid);
   return nearest === undefined ? `choose one of ${valid.join(', ')}` : `did you mean ${nearest}?`;
@@ -58,13 +59,15 @@ export function deleteRequest(path: KeyPath): DataRequest {
 
 /** Sets a value. For a type with elements, the first word is the element: `name Ann`. Errors: BAD_ARGUMENT. */
 export function setRequest(type: BuiltIn, key: string, words: readonly string[]): DataRequest {
+  // A field of a map takes two words. A single word is the JSON of a whole document.
   if (type === 'map' && words.length < 2) return documentRequest(key, words[0] ?? '');
   // The resource lists the HTTP methods that the type supports, on the whole key and on one element.
   const resource: Resource = RESOURCES[type];
   const hasElements = resource.element?.PUT !== undefined;
   if (!hasElements && resource.key.PUT === undefined)
     throw new MerganserError('BAD_ARGUMENT', `a ${type} cannot be set; call one of ${namesOfWrites(type)}`);
-  const [element, value] = hasElements ? words : [undefined, ...words];
+  const element = hasElements ? words[0] : undefined;
+  const value = hasElements ? words[1] : words[0];
   if (words.length > (hasElements ? 2 : 1))
     throw new MerganserError(
       'BAD_ARGUMENT',

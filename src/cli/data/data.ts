@@ -1,6 +1,10 @@
 /**
  * The commands that read and write data, as requests to the HTTP interface of a node (docs/http.md). They have the
  * permissions of the access token in MERGANSER_TOKEN, or those of the secret of the cluster.
+ *
+ * Each command is an exported function, and `words` are its arguments after the key. A command typically finds the type
+ * of the key, builds a request (data-request.ts), and passes it to `show` (print once), `follow` (print each change) or
+ * `write`.
  */
 import { MerganserError } from '../../base/error.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
@@ -41,7 +45,7 @@ export interface DataFlags {
 }
 
 /** The request timeout. It exceeds the 30 seconds for which a node waits for other regions. */
-const WORK_MS = 40_000;
+const TIMEOUT_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
 /** The word that stands for the content of standard input. */
@@ -64,6 +68,7 @@ export async function set(key: string, words: readonly string[], flags: DataFlag
 
 /** Adds to a number. Without `--type`, a new key is a counter, or a map if the words name an element. */
 export async function increment(key: string, words: readonly string[], flags: DataFlags): Promise<void> {
+  // The words are `[ELEMENT] [AMOUNT]`, so a single word names an element unless it is a number.
   const isElement = words.length > 1 || (words.length === 1 && Number.isNaN(Number(words[0])));
   const type = (await typeOf(key, flags)) ?? (isElement ? 'map' : 'counter');
   const operands = type === 'counter' && words.length === 0 ? ['1'] : words;
@@ -127,17 +132,19 @@ export async function find(collection: string, conditions: readonly string[], fl
   await (flags.watch === true ? follow(read, flags) : show(read, flags));
 }
 
+/** Writes one document, or all documents, to the collection's backing store (such as S3) now. */
 export async function save(collection: string, id: string | undefined, flags: DataFlags): Promise<void> {
   await useBucket(collection, flags.to, flags);
   await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${backingPath(collection, id)}?save`, { method: 'POST' });
   process.stdout.write('ok\n');
 }
 
+/** Loads one document from the backing store and prints it. Without `id`, loads all documents of the collection. */
 export async function load(collection: string, id: string | undefined, flags: DataFlags): Promise<void> {
   await useBucket(collection, flags.from, flags);
   const path = backingPath(collection, id);
   if (id !== undefined) return show({ method: 'GET', path }, flags);
-  // Bypass `send` and its timeout WORK_MS, because loading a large collection can take longer.
+  // Bypass `send` and its timeout TIMEOUT_MS, because loading a large collection can take longer.
   print(await (await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${path}?load`, { method: 'POST' })).json(), flags);
 }
 
@@ -161,6 +168,7 @@ export interface CallWords {
   readonly operands: readonly string[];
 }
 
+/** Calls any method of a type, as in `merganser call counter visits increment 5`. Without a key, lists the methods. */
 export async function call({ type, key, method, operands }: CallWords, flags: DataFlags): Promise<void> {
   const builtIn = checkType(type);
   if (key === undefined) return listMethods(builtIn);
@@ -226,7 +234,7 @@ async function write(change: DataRequest, flags: DataFlags): Promise<void> {
   process.stdout.write('ok\n');
 }
 
-/** Errors: those of `request`. */
+/** Sends a request to the node at `--at`. Throws if the node is unreachable or answers with an error. */
 function send(
   { method, path, body }: DataRequest,
   { at = DEFAULT_ADDRESS, json = false }: DataFlags,
@@ -235,7 +243,7 @@ function send(
     ...(json && { accept: 'application/json' }),
     ...(body !== undefined && { 'content-type': 'application/json' }),
   };
-  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, WORK_MS);
+  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
 }
 
 /** Adds the settings of the key and the options of a write. Errors: BAD_ARGUMENT. */

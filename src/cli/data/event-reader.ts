@@ -15,6 +15,9 @@ const RETRY_MS = 500;
  * seconds. The socket itself reports no error if the node's machine vanishes.
  */
 const SILENT_MS = 40_000;
+/** A node opens the stream at once, so the request needs no time beyond the usual timeout. */
+const NO_EXTRA_TIME = 0;
+const SERVICE_UNAVAILABLE = 503;
 
 /**
  * Yields each new value until the signal aborts. Any error of the first request is thrown. After that, the function
@@ -30,29 +33,32 @@ export async function* readEvents(
   // without an error status, for the sake of browsers, and this function would miss the error.
   const livePath = `${path}${path.includes('?') ? '&' : '?'}watch`;
   let lastId: string | undefined;
-  let isFirst = true;
+  let hasEverConnected = false;
   // The error code printed last since the connection was lost, so that retries do not print it again.
   let reportedCode: string | undefined;
   const isAborted = (): boolean => signal?.aborted === true;
   while (!isAborted()) {
     const connection = new AbortController();
-    const timer = setTimeout(() => connection.abort(new Error(`no data for ${silentMs} ms`)), silentMs);
+    const silenceTimer = setTimeout(() => connection.abort(new Error(`no data for ${silentMs} ms`)), silentMs);
     try {
       const signals = [connection.signal, ...(signal === undefined ? [] : [signal])];
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId };
-      const { body } = await request(node, livePath, { headers, signal: AbortSignal.any(signals), isLive: true }, 0);
-      isFirst = false;
+      const options = { headers, signal: AbortSignal.any(signals), isLive: true } as const;
+      const { body } = await request(node, livePath, options, NO_EXTRA_TIME);
+      hasEverConnected = true;
       reportedCode = undefined;
-      for await (const event of eventsIn(body as ReadableStream<Uint8Array>, () => timer.refresh())) {
+      for await (const event of eventsIn(body as ReadableStream<Uint8Array>, () => silenceTimer.refresh())) {
         lastId = event.id ?? lastId;
-        if (event.name === 'problem') report(event.data);
+        if (event.name === 'problem') printProblem(event.data);
         else yield JSON.parse(event.data);
       }
     } catch (error) {
       if (isAborted()) return;
       const isTransient =
-        !(error instanceof MerganserError) || UNREACHABLE.has(error.code) || statusOf(error.code) === 503;
-      if (isFirst || !isTransient) throw error;
+        !(error instanceof MerganserError) ||
+        UNREACHABLE.has(error.code) ||
+        statusOf(error.code) === SERVICE_UNAVAILABLE;
+      if (!hasEverConnected || !isTransient) throw error;
       // The node is reachable but refuses the request, possibly for a long time. Warn the user, because the last
       // printed value would otherwise look current.
       if (error instanceof MerganserError && !UNREACHABLE.has(error.code) && error.code !== reportedCode) {
@@ -60,7 +66,7 @@ export async function* readEvents(
         process.stderr.write(`${error.code} ${error.message}; trying again\n`);
       }
     } finally {
-      clearTimeout(timer);
+      clearTimeout(silenceTimer);
     }
     await pause(RETRY_MS);
   }
@@ -92,7 +98,7 @@ async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void)
 }
 
 /** Prints a `problem` event, which the node sends when it currently cannot read the value. */
-function report(data: string): void {
+function printProblem(data: string): void {
   const { code, detail } = JSON.parse(data) as { readonly code: string; readonly detail: string };
   process.stderr.write(`${isErrorCode(code) ? code : 'INTERNAL_ERROR'} ${detail}\n`);
 }

@@ -27,7 +27,7 @@ const MAX_OFFERED_KEYS = 100;
 /** The most pages of keys that one completion searches for collections. */
 const MAX_PAGES = 20;
 
-/** Errors: those of the connection. */
+/** Runs the prompt against the node at the address `at`. In a terminal, throws if that node cannot be reached. */
 export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<void> {
   const isTerminal = process.stdin.isTTY;
   const terminal = createInterface({
@@ -68,6 +68,8 @@ async function readStatusIfAllowed(at: string): Promise<{ readonly node?: string
 async function execute(line: string, at: string, signal: AbortSignal): Promise<boolean> {
   // A new program for each line, because Commander would keep the options of the last one.
   const program = new Command('merganser').exitOverride().helpOption(false);
+  // `exitOverride` makes Commander throw instead of ending the process. The hook passes the prompt's node address and
+  // abort signal to each command, as options.
   for (const command of addDataCommands(program))
     command
       .configureOutput({ outputError: (text, write) => write(usageError(text, command)) })
@@ -114,20 +116,22 @@ async function wordsAfter(
   at: string,
 ): Promise<readonly string[]> {
   if (command === undefined) return [...addDataCommands(new Command()).map((one) => one.name()), 'help', 'exit'];
-  const keys = (): Promise<string[]> => keysAfter('', last, MAX_OFFERED_KEYS, { at });
+  const keys = (): Promise<string[]> => keysAfter(/* after */ '', last, MAX_OFFERED_KEYS, { at });
   if (command === 'find') return firstArgument === undefined ? collectionNames(last, at) : [];
   if (command !== 'call') return firstArgument === undefined ? keys() : [];
   const type = firstArgument;
   if (type === undefined) return TYPE_NAMES;
   if (others.length === 0) return keys();
-  const { reads, writes } = others.length === 1 && isBuiltIn(type) ? methodsOf(type) : {};
+  const isTypingMethod = others.length === 1;
+  const { reads, writes } = isTypingMethod && isBuiltIn(type) ? methodsOf(type) : {};
   return Object.keys({ ...reads, ...writes });
 }
 
 /** The collections whose names begin with `prefix`. They are found by the keys of their documents, `NAME:ID`. */
 async function collectionNames(prefix: string, at: string): Promise<string[]> {
   const names = new Set<string>();
-  for (let [after, page] = ['', 0]; page < MAX_PAGES; page++) {
+  let after = '';
+  for (let page = 0; page < MAX_PAGES; page++) {
     const keys = await keysAfter(after, prefix, MAX_OFFERED_KEYS, { at });
     for (const key of keys) {
       const [name] = readDocumentKey(key) ?? [];

@@ -18,13 +18,13 @@ export function valueText(value: unknown, isTerminal: boolean): string {
   return isTerminal ? escapeControls(text) : text;
 }
 
-/** Escapes control characters as JSON does. Those that JSON leaves as they are, from U+007F on, become U+FFFD. */
+/** Escapes control characters as JSON does. JSON does not escape U+007F to U+009F, so these become U+FFFD. */
 export function escapeControls(text: string): string {
-  return text.replaceAll(CONTROL, (character) =>
-    JSON.stringify(character)
-      .slice(1, -1)
-      .replace(/^[^\\]$/, '\u{fffd}'),
-  );
+  return text.replaceAll(CONTROL, (character) => {
+    const withoutQuotes = JSON.stringify(character).slice(1, -1);
+    const isEscaped = withoutQuotes !== character;
+    return isEscaped ? withoutQuotes : '\u{fffd}';
+  });
 }
 
 function linesOf(value: unknown): string {

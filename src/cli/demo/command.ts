@@ -1,6 +1,10 @@
 /**
  * The command `merganser demo`: reads the flags, prints instructions, and runs the demo until it is stopped or its
  * script has ended.
+ *
+ * The demo (demo.ts) is a local cluster with one node per region and simulated telephone traffic. The user controls it
+ * with keys in the terminal, or from each region's web page. A *scene* is a scripted sequence of events. The scene
+ * `playHeal` partitions the regions, writes on both sides, and heals the partition.
  */
 import { DEFAULT_PORT } from '../../base/address.js';
 import { styleText } from 'node:util';
@@ -15,9 +19,12 @@ import { healLines, Terminal } from './terminal.js';
 import { MAX_REGIONS, MIN_REGIONS, regionNames } from './world.js';
 
 export interface DemoFlags {
+  /** The port of the first region. The other regions use the following ports. */
   readonly port?: string;
   readonly regions?: string;
+  /** Simulated seconds per real second. */
   readonly speed?: string;
+  /** The random seed of the simulated traffic. */
   readonly seed?: string;
   /** Play all scenes, then exit. */
   readonly script?: boolean;
@@ -53,40 +60,42 @@ export async function demo(flags: DemoFlags): Promise<void> {
   const { promise: ended, resolve: quit, reject: failed } = deferred();
   const interruption = new AbortController();
   const healed = (report: HealReport): void => say(healLines(report));
-  // These two callbacks use `playScene` and `running`, which are defined below. That is safe, because the demo calls
+  // These two callbacks use `playScene` and `cluster`, which are defined below. That is safe, because the demo calls
   // them only after `Demo.open` has returned.
   const playRequested = (): void => playScene();
   const burstRequested = (): void => {
-    const { increments, keys } = running.burst();
+    const { increments, keys } = cluster.burst();
     say(`in every region ${increments.toLocaleString('en-US')} increments over ${keys.toLocaleString('en-US')} keys`);
   };
-  const running = await Demo.open({ ports, seed, speed }, { say, healed, failed, playRequested, burstRequested });
+  const cluster = await Demo.open({ ports, seed, speed }, { say, healed, failed, playRequested, burstRequested });
   const playScene = oneAtATime(async () => {
     try {
-      await playHeal({ stage: running, say, apartMs, signal: interruption.signal });
+      await playHeal({ stage: cluster, say, apartMs, signal: interruption.signal });
     } catch (error) {
       // Quitting the demo aborts the scene, which is not a failure to report.
       if (!interruption.signal.aborted) say(`the scene failed: ${(error as Error).message}`);
     }
   });
-  process.once('exit', () => running.abandon());
+  // If this process exits abruptly, kill the processes of the regions.
+  process.once('exit', () => cluster.abandon());
   onSignals(quit);
+  // Also quit if the npm process that started the demo ends.
   watchNpm(quit);
   terminal.keys(
-    keyboard(running, terminal, { q: quit, p: playScene, b: burstRequested, o: () => openPages(running.urls()) }),
+    keyboard(cluster, terminal, { q: quit, p: playScene, b: burstRequested, o: () => openPages(cluster.urls()) }),
   );
   try {
-    await Promise.race([ended, running.start()]);
-    if (flags.openMessage !== false) say(instructions(running));
-    if (flags.open !== false && flags.script !== true && process.stdout.isTTY) openPages(running.urls());
-    terminal.showStatus(() => running.state());
+    await Promise.race([ended, cluster.start()]);
+    if (flags.openMessage !== false) say(instructions(cluster));
+    if (flags.open !== false && flags.script !== true && process.stdout.isTTY) openPages(cluster.urls());
+    terminal.showStatus(() => cluster.state());
     if (flags.script === true)
-      await Promise.race([ended, playAll({ stage: running, say, apartMs, signal: interruption.signal })]);
+      await Promise.race([ended, playAll({ stage: cluster, say, apartMs, signal: interruption.signal })]);
     else await ended;
   } finally {
     interruption.abort();
     terminal.stop();
-    await running.stop();
+    await cluster.stop();
   }
   process.exit();
 }
@@ -124,7 +133,7 @@ function oneAtATime(work: () => Promise<void>): () => void {
 
 /** Returns the handler for pressed keys: `k` kills the regions in turn, digits toggle links, `actions` has the rest. */
 function keyboard(
-  running: Demo,
+  cluster: Demo,
   terminal: Terminal,
   actions: Readonly<Record<string, () => void>>,
 ): (key: string) => void {
@@ -132,13 +141,13 @@ function keyboard(
   return (key) => {
     if (Object.hasOwn(actions, key)) actions[key]?.();
     else if (key === 'k') {
-      const region = running.regions[kills % running.regions.length] as string;
+      const region = cluster.regions[kills % cluster.regions.length] as string;
       kills += 1;
       terminal.say(`kill ${region}`);
-      running.kill(region);
+      cluster.kill(region);
     } else if (/^\d$/.test(key)) {
       // Keys 1 to 9 select the first nine links, 0 the tenth.
-      const toggled = running.toggle((Number(key) + 9) % 10);
+      const toggled = cluster.toggle((Number(key) + 9) % 10);
       toggled.then(
         (link) => link !== undefined && terminal.say(describeLink(link)),
         (error: unknown) => terminal.say(String(error)),
@@ -163,16 +172,16 @@ function onSignals(stop: () => void): void {
   }
 }
 
-function instructions(running: Demo): string {
+function instructions(cluster: Demo): string {
   const bold = (text: string): string => styleText('bold', text);
   const key = (text: string): string => styleText('cyan', text);
-  const urls = running.urls();
-  const links = running.state().links.map(({ name }, index) => `${key(String((index + 1) % 10))} ${name}`);
+  const urls = cluster.urls();
+  const links = cluster.state().links.map(({ name }, index) => `${key(String((index + 1) % 10))} ${name}`);
   return [
     '',
-    `${bold('merganser')}  ${running.regions.length} regions, one telephone exchange; a page for each:`,
+    `${bold('merganser')}  ${cluster.regions.length} regions, one telephone exchange; a page for each:`,
     '',
-    ...running.regions.map((region, index) => `  ${bold(region)}  ${urls[index]}`),
+    ...cluster.regions.map((region, index) => `  ${bold(region)}  ${urls[index]}`),
     '',
     'Put the pages side by side. Then, on a page or here:',
     '',
@@ -184,7 +193,7 @@ function instructions(running: Demo): string {
     '',
     'Redis clients can write in every region, too. In another terminal:',
     '',
-    ...running.regions
+    ...cluster.regions
       .slice(0, 2)
       .map((region, index) => `  redis-cli -p ${new URL(urls[index] as string).port} incr visits # in ${region}`),
     '',

@@ -18,7 +18,9 @@ export interface View {
 }
 
 export interface Verdict {
+  /** 'apart': a region lacks writes. 'same': all data is equal. 'different': equal writes but unequal data, a bug. */
   readonly state: DemoState['verdict'];
+  /** The common digest, if the state is 'same'. */
   readonly digest: string | undefined;
   readonly views: readonly View[];
 }

@@ -1,4 +1,7 @@
-/** The JSON data that the demo provides to its pages. */
+/**
+ * The JSON data that the demo provides to its pages. The demo simulates telephone calls in several regions. A user can
+ * *cut* the links between the regions, and later *heal* (reconnect) them.
+ */
 
 /** The register with the address of the demo's HTTP interface. */
 export const CONTROL_KEY = 'demo/control';
@@ -11,6 +14,7 @@ export interface RegionState {
   readonly incarnation: number | undefined;
   /** Writes that another region has and this one lacks; undefined while the region is away. */
   readonly lacks: number | undefined;
+  /** A hash of the region's data. */
   readonly digest: string | undefined;
   /** The total number of simulated telephone calls, as this region sees it. */
   readonly calls: number | undefined;
@@ -18,6 +22,7 @@ export interface RegionState {
 
 export interface LinkState {
   readonly name: string;
+  /** The two regions that the link connects. */
   readonly ends: readonly [string, string];
   readonly roundTripMs: number;
   readonly cut: boolean;
@@ -25,12 +30,13 @@ export interface LinkState {
 
 /** An ongoing network partition between the regions. */
 export interface Apart {
+  /** The time since the cut. */
   readonly forMs: number;
   /** Writes by clients since the cut, per region. */
   readonly writes: Readonly<Record<string, number>>;
 }
 
-/** The data sent from one region to another after a *heal*, the reconnection that ends a partition. */
+/** The data sent from one region to another after a heal. */
 export interface Direction {
   readonly from: string;
   readonly to: string;
@@ -48,6 +54,7 @@ export interface Direction {
 export interface HealReport {
   /** Time of completion, in milliseconds since 1970. */
   readonly at: number;
+  /** How long the partition lasted. */
   readonly apartMs: number;
   /** Milliseconds from the heal until all regions had all writes; undefined if that took too long. */
   readonly tookMs: number | undefined;

@@ -2,9 +2,12 @@
  * `merganser demo`: several regions on one machine with continuous traffic. The links between them can be cut and
  * healed.
  *
- * This module combines the parts: the world (regions and links), the traffic (the call-centre example), the splits
- * (cuts, heals and their cost), the control interface of the pages, and the terminal. It compares the regions between
- * two steps of the traffic and stops everything at the end.
+ * This module combines these parts, and compares the data of the regions between two steps of the traffic:
+ *
+ *   `World`     runs one process per region, and the links between them
+ *   `Traffic`   simulates a call centre that writes to all regions
+ *   `Splits`    cuts and heals links, and measures the *cost* of a heal: the work until all regions have caught up
+ *   `Control`   receives commands from the *pages*, the web consoles of the regions
  */
 import { Traffic } from '#call-centre/traffic.js';
 import type { DetailedStatus } from '../../node/status.js';
@@ -59,7 +62,7 @@ export class Demo {
   #control: Control | undefined;
   /** The result of the last `#compare`: whether the regions have the same writes and the same data. */
   #verdict: Verdict = { state: 'apart', digest: undefined, views: [] };
-  /** The last status of each region. */
+  /** The last status of each region, including a digest of its data. */
   #readings: ReadonlyMap<string, DetailedStatus> = new Map();
   /** The report of the last heal. */
   #healed: HealReport | undefined;
@@ -167,8 +170,8 @@ export class Demo {
   }
 
   /**
-   * Writes a burst of increments in every region. The returned counts are per region, while `answered` waits for all
-   * regions.
+   * Writes a burst of increments in every region. All bursts have the same size, so the result has the counts of the
+   * first region. Its promise `answered` waits for all regions.
    */
   burst(): Burst {
     const bursts = this.regions.map((region) => {
@@ -237,6 +240,7 @@ export class Demo {
     await this.#splits.waitForMeasurement();
     const readings = await this.#readStatus(COMPARISON_TIMEOUT_MS);
     this.#verdict = compare([...readings.values()]);
+    // While a link is cut, update `apart`: the duration of the split, and the writes of each region since it began.
     await this.#splits.updateWrites(readings);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Computes the cost of a heal from three readings of every region's `/status`: before the first cut, at the heal, and
- * when all regions had all writes.
+ * In the demo, a *cut* partitions the regions, and a *heal* reconnects them. This file computes the cost
+ * of catching up, from three readings of every region's `/status`: `before` the first cut, `atHeal`, and `after` all
+ * regions have received all writes. For each pair of regions and each direction, it reports:
  *
  *   - writes: operations that clients wrote in a region between the first two readings. How many of them another
  *     region lacked is estimated from the version vectors. These count dots: the numbers that a node gives to its

@@ -16,12 +16,15 @@ export type Stage = Pick<Demo, 'regions' | 'linksBetweenHalves' | 'cut' | 'heal'
 export interface PlayOptions {
   readonly stage: Stage;
   readonly say: (text: string) => void;
-  /** Duration of the cut. */
+  /** How long the network partition lasts. */
   readonly apartMs: number;
   readonly signal: AbortSignal;
 }
 
-/** Cuts the regions in half, writes on both sides, heals, and returns the cost. */
+/**
+ * Partitions the regions into two groups, writes on both sides, and heals the partition. Returns how much time and
+ * traffic the regions needed to catch up.
+ */
 export async function playHeal({ stage, say, apartMs, signal }: PlayOptions): Promise<HealReport | undefined> {
   const links = stage.linksBetweenHalves();
   const half = Math.floor(stage.regions.length / 2);
@@ -38,7 +41,10 @@ export async function playHeal({ stage, say, apartMs, signal }: PlayOptions): Pr
   return stage.heal(links);
 }
 
-/** Plays all scenes. Resolves when all regions are equal at the end. Errors: Error if they are not. */
+/**
+ * Plays both scenes: a partition that heals, and a region that is killed and restarts. Throws if the regions do not
+ * converge after each.
+ */
 export async function playAll(options: PlayOptions): Promise<void> {
   const { stage, say, signal } = options;
   await waitUntilEqual(stage, signal);

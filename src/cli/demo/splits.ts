@@ -1,15 +1,15 @@
 /**
- * Cuts and heals links, and measures the cost of a heal (heal-report.ts). A split is the time during which at least one
- * link is cut. A reading is the `/status` of a region at one moment.
+ * Cuts and heals the links between the demo's regions, and measures the cost of a heal (heal-report.ts). A *split* is
+ * the time during which at least one link is cut. A *reading* is the `/status` of a region at one moment.
  *
- * All regions are read three times: before the first cut (`#split`), at the first heal (`#atHeal`), and then repeatedly
- * until each region has everything that existed in its part of the network (`#healing`). New traffic waits during this
- * measurement (`waitForMeasurement`), so that only missing writes are transferred.
+ * All regions are read before the first cut (`#split`) and at the first heal (`#atHeal`). They are then polled until
+ * each region has caught up with the regions that it can reach (`#measurement`). The demo's generated traffic waits
+ * meanwhile (`waitForMeasurement`), so that only the missing writes are transferred.
  *
  *   situation                               fields that are set
  *   all links are up                        none
- *   a link is cut                           #split, and #apart after the next step of the traffic
- *   a link is healed, writes are arriving   #split, #apart, #atHeal, #healing
+ *   a link is cut                           #split, and #apart after the next `updateWrites`
+ *   a link is healed, writes are arriving   #split, #apart, #atHeal, #measurement
  *   all writes have arrived                 none; #split if another link is still cut
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -42,7 +42,7 @@ export class Splits {
   /** The readings when the first link was healed. */
   #atHeal: Promise<Readings> | undefined;
   /** The measurement that began when the first link was healed. */
-  #healing: Promise<HealReport> | undefined;
+  #measurement: Promise<HealReport> | undefined;
   #apart: Apart | undefined;
 
   constructor(options: SplitsOptions) {
@@ -58,7 +58,8 @@ export class Splits {
   async cut(names: readonly string[]): Promise<boolean> {
     this.#split ??= this.#readStart();
     await this.#split;
-    return names.map((name) => this.#options.world.cut(name)).every(Boolean);
+    const found = names.map((name) => this.#options.world.cut(name));
+    return found.every(Boolean);
   }
 
   /**
@@ -68,21 +69,21 @@ export class Splits {
   async heal(names: readonly string[]): Promise<boolean> {
     this.#atHeal ??= this.#options.read();
     const atHeal = await this.#atHeal;
-    const areFound = names.map((name) => this.#options.world.heal(name)).every(Boolean);
+    const found = names.map((name) => this.#options.world.heal(name));
     const split = await this.#split;
     // If no link was cut, there is nothing to measure.
     if (split === undefined) this.#atHeal = undefined;
-    else this.#healing ??= this.#measure(split, atHeal);
-    return areFound;
+    else this.#measurement ??= this.#measure(split, atHeal);
+    return found.every(Boolean);
   }
 
   /** Waits for the running measurement, and resolves with its result; undefined if there is none. */
   async waitForMeasurement(): Promise<HealReport | undefined> {
-    // A concurrent `heal` sets `#healing` only after it has awaited these two promises. Await them in the same order,
-    // so that `heal` resumes first and `#healing` is set when it is read below.
+    // A concurrent `heal` sets `#measurement` only after it has awaited these two promises. Await them in the same
+    // order, so that `heal` resumes first and `#measurement` is set when it is read below.
     await this.#atHeal;
     await this.#split;
-    return this.#healing;
+    return this.#measurement;
   }
 
   /** Recomputes `apart` from new readings. The demo calls it between two steps of the traffic. */
@@ -133,7 +134,7 @@ export class Splits {
 
   /** Ends the measurement. If another link is still cut, a new split begins with the last readings. */
   #endMeasurement(after: Readings): void {
-    this.#healing = undefined;
+    this.#measurement = undefined;
     this.#atHeal = undefined;
     this.#apart = undefined;
     this.#split = this.#options.world.isWhole

@@ -69,6 +69,10 @@ export class Terminal {
 /** A piece of the status line. */
 type Part = readonly [text: string, style?: 'bold' | 'gray' | 'green' | 'red' | 'yellow'];
 
+/**
+ * How the data of the regions compares. `apart`: a region lacks writes. `different`: the regions have the same writes
+ * but different data, which would be a bug.
+ */
 const VERDICTS = {
   same: ['equal', 'green'],
   apart: ['apart', 'yellow'],
@@ -101,7 +105,10 @@ function regionParts({ calls, lacks, running }: RegionState): Part[] {
     : [total, [` (lacks ${lacks.toLocaleString('en-US')})`, 'yellow']];
 }
 
-/** Formats the cost of a heal: one line per direction that transferred writes, and a total. */
+/**
+ * Reports a *heal*: how the regions caught up after they were separated. Has one line per direction that transferred
+ * writes, and a total. Compares the bytes sent with the bytes that sending each write on its own would have taken.
+ */
 export function healLines(report: HealReport): string {
   const { apartMs, tookMs, directions, bytesIfSentSingly } = report;
   const took =

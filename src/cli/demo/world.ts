@@ -41,6 +41,10 @@ export interface LongLink {
   readonly link: DelayedLink;
 }
 
+function otherEnd([one, two]: LongLink['ends'], region: string): string {
+  return one === region ? two : one;
+}
+
 export class World {
   readonly regions: readonly string[];
   readonly links: readonly LongLink[];
@@ -68,7 +72,7 @@ export class World {
       // The region joins each other region through a local port of the link between the two.
       const join: string[] = [];
       for (const { ends, link } of links.filter(({ ends }) => ends.includes(region))) {
-        const other = regions.indexOf(ends[0] === region ? ends[1] : ends[0]);
+        const other = regions.indexOf(otherEnd(ends, region));
         join.push(`ws://127.0.0.1:${await link.portTo(ports[other] as number)}`);
       }
       processes.set(region, new DemoRegion({ region, port: ports[index] as number, cluster, join }, reports));
@@ -117,14 +121,17 @@ export class World {
     const unassigned = new Set(this.regions);
     const groups: string[][] = [];
     for (const first of this.regions) {
-      if (!unassigned.delete(first)) continue;
+      if (!unassigned.has(first)) continue;
+      unassigned.delete(first);
       const group = [first];
       // Breadth-first search: the loop also visits the regions that it appends to `group`.
       for (const region of group) {
         for (const { name, ends } of this.links) {
           if (!ends.includes(region) || this.isCut(name)) continue;
-          const other = ends[0] === region ? ends[1] : ends[0];
-          if (unassigned.delete(other)) group.push(other);
+          const other = otherEnd(ends, region);
+          if (!unassigned.has(other)) continue;
+          unassigned.delete(other);
+          group.push(other);
         }
       }
       groups.push(group);

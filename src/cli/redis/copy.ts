@@ -2,6 +2,10 @@
  * `merganser import redis://…` and `merganser export redis://…`: copy the data of a running Redis server to a cluster,
  * and back. After the first copy, both commands keep copying changed keys (key-copier.ts) until the operator has
  * stopped the writing clients and ends the command.
+ *
+ * A node speaks the Redis protocol too, so both directions use the same code with two Redis clients. Changes are found
+ * through the source's keyspace notifications. A key is *refused* if either server answers its copy with an error; the
+ * other keys are still copied.
  */
 import { once as eventOf } from 'node:events';
 import { Redis, type RedisOptions } from 'ioredis';
@@ -131,6 +135,7 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
     return copier.follow();
   };
   try {
+    // `transfer` hangs while a server is unreachable. `abandoned` ends the wait with false after `copier.abandon`.
     const isComplete = await Promise.race([transfer(), copier.abandoned]);
     line.clear();
     const { copied, total, followed } = copier.progress;
@@ -144,6 +149,7 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   } finally {
     clearInterval(refresh);
     line.clear();
+    // Watching has enabled notifications at the source. If `close` cannot undo that, it returns the original setting.
     const unrestoredSetting = await copier.close();
     if (unrestoredSetting !== undefined)
       process.stderr.write(
@@ -187,8 +193,10 @@ function stopOnSignals(copier: KeyCopier): () => void {
 
 /** Opens a connection that reconnects by itself later. Errors: CONNECT_FAILED, NOT_AUTHENTICATED. */
 async function connectTo([address, options]: Server): Promise<Redis> {
+  // With `maxRetriesPerRequest: null`, commands wait for the reconnect instead of failing.
   const settings = { ...options, lazyConnect: true, maxRetriesPerRequest: null, retryStrategy: () => RETRY_MS };
-  const redis = address.startsWith('redis') ? new Redis(address, settings) : new Redis(settings);
+  const isRedisServer = address.startsWith('redis');
+  const redis = isRedisServer ? new Redis(address, settings) : new Redis(settings);
   let reason = '';
   redis.on('error', (error: Error) => (reason = error.message));
   const signal = AbortSignal.timeout(timeoutMs());
@@ -199,7 +207,7 @@ async function connectTo([address, options]: Server): Promise<Redis> {
     redis.disconnect();
     if (signal.aborted) throw new NoAnswer(address, timeoutMs());
     if (/^(?:NOAUTH|WRONGPASS)/.test(reason)) {
-      const remedy = address.startsWith('redis')
+      const remedy = isRedisServer
         ? 'a user and a password in its address'
         : 'an access token in MERGANSER_TOKEN; the secret of the cluster does not suffice';
       throw new MerganserError('NOT_AUTHENTICATED', `${address} needs ${remedy}`);

@@ -60,7 +60,7 @@ export class KeyCopier {
   /** The selected database. */
   #database = 0;
   /** Wakes `follow`, which waits for the next change. */
-  #notifyChange: (() => void) | undefined;
+  #wakeFollow: (() => void) | undefined;
   /** The value of `NOTIFY_SETTING` at the source before `watch`. `close` restores it. */
   #previousSetting: string | undefined;
   /** Whether the connection broke, so that changes may have been missed. */
@@ -72,7 +72,7 @@ export class KeyCopier {
   #followed = 0;
   /** The keys that a server has refused, with its error. */
   readonly refused: Map<string, string> = new Map();
-  /** Gives up waiting for the servers. */
+  /** Resolves `abandoned`, to give up waiting for the servers. The initialiser of `abandoned` assigns this function. */
   abandon: () => void = () => undefined;
   /**
    * Resolves after `abandon`. Race the other methods against this promise: Redis commands wait until their server is
@@ -106,7 +106,7 @@ export class KeyCopier {
     });
     this.#subscriber.on('close', () => {
       this.#hasMissedChanges = true;
-      this.#notifyChange?.();
+      this.#wakeFollow?.();
     });
   }
 
@@ -114,7 +114,7 @@ export class KeyCopier {
     const [prefix = '', database] = CHANNEL.exec(channel) ?? [];
     const keys = this.#changed.get(Number(database)) ?? new Set();
     this.#changed.set(Number(database), keys.add(channel.slice(prefix.length)));
-    this.#notifyChange?.();
+    this.#wakeFollow?.();
   }
 
   /**
@@ -148,7 +148,7 @@ export class KeyCopier {
       do {
         const [next, keys] = await this.#source.scanBuffer(cursor, 'COUNT', KEYS_PER_BATCH);
         if (this.#isStopping) return false;
-        this.#copied += await this.#copy(keys);
+        this.#copied += await this.#copyBatch(keys);
         this.#visited += keys.length;
         cursor = next.toString();
       } while (cursor !== '0');
@@ -168,7 +168,7 @@ export class KeyCopier {
         await this.#awaitNotifications();
         if (!(await this.copyAll())) return false;
       } else if (this.#changed.size > 0) await this.#copyChanges();
-      else await new Promise<void>((resolve) => (this.#notifyChange = resolve));
+      else await new Promise<void>((resolve) => (this.#wakeFollow = resolve));
     }
     if (this.#hasMissedChanges) return false;
     await this.#awaitNotifications();
@@ -176,7 +176,7 @@ export class KeyCopier {
     // Redis sends no notification when a consumer group reads or acknowledges entries. So check all streams once more,
     // and copy each one whose DUMP has changed. The inner loop only drives the generator.
     for (const [database, streams] of this.#streamHashes)
-      for await (const _ of this.#copyInBatches(database, streams.keys(), streams)) continue;
+      for await (const _ of this.#copyFromDatabase(database, streams.keys(), streams)) continue;
     await this.#awaitNotifications();
     return !this.#hasMissedChanges && this.#changed.size === 0;
   }
@@ -184,7 +184,7 @@ export class KeyCopier {
   /** Makes `copyAll` and `follow` end. From now on, a broken connection abandons the copy. */
   stop(): void {
     this.#isStopping = true;
-    this.#notifyChange?.();
+    this.#wakeFollow?.();
     for (const connection of [this.#source, this.#target, this.#subscriber]) {
       if (connection.status === 'reconnecting') this.abandon();
       connection.once('close', this.abandon);
@@ -192,8 +192,8 @@ export class KeyCopier {
   }
 
   /**
-   * Ends the subscription, and restores `NOTIFY_SETTING` at the source. If that fails or times out, returns the original
-   * value, so that the operator can restore it by hand. Otherwise returns undefined.
+   * Ends the subscription, and restores `NOTIFY_SETTING` at the source. If that fails or times out, returns the
+   * original value, so that the operator can restore it by hand. Otherwise returns undefined.
    */
   async close(): Promise<string | undefined> {
     this.#subscriber.disconnect();
@@ -214,15 +214,15 @@ export class KeyCopier {
     const changed = [...this.#changed];
     this.#changed.clear();
     for (const [database, keys] of changed)
-      for await (const count of this.#copyInBatches(database, keys)) this.#followed += count;
+      for await (const count of this.#copyFromDatabase(database, keys)) this.#followed += count;
   }
 
-  /** Copies these keys. Yields the number of copied keys after each batch. */
-  async *#copyInBatches(database: number, keys: Iterable<string>, lastHashes?: Hashes): AsyncGenerator<number> {
+  /** Selects the database, and copies the keys batch by batch. Yields the number of copied keys after each batch. */
+  async *#copyFromDatabase(database: number, keys: Iterable<string>, lastHashes?: Hashes): AsyncGenerator<number> {
     await this.#select(database);
     const names = Array.from(keys, (key) => Buffer.from(key, KEY_ENCODING));
     for (let i = 0; i < names.length; i += KEYS_PER_BATCH)
-      yield await this.#copy(names.slice(i, i + KEYS_PER_BATCH), lastHashes);
+      yield await this.#copyBatch(names.slice(i, i + KEYS_PER_BATCH), lastHashes);
   }
 
   async #select(database: number): Promise<void> {
@@ -231,7 +231,7 @@ export class KeyCopier {
   }
 
   /** Copies keys of the selected database concurrently. Returns the number of keys that were not refused. */
-  async #copy(keys: readonly Buffer[], lastHashes?: Hashes): Promise<number> {
+  async #copyBatch(keys: readonly Buffer[], lastHashes?: Hashes): Promise<number> {
     const results = await Promise.all(keys.map((key) => this.#copyKey(key, lastHashes)));
     return results.filter(Boolean).length;
   }
@@ -252,9 +252,10 @@ export class KeyCopier {
       const value = ttl === PTTL_NO_KEY ? null : (dump as Buffer | null);
       const isStream = STREAM_TYPE_BYTES.has(value?.[0]);
       const hash = isStream ? createHash('sha256').update(dump).digest('base64') : undefined;
-      // The final check skips unchanged streams. It also skips missing ones: they have expired or were flushed, and
-      // neither event is copied for other keys.
-      if (lastHashes !== undefined && (value === null || lastHashes.get(name) === hash)) return true;
+      // The final check skips unchanged streams. It also skips a missing stream, which has expired or was flushed: the
+      // copier does not propagate these two events for any key.
+      const isFinalCheck = lastHashes !== undefined;
+      if (isFinalCheck && (value === null || lastHashes.get(name) === hash)) return true;
       if (value === null) await this.#target.del(key);
       // RESTORE takes 0 for "no expiry". PTTL returns 0 in the last millisecond of a key, so round that up to 1.
       else await this.#target.restore(key, ttl === PTTL_NO_EXPIRY ? 0 : Math.max(1, ttl), value, 'REPLACE');

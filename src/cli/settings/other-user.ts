@@ -22,6 +22,7 @@ export const TRUST: string = `name it with --config ${DEFAULT_FILE} if you trust
  * belongs to root or the current user, or if `--config` names it, which marks it as trusted.
  */
 export function otherUserIn(settings: readonly Setting[]): number | undefined {
+  // Only settings from a file that `--config` does not name have an `owner`.
   const owner = settings.find((setting) => setting.owner !== undefined)?.owner;
   return owner !== undefined && isOtherUser(owner) ? owner : undefined;
 }
@@ -46,8 +47,11 @@ export function refuseOtherUser(settings: readonly Setting[], otherwise?: string
  * @param owner the user ID of the file's owner
  */
 export function refuseSharedFolder(owner: number): void {
-  const { mode, uid } = statSync('.');
-  const isShared = (mode & ALL_MAY_WRITE) !== 0 || ((mode & GROUP_MAY_WRITE) !== 0 && uid !== owner);
+  const { mode, uid: folderOwner } = statSync('.');
+  const isWorldWritable = (mode & ALL_MAY_WRITE) !== 0;
+  const isGroupWritable = (mode & GROUP_MAY_WRITE) !== 0;
+  // A group-writable folder is accepted if the file belongs to the folder's owner, and not to another group member.
+  const isShared = isWorldWritable || (isGroupWritable && folderOwner !== owner);
   if (isShared && isOtherUser(owner)) throw otherUserError();
 }
 
@@ -64,6 +68,7 @@ export async function pathToWrite(file: string): Promise<string> {
       'BAD_ARGUMENT',
       `${file} is a symbolic link of another user, who would choose which file is written; remove it, or name its target`,
     );
+  // If root runs the command, also refuse a link that leads through a folder under another user's control.
   refuseForeignFolder(file);
   return realpath(file).catch(() => file);
 }

@@ -6,8 +6,9 @@
  * which request.ts reads.
  *
  * Another user can write a merganser.toml with an address of their own, to receive the credentials of others. Such a
- * file is therefore refused (other-user.ts). Root may use it outside shared folders, because nodes run as other users,
- * but root's own credentials are then not exposed to the address in the file.
+ * file is therefore refused (other-user.ts). There is one exception, because nodes run under service accounts: root may
+ * use such a file, unless further users can write to its folder. The command still fails if it would expose root's own
+ * credentials to the address in the file.
  */
 import type { Command } from 'commander';
 import { MerganserError } from '../../base/error.js';
@@ -27,32 +28,52 @@ export function useOwnNode(command: Command): void {
   const settings = collectSettings({ config }, env);
   const isRoot = process.getuid?.() === 0;
   if (!isRoot) refuseOtherUser(settings);
+  // The ID of the file's owner, if that is another user. Only root gets this far with such a file.
   const otherUser = otherUserIn(settings);
   if (otherUser !== undefined) refuseSharedFolder(otherUser);
 
-  // Use the address on which the node listens, unless `--at` names another.
   const { node } = resolveSettings(settings);
-  const { host, port } = node.listen;
-  const address = urlHost({ host: WILDCARD_HOSTS.has(host) ? DEFAULT_HOST : host, port });
-  const url = node.tls === false ? `http://${address}` : address;
-  // Commands that accept several nodes collect `--at` with a parser function, and expect an array.
-  const isRepeatable = command.options.find(({ long }) => long === '--at')?.parseArg !== undefined;
+  const url = localAddressOf(node);
+  // Export the flags first, so that `refuseCredentials` sees them too.
   if (ca !== undefined) env.MERGANSER_CA = ca;
   if (secretFile !== undefined) env.MERGANSER_SECRET_FILE = secretFile;
   if (at === undefined) {
-    if (otherUser !== undefined) refuseCredentials(env, node.tls !== false);
+    const isEncrypted = node.tls !== false;
+    if (otherUser !== undefined) refuseCredentials(env, isEncrypted);
+    // Commands that accept several nodes collect `--at` with a parser function, and expect an array.
+    const isRepeatable = command.options.find(({ long }) => long === '--at')?.parseArg !== undefined;
     command.setOptionValue('at', isRepeatable ? [url] : url);
   }
 
-  // Use the secret from the settings, unless the command has `--secret-file` or an access token.
-  if (secretFile !== undefined || env.MERGANSER_TOKEN !== undefined) return;
+  const hasOwnCredentials = secretFile !== undefined || env.MERGANSER_TOKEN !== undefined;
+  if (hasOwnCredentials) return;
+  // `owner` is the owner of merganser.toml, if the setting comes from that file.
   const { owner } = settings.find(({ option }) => option.name === 'secret-file') ?? {};
-  if (node.secretFile !== undefined && owner !== undefined && owner === otherUser) {
-    // Another user has chosen the secret file. Read it here, with a check of its owner, and pass on only its content.
+  const untrustedOwner = owner === otherUser ? owner : undefined;
+  exportSecret(node, untrustedOwner);
+}
+
+type NodeSettings = ReturnType<typeof resolveSettings>['node'];
+
+/** The address at which the node can be reached from this machine. A wildcard such as 0.0.0.0 becomes DEFAULT_HOST. */
+function localAddressOf({ listen: { host, port }, tls }: NodeSettings): string {
+  const address = urlHost({ host: WILDCARD_HOSTS.has(host) ? DEFAULT_HOST : host, port });
+  return tls === false ? `http://${address}` : address;
+}
+
+/**
+ * Puts the node's secret, or the path of its secret file, into `process.env`.
+ * @param untrustedOwner the ID of the other user, if that user's merganser.toml has named the secret file
+ */
+function exportSecret({ secret, secretFile }: NodeSettings, untrustedOwner: number | undefined): void {
+  const { env } = process;
+  if (secretFile !== undefined && untrustedOwner !== undefined) {
+    // Read the file here, with a check of its owner, and pass on only its content.
     delete env.MERGANSER_SECRET_FILE;
-    env.MERGANSER_SECRET = readSecretOf(owner, node.secretFile);
-  } else if (node.secretFile !== undefined) env.MERGANSER_SECRET_FILE = node.secretFile;
-  else if (node.secret !== undefined) env.MERGANSER_SECRET = [node.secret].flat().join(' ');
+    env.MERGANSER_SECRET = readSecretOf(untrustedOwner, secretFile);
+  } else if (secretFile !== undefined) env.MERGANSER_SECRET_FILE = secretFile;
+  // During a rotation, `secret` is an array of secrets.
+  else if (secret !== undefined) env.MERGANSER_SECRET = [secret].flat().join(' ');
 }
 
 /** Errors: BAD_CONFIG if the command would send credentials of this user to an address that another user has set. */

@@ -65,11 +65,11 @@ export interface ServerOption {
   readonly help: string;
   /** Further explanation for the documentation, as Markdown. */
   readonly details?: string;
-  /** The setting that applies if no source has one. It takes precedence over the default of an embedded node. */
+  /** The text that `read` receives if no flag, variable or file sets the option. */
   readonly defaultText?: string;
   /** Describes the effect of a missing value, if there is no `defaultText`. */
   readonly withoutValue?: string;
-  /** Converts the setting, which has one text unless it is repeatable. Errors: BAD_CONFIG. */
+  /** Parses the given values. Only a repeatable option can have more than one. Errors: BAD_CONFIG. */
   readonly read: (texts: readonly [string, ...string[]]) => ServerOptions;
 }
 
@@ -131,7 +131,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: "another node of the cluster, or 'none' to stay alone",
     details: 'The node dials these seeds as long as it runs, and learns the addresses of all others from them',
     withoutValue: 'none is dialled',
-    read: (urls) => ({ join: addresses(urls) }),
+    read: (urls) => ({ join: addressesIn(urls) }),
   },
   {
     name: 'advertise',
@@ -139,7 +139,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     isRepeatable: true,
     help: "the address at which other nodes dial this one, or 'none' if they must not",
     withoutValue: 'the address of --listen',
-    read: (urls) => ({ advertise: checkAddresses(addresses(urls)) }),
+    read: (urls) => ({ advertise: checkAddresses(addressesIn(urls)) }),
   },
   {
     name: 'data',
@@ -169,7 +169,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<time>',
     help: 'after this time, a peer that is down is neither shown nor dialled; it stays a member',
     defaultText: `${DEFAULT_DROP_AFTER_MS}`,
-    read: ([time]) => ({ dropAfterMs: milliseconds(time, MAX_NODE_MS.dropAfterMs) }),
+    read: ([time]) => ({ dropAfterMs: millisecondsIn(time, MAX_NODE_MS.dropAfterMs) }),
   },
   {
     name: 'flush',
@@ -177,7 +177,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'under load, how long a write waits for others to share its frame',
     details: 'A write after a pause is sent at once',
     defaultText: `${DEFAULT_FLUSH_MS}`,
-    read: ([time]) => ({ flushMs: milliseconds(time, MAX_NODE_MS.flushMs) }),
+    read: ([time]) => ({ flushMs: millisecondsIn(time, MAX_NODE_MS.flushMs) }),
   },
   {
     name: 'no-compress',
@@ -193,7 +193,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     details: 'A kilobyte is 1,000 bytes; at least 10 kB',
     withoutValue: 'unlimited',
     read: ([amount]) => ({
-      maxBandwidth: checkBandwidth(bytes(amount, 'a bandwidth per second; it looks like 500kb, 10mb or 1gb')),
+      maxBandwidth: checkBandwidth(bytesIn(amount, 'a bandwidth per second; it looks like 500kb, 10mb or 1gb')),
     }),
   },
   {
@@ -202,7 +202,9 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'limit for the memory of the process, like 512mb or 2gb',
     details: 'At least 128 MB. [Writes are refused](memory.md) from three quarters on',
     withoutValue: 'one and a half times the limit of the JavaScript heap, usually 3 to 6 GB',
-    read: ([amount]) => ({ maxMemory: checkMemory(bytes(amount, 'an amount of memory; it looks like 512mb or 2gb')) }),
+    read: ([amount]) => ({
+      maxMemory: checkMemory(bytesIn(amount, 'an amount of memory; it looks like 512mb or 2gb')),
+    }),
   },
   {
     name: 'objects',
@@ -243,35 +245,35 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<bytes>',
     help: 'the most memory for objects, like 512mb',
     withoutValue: 'an eighth of --max-memory',
-    read: ([amount]) => ({ objectsMemory: bytes(amount, 'an amount of memory; it looks like 512mb or 2gb') }),
+    read: ([amount]) => ({ objectsMemory: bytesIn(amount, 'an amount of memory; it looks like 512mb or 2gb') }),
   },
   {
     name: 'objects-disk',
     value: '<bytes>',
     help: 'the most disk space for objects in the folder of --data, like 100gb',
     withoutValue: 'unlimited',
-    read: ([amount]) => ({ objectsDisk: bytes(amount, 'an amount of disk space; it looks like 100gb') }),
+    read: ([amount]) => ({ objectsDisk: bytesIn(amount, 'an amount of disk space; it looks like 100gb') }),
   },
   {
     name: 'grace',
     value: '<time>',
     help: 'how long to keep the gauge shares, presences and document cursors of a lost client',
     defaultText: `${DEFAULT_GRACE_MS}`,
-    read: ([time]) => ({ graceMs: milliseconds(time, MAX_NODE_MS.graceMs) }),
+    read: ([time]) => ({ graceMs: millisecondsIn(time, MAX_NODE_MS.graceMs) }),
   },
   {
     name: 'join-timeout',
     value: '<time>',
     help: 'how long a starting node waits for unreachable seeds before it serves without them',
     defaultText: `${DEFAULT_JOIN_MS}`,
-    read: ([time]) => ({ joinMs: milliseconds(time, MAX_NODE_MS.joinMs) }),
+    read: ([time]) => ({ joinMs: millisecondsIn(time, MAX_NODE_MS.joinMs) }),
   },
   {
     name: 'stop-timeout',
     value: '<time>',
     help: 'how long a stopping node waits until another one has all data; a running transfer of the only copy may take longer',
     defaultText: `${DEFAULT_STOP_MS}`,
-    read: ([time]) => ({ stopMs: milliseconds(time, MAX_NODE_MS.stopMs) }),
+    read: ([time]) => ({ stopMs: millisecondsIn(time, MAX_NODE_MS.stopMs) }),
   },
   {
     name: 'ttl',
@@ -367,7 +369,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'list commands of clients in the slow log if they take at least this long',
     details: 'See [monitoring.md](monitoring.md#slow-commands)',
     defaultText: `${DEFAULT_SLOW_MS}`,
-    read: ([time]) => ({ slowMs: milliseconds(time, MAX_NODE_MS.slowMs) }),
+    read: ([time]) => ({ slowMs: millisecondsIn(time, MAX_NODE_MS.slowMs) }),
   },
   {
     name: 'json-logs',
@@ -386,7 +388,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
 ];
 
 /** The error for a value of the wrong form. */
-function wrong(text: string, expected: string): MerganserError {
+function invalidValue(text: string, expected: string): MerganserError {
   return new MerganserError('BAD_CONFIG', `"${text}" is not ${expected}`);
 }
 
@@ -404,33 +406,33 @@ function isOn(text: string): boolean {
 
 function countIn(text: string): number {
   if (/^[1-9]\d?$/.test(text)) return Number(text);
-  throw wrong(text, 'a number from 1 to 99');
+  throw invalidValue(text, 'a number from 1 to 99');
 }
 
 function portIn(text: string): number {
   const port = /^\d{1,5}$/.test(text) ? Number(text) : 0;
   if (port >= 1 && port <= 65_535) return port;
-  throw wrong(text, 'a port, from 1 to 65535');
+  throw invalidValue(text, 'a port, from 1 to 65535');
 }
 
 /** Reads addresses of nodes. The single word `none` stands for an empty list. */
-function addresses(urls: readonly string[]): readonly string[] {
+function addressesIn(urls: readonly string[]): readonly string[] {
   if (!urls.includes('none')) return urls.map(peerAddress);
   if (urls.every((url) => url === 'none')) return [];
   throw new MerganserError('BAD_CONFIG', '"none" cannot be combined with addresses; remove one or the other');
 }
 
 /** Reads a number of milliseconds, or a time with a unit. */
-function milliseconds(text: string, max: number): number {
+function millisecondsIn(text: string, max: number): number {
   const ms = text.trim() === '' ? Number.NaN : (parseTime(text) ?? Number(text));
   if (ms >= 0 && ms <= max) return ms;
-  throw wrong(text, `a number of milliseconds from 0 to ${max}, or a time like 30s`);
+  throw invalidValue(text, `a number of milliseconds from 0 to ${max}, or a time like 30s`);
 }
 
 /** Reads an amount like `512mb`, in decimal units. @param expected completes the error `"TEXT" is not …` */
-function bytes(text: string, expected: string): number {
+function bytesIn(text: string, expected: string): number {
   const amount = parseBytes(text);
-  if (amount === undefined) throw wrong(text, expected);
+  if (amount === undefined) throw invalidValue(text, expected);
   return amount;
 }
 
@@ -441,7 +443,7 @@ function bytes(text: string, expected: string): number {
  */
 function checkSingleValue(text: string, list: RegExp): string {
   if (!list.test(text)) return text;
-  throw wrong(text, 'one value; repeat the option for each, or write an array in merganser.toml');
+  throw invalidValue(text, 'one value; repeat the option for each, or write an array in merganser.toml');
 }
 
 /** Reads a rule like `session:=30m`: a key prefix, and the default time to live of keys with that prefix. */
@@ -449,5 +451,5 @@ function expiryRule(text: string): readonly [prefix: string, ttl: number] {
   const equals = checkSingleValue(text, LIST_OF_EXPIRY_RULES).lastIndexOf('=');
   const ttl = parseTime(text.slice(equals + 1));
   if (equals >= 0 && ttl !== undefined) return [checkPrefix(text.slice(0, equals)), ttl];
-  throw wrong(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');
+  throw invalidValue(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');
 }

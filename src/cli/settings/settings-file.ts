@@ -12,9 +12,11 @@ import { NO_DATA_FOLDER, SERVER_OPTIONS, type ServerOption } from './server-opti
 
 /** The file that is read without `--config`, if it is in the working directory. */
 export const DEFAULT_FILE = 'merganser.toml';
+const ROOT_UID = 0;
 
 /** A setting in the file. */
 export interface FileSetting {
+  /** The value as strings, as if given by flags. Only a repeatable option can have several. */
   readonly texts: readonly string[];
   /** The file, the line and the key, like `merganser.toml:3 (region)`. */
   readonly source: string;
@@ -23,11 +25,14 @@ export interface FileSetting {
 export interface SettingsFile {
   /** By option name. */
   readonly settings: ReadonlyMap<string, FileSetting>;
-  /** The ID of the user in control of the settings (`controllingUser`). */
+  /**
+   * The ID of the user in control of the settings (`controllingUser`). Callers check it, because another user could
+   * have planted the file in a shared folder such as /tmp.
+   */
   readonly owner: number;
 }
 
-/** Errors: BAD_CONFIG. */
+/** Reads and validates the settings file at the path `name`. Errors: BAD_CONFIG. */
 export function readSettingsFile(name: string): SettingsFile {
   const file = readOwnedFile(name);
   const text = file.text.replaceAll('\r\n', '\n');
@@ -55,7 +60,7 @@ export function readSettingsFile(name: string): SettingsFile {
 function controllingUser(name: string, read: Stats): number {
   const entry = lstatSync(name, { throwIfNoEntry: false });
   if (entry?.isSymbolicLink() === true) {
-    const isTrustedLink = entry.uid === 0 || entry.uid === process.getuid?.();
+    const isTrustedLink = entry.uid === ROOT_UID || entry.uid === process.getuid?.();
     return isTrustedLink ? read.uid : entry.uid;
   }
   const isSameFile = entry?.dev === read.dev && entry.ino === read.ino;
@@ -112,15 +117,16 @@ function parseTable(name: string, text: string): TomlTable {
  * corrected line; undefined if the line has another mistake. Example: `region = eu` becomes `region = "eu"`.
  */
 function correctedLine(line: string): string | undefined {
+  // Matches `key = value`, without a trailing comment.
   const [, key = '', value = ''] = /^\s*([\w-]+)\s*=\s*([^#]*[^#\s])/.exec(line) ?? [];
   const isList = value.startsWith('[') && value.endsWith(']');
   const texts = isList ? value.slice(1, -1).split(',') : [value];
   const quoted = texts.map((text) => correctedValue(text.trim())).join(', ');
   const corrected = `${key} = ${isList ? `[${quoted}]` : quoted}`;
-  return !isValid(line) && isValid(corrected) ? corrected : undefined;
+  return !isValidToml(line) && isValidToml(corrected) ? corrected : undefined;
 }
 
-function isValid(line: string): boolean {
+function isValidToml(line: string): boolean {
   try {
     parse(line);
     return true;
@@ -169,6 +175,7 @@ function textsOf(
 ): string[] {
   const values = isRepeatable === true && Array.isArray(value) ? (value as unknown[]) : [value];
   return values.map((item) => {
+    // `data = "none"` means "in memory only", so it must not be resolved as a path.
     if (name === 'data' && item === NO_DATA_FOLDER) return item;
     if (typeof item === 'string') return isPath === true ? resolve(folder, withHomeFolder(item)) : item;
     if (typeof item === 'number' || typeof item === 'boolean') return String(item);

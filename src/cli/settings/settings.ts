@@ -6,7 +6,8 @@
  *   3. merganser.toml            listen = "…"
  *   4. the default
  *
- * All settings are validated; an error names the setting and its source.
+ * `readSettings` has two stages. `collectSettings` picks the text and source of each option: a `Setting`.
+ * `resolveSettings` then parses these texts into the typed `Settings`. An error names the setting and its source.
  */
 import { existsSync } from 'node:fs';
 import { MerganserError } from '../../base/error.js';
@@ -39,8 +40,9 @@ export interface Setting {
   /** The flag, the variable, the line of the file such as `merganser.toml:3 (region)`, or `default`. */
   readonly source: string;
   /**
-   * The user ID of the owner of merganser.toml, by which other-user.ts refuses the files of other users. Undefined if
-   * the setting is not from a file, or if `--config` names the file, which marks it as trusted.
+   * The user ID that owns merganser.toml. In a folder such as /tmp, another user could plant that file, so
+   * other-user.ts checks the owner. Undefined if the setting is not from a file, or if the user chose the file with
+   * `--config`.
    */
   readonly owner?: number | undefined;
 }
@@ -95,7 +97,7 @@ export function changedSettings(
   return Object.fromEntries(changed.map((setting) => [setting.option.name, shownValue(setting)]));
 }
 
-/** Returns the setting of every option, from these sources. */
+/** Applies the order of precedence to sources that are already loaded. Returns one setting per option. */
 export function combineSettings(
   flags: Flags,
   environment: Environment,
@@ -113,13 +115,13 @@ export function combineSettings(
 
 /** Converts settings into the options of a node. Errors: BAD_CONFIG. */
 export function resolveSettings(settings: readonly Setting[]): Settings {
-  const options: ServerOptions = Object.assign({}, ...settings.map(optionsOf));
+  const options: ServerOptions = Object.assign({}, ...settings.map(parseSetting));
   const { jsonLogs = false, logLevel = 'info', ...node } = options;
   return { node: node as ListeningOptions, jsonLogs, logLevel };
 }
 
 /** Parses one setting, and adds its source to any error. Errors: BAD_CONFIG. */
-function optionsOf({ option, texts, source }: Setting): ServerOptions {
+function parseSetting({ option, texts, source }: Setting): ServerOptions {
   const [first, ...others] = texts ?? [];
   if (first === undefined) return {};
   // Detect a flag without a value. If `$REGION` is empty in `--region $REGION --insecure`, commander takes `--insecure`
@@ -142,7 +144,7 @@ function findSetting(
   environment: Environment,
   file: ReadonlyMap<string, FileSetting>,
 ): Omit<Setting, 'option'> {
-  const flag = flags[property(name)];
+  const flag = flags[flagProperty(name)];
   if (flag !== undefined) return { texts: Array.isArray(flag) ? flag : [String(flag)], source: `--${name}` };
   const text = environment[variable(name)] ?? '';
   const texts = isRepeatable === true ? text.split(',').map((part) => part.trim()) : [text];
@@ -157,7 +159,7 @@ export function variable(name: string): string {
 }
 
 /** The name that commander gives to a flag: camel case, without hyphens. */
-function property(name: string): string {
+function flagProperty(name: string): string {
   return name.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 

@@ -35,6 +35,7 @@ export async function writePrivately(
   content: string,
   { isNew = false }: { readonly isNew?: boolean } = {},
 ): Promise<void> {
+  // `pathToWrite` resolves a symbolic link, and refuses a link that belongs to another user.
   const target = isNew ? file : await pathToWrite(file);
   const existing = isNew ? undefined : await lstat(target).catch(() => undefined);
   // The flag applies if the target is missing or is a special file, such as a pipe or a device. 'wx' fails if the path
@@ -68,17 +69,20 @@ async function replaceFile(file: string, content: string, { uid, gid }: Stats): 
 
 /** The lines for one option: its help, and its value. An option that is not set is commented out. */
 function entry(option: ServerOption, texts: readonly string[] | undefined): string {
-  const { name, value, help, defaultText, withoutValue } = option;
+  const { name, value: placeholder, help, defaultText, withoutValue } = option;
   if (texts !== undefined) return `# ${help}\n${name} = ${format(option, texts)}\n`;
   if (defaultText !== undefined) return `# ${help}\n# ${name} = ${format(option, [defaultText])}\n`;
-  return `# ${help} (default: ${withoutValue})\n# ${name} = ${format(option, [value ?? ''])}\n`;
+  // There is no default value. `withoutValue` describes in words how the node behaves without the option.
+  return `# ${help} (default: ${withoutValue})\n# ${name} = ${format(option, [placeholder ?? ''])}\n`;
 }
 
 /** Formats the value of an option as TOML. */
-function format({ value, isRepeatable }: ServerOption, texts: readonly string[]): string {
+function format({ value: placeholder, isRepeatable }: ServerOption, texts: readonly string[]): string {
   const [text = ''] = texts;
   if (isRepeatable === true) return `[${texts.map(quote).join(', ')}]`;
-  const isSwitch = value === undefined;
+  // A switch is a boolean flag, so its help text has no placeholder for a value.
+  const isSwitch = placeholder === undefined;
+  // Up to 15 digits, an integer is always exact in JavaScript. Longer ones are written as strings.
   const isInteger = /^(?:0|[1-9]\d{0,14})$/.test(text);
   return isSwitch || isInteger ? text : quote(text);
 }
