@@ -1,6 +1,8 @@
 /**
- * Shows live figures of the call-centre example, as this region has them. The numbers are subscriptions. Lists of keys
- * cannot be subscribed to, so the page requests them every few seconds.
+ * The console's dashboard for the call-centre example, with the data of this region. Most figures are updated by
+ * subscriptions. The calls per minute are polled, and so are lists of keys, which cannot be subscribed to.
+ *
+ * `h(tag, attributes, ...children)` creates a DOM element. `count` and `money` format numbers for display.
  */
 import type { Database } from '../client/index.js';
 import { card, h, setText } from './dom.js';
@@ -12,10 +14,10 @@ import { poll } from './status.js';
 const TYPE_PREFIX = 'calls/type/';
 const OUTCOME_PREFIX = 'calls/outcome/';
 const REVENUE_PREFIX = 'cents/day/';
-/** The key and the settings of the window that counts calls per minute. Times are in milliseconds. */
+/** The time series (type `window`) of calls per minute: its key, and its bucket width and retention in milliseconds. */
 const MINUTES = { key: 'calls/per_minute', bucket: 60_000, keep: 6 * 3_600_000 } as const;
 /** How many minutes, calls and agents the page shows. */
-const BARS = 60;
+const SHOWN_MINUTES = 60;
 const LAST_CALLS = 9;
 const BUSIEST_AGENTS = 9;
 /** The capacity of the log `calls/last`, as the example sets it. */
@@ -28,7 +30,7 @@ const WAIT_QUANTILES = [0.5, 0.9, 0.99] as const;
 const KEYS_MS = 2_000;
 const SERIES_MS = 500;
 
-/** Explanations of the type codes. */
+/** The labels for the codes of call types, which follow TYPE_PREFIX in the keys. */
 const TYPE_NAMES: Readonly<Record<string, string>> = {
   PS: 'regular',
   PE: 'regular, English',
@@ -49,7 +51,7 @@ export class CallCentre {
   readonly #db: Database;
   readonly #clock: HTMLElement = h('span', { class: 'clock' });
   readonly #rate: HTMLElement = h('strong', {}, '0');
-  readonly #sparkline = new Sparkline(BARS, 'calls per minute');
+  readonly #sparkline = new Sparkline(SHOWN_MINUTES, 'calls per minute');
   readonly #rows: HTMLElement = h('tbody');
   readonly #money: HTMLElement = h('output', { 'data-figure': 'money', 'aria-live': 'off' }, money(0));
   /** The time of the newest call, in milliseconds since 1970. */
@@ -78,16 +80,16 @@ export class CallCentre {
         {},
         outcomes.element,
         h('h2', { class: 'second' }, 'How long callers waited'),
-        waitsOf(db),
+        waitingTimesTable(db),
       ),
       card('Last calls', {}, h('table', { class: 'calls', 'data-list': 'calls' }, this.#rows)),
-      card('Agents who talked most', {}, talkersOf(db)),
+      card('Agents who talked most', {}, busiestAgentsTable(db)),
     );
     db.log<string>('calls/last', { cap: LAST_CALLS_CAP }).subscribe((entries) => this.#showCalls(entries), LAST_CALLS);
     poll(
       SERIES_MS,
       () => this.#readSeries(),
-      (bars) => this.#drawBars(bars),
+      (bars) => this.#showSeries(bars),
     );
   }
 
@@ -136,22 +138,22 @@ export class CallCentre {
       .subscribe((cents) => setText(this.#money, money(cents)));
   }
 
-  /** The calls in each of the last BARS minutes, up to the minute of the newest call. */
+  /** The calls in each of the last SHOWN_MINUTES minutes, up to the minute of the newest call. */
   async #readSeries(): Promise<readonly number[]> {
     const to = Math.floor(this.#newestCallAt / MINUTES.bucket + 1) * MINUTES.bucket;
     const { key, bucket, keep } = MINUTES;
     if (this.#newestCallAt === 0) return [];
-    return this.#db.window(key, { bucket, keep }).series(to - BARS * bucket, to, bucket);
+    return this.#db.window(key, { bucket, keep }).series(to - SHOWN_MINUTES * bucket, to, bucket);
   }
 
-  #drawBars(bars: readonly number[]): void {
+  #showSeries(bars: readonly number[]): void {
     this.#sparkline.show(bars);
     setText(this.#rate, count(bars.at(-1) ?? 0));
   }
 }
 
 /** A live table of the quantiles of the waiting time. */
-function waitsOf(db: Database): HTMLElement {
+function waitingTimesTable(db: Database): HTMLElement {
   const seconds = WAIT_QUANTILES.map((share) =>
     h('output', { 'data-figure': `wait-${100 * share}`, 'aria-live': 'off' }, '–'),
   );
@@ -165,7 +167,7 @@ function waitsOf(db: Database): HTMLElement {
 }
 
 /** A live table of the agents with the longest time in calls. */
-function talkersOf(db: Database): HTMLElement {
+function busiestAgentsTable(db: Database): HTMLElement {
   const rows = h('tbody');
   db.top('agents/busiest').subscribe((items) => {
     rows.replaceChildren(
@@ -201,18 +203,18 @@ class Bars {
         const name = key.slice(prefix.length);
         if (this.#values.has(name)) continue;
         this.#values.set(name, 0);
-        db.counter(key).subscribe((n) => this.#changed(name, n));
+        db.counter(key).subscribe((n) => this.#update(name, n));
       }
     });
   }
 
   /** Stores the new value of a counter, then rescales and reorders all bars. */
-  #changed(name: string, n: number): void {
+  #update(name: string, n: number): void {
     this.#values.set(name, n);
     const highest = Math.max(1, ...this.#values.values());
     const sorted = [...this.#values].sort(([, a], [, b]) => b - a);
     for (const [at, [shownName, shownValue]] of sorted.entries()) {
-      const { row, bar, value } = this.#row(shownName);
+      const { row, bar, value } = this.#ensureRow(shownName);
       setText(value, count(shownValue));
       bar.style.setProperty('--part', String(shownValue / highest));
       row.style.order = String(at);
@@ -220,7 +222,7 @@ class Bars {
   }
 
   /** Returns the elements of a counter's bar, and creates them on first use. */
-  #row(name: string): { row: HTMLElement; bar: HTMLElement; value: HTMLElement } {
+  #ensureRow(name: string): { row: HTMLElement; bar: HTMLElement; value: HTMLElement } {
     const existing = this.#rows.get(name);
     if (existing !== undefined) return existing;
     const bar = h('i');

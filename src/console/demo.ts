@@ -9,7 +9,7 @@ import type { Database } from '../client/index.js';
 import { fetchJson, follow } from './status.js';
 
 /** The interval at which the state of the demo is polled. */
-const STATE_MS = 500;
+const POLL_MS = 500;
 
 export class Demo {
   readonly #onState: (state: DemoState | undefined) => void;
@@ -48,7 +48,8 @@ export class Demo {
     if (!Number.isInteger(port)) return;
     const isFirst = this.#port === undefined;
     this.#port = port as number;
-    if (isFirst) follow(STATE_MS, () => this.#url('state'), { show: this.#onState });
+    // `follow` polls the URL. It evaluates the URL for each request, so a changed port needs no second poller.
+    if (isFirst) follow(POLL_MS, () => this.#url('state'), { show: this.#onState });
   }
 
   /** Sends a command to the demo, and passes the state in the response to `#onState`. */

@@ -22,6 +22,7 @@ const EDITS: Readonly<Record<string, readonly Edit[]>> = {
     {
       label: 'Add',
       input: 'a number; a negative one subtracts',
+      // Open the counter with its existing scale (number of decimal places), which `scaleOf` finds out from the node.
       apply: async (db, key, text) => db.counter(key, { scale: await scaleOf(db, key) }).increment(numberIn(text)),
     },
   ],

@@ -24,6 +24,7 @@ export class Health {
   #status: Status | undefined;
   /** Whether the node is slow to answer status requests. */
   #isSlow = false;
+  /** The state of `merganser demo`; undefined if this node is not part of a demo. */
   #demo: DemoState | undefined;
 
   constructor() {
@@ -55,7 +56,7 @@ export class Health {
     this.#showProblems(this.#status?.problems ?? []);
   }
 
-  /** Replaces the list only if it has changed, so that a link can be clicked at any time. */
+  /** Replaces the list only if it has changed, because replacing a link during a click would lose the click. */
   #showProblems(problems: readonly string[]): void {
     const shown = [...this.#problems.children].map((item) => item.getAttribute('data-problem'));
     if (shown.length === problems.length && problems.every((problem, at) => problem === shown[at])) return;
@@ -73,6 +74,7 @@ function verdictOn(status: Status | undefined, demo: DemoState | undefined): Ver
   if (status === undefined)
     return { mood: 'bad', text: 'This node does not answer. The page shows what it last reported.' };
   if (status.stopping !== undefined) {
+    // A drained node has handed over its clients and data, but keeps running. Its text already begins with "drained".
     const isDrained = status.stopping.startsWith('drained');
     return { mood: 'warn', text: `This node is ${isDrained ? '' : 'stopping: '}${status.stopping}` };
   }
@@ -111,7 +113,10 @@ function clusterVerdict({ region, peers, problems }: Status): Verdict {
   };
 }
 
-/** The verdict during the demo, which compares the data of all regions. */
+/**
+ * The verdict during the demo. The demo compares all running regions itself, and reports `same`, `apart` (writes are
+ * still in flight) or `different` (the same writes have led to different data).
+ */
 function demoVerdict({ verdict, regions }: DemoState, { region }: Status): Verdict {
   const running = regions.filter((candidate) => candidate.running);
   const missing = regions.length - running.length;
@@ -122,9 +127,9 @@ function demoVerdict({ verdict, regions }: DemoState, { region }: Status): Verdi
     const down = missing === 1 ? 'One region is' : `${missing} regions are`;
     return { mood: 'warn', text: `${down} down. The others have equal data.` };
   }
-  // The regions do not have the same writes yet.
+  // The regions are `apart`. `lacks` counts the writes of other regions that have not reached this region.
   const lacks = running.find((other) => other.region === region)?.lacks ?? 0;
-  const lack = lacks > 0 ? `${count(lacks)} writes of other regions are` : 'some writes of this region are';
+  const subject = lacks > 0 ? `${count(lacks)} writes of other regions are` : 'some writes of this region are';
   const where = lacks > 0 ? 'not here yet' : 'not in the others yet';
-  return { mood: 'warn', text: `The regions are catching up: ${lack} ${where}.` };
+  return { mood: 'warn', text: `The regions are catching up: ${subject} ${where}.` };
 }

@@ -1,6 +1,8 @@
 /**
  * Shows all regions together: the present lag, memory and traffic of each node in a table, and a chart of the last hour
  * for each of the three. All values come from the node that serves the page, including the values of its peers.
+ *
+ * `h(tag, attributes, ...children)` creates a DOM element. The charts are drawn by the library uPlot.
  */
 import uPlot from 'uplot';
 import type { HistoryReport, NodeHistory } from '../node/history-report.js';
@@ -36,7 +38,7 @@ interface Measure {
   readonly name: 'lagMs' | 'memoryShare' | 'bytesPerSecond';
   readonly format: (value: number) => string;
   /** The upper end of the axis as long as all values are smaller. */
-  readonly minTop: number;
+  readonly minAxisMax: number;
 }
 
 const MEASURES: readonly Measure[] = [
@@ -46,21 +48,21 @@ const MEASURES: readonly Measure[] = [
       'age of the oldest write of this node that the other one lacks; without a connection, time since its last message',
     name: 'lagMs',
     format: lag,
-    minTop: 1000,
+    minAxisMax: 1000,
   },
   {
     title: 'Memory',
     explanation: 'used share of the limit. From 75 % on, all nodes refuse writes that need memory',
     name: 'memoryShare',
     format: (share) => `${Math.round(100 * share)} %`,
-    minTop: 1,
+    minAxisMax: 1,
   },
   {
     title: 'Traffic',
     explanation: 'between the node and this one, in both directions',
     name: 'bytesPerSecond',
     format: (rate) => `${bytes(Math.round(rate))}/s`,
-    minTop: 1000,
+    minAxisMax: 1000,
   },
 ];
 
@@ -68,6 +70,7 @@ export class HistoryCard {
   readonly element: HTMLElement;
   readonly #rows: HTMLElement = h('tbody');
   readonly #charts = MEASURES.map((measure) => new Chart(measure));
+  /** Turns each peer's running total of bytes into bytes per second. */
   readonly #rates = new Rates();
 
   constructor() {
@@ -149,7 +152,7 @@ class Chart {
   }
 
   #optionsFor(nodes: readonly NodeHistory[]): uPlot.Options {
-    const { format, minTop } = this.#measure;
+    const { format, minAxisMax } = this.#measure;
     const axis = { stroke: AXIS, grid: { stroke: GRID, width: 1 }, ticks: { show: false } };
     return {
       width: this.#container.clientWidth,
@@ -160,7 +163,7 @@ class Chart {
       cursor: { show: false },
       scales: {
         x: { range: (_plot, first, last) => [Math.min(first, last - MIN_SPAN_MS), last] },
-        y: { range: (_plot, _low, high) => [0, Math.max(minTop, high * 1.1)] },
+        y: { range: (_plot, _low, high) => [0, Math.max(minAxisMax, high * 1.1)] },
       },
       axes: [
         { ...axis, size: 24, values: (_plot, ticks) => ticks.map(timeOfDay) },

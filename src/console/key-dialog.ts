@@ -1,6 +1,6 @@
 /**
  * Shows a key with its whole value, and changes or deletes it. The node refuses changes that the access token does not
- * permit.
+ * permit. `h(tag, attributes, ...children)` creates an HTML element.
  */
 import type { Database } from '../client/index.js';
 import { confirm } from './confirm.js';
@@ -9,7 +9,7 @@ import { type Edit, editsOf } from './edits.js';
 import { reasonOf } from './format.js';
 import type { KeyValues } from './key-values.js';
 
-/** Opens the dialog for a key. Does nothing unless an earlier `values.readLine` has found the type of the key. */
+/** Opens the dialog for a key. Does nothing if `values`, which reads keys for the page, does not know its type yet. */
 export function showKey(db: Database, values: KeyValues, key: string): void {
   const type = values.typeOf(key);
   if (type !== undefined) new KeyDialog(db, values, key, type).open();
@@ -47,9 +47,10 @@ class KeyDialog {
   open(): void {
     document.body.append(this.#dialog);
     this.#dialog.showModal();
-    void this.#attempt(() => this.#refresh(), '');
+    void this.#runAndReport(() => this.#refresh());
   }
 
+  /** Builds the form for one change that the type offers. `input` is the placeholder, if the change takes a value. */
   #formOf({ label, input, apply }: Edit): HTMLElement {
     const field = h('input', { placeholder: input, 'aria-label': input, hidden: input === undefined });
     const form = h('form', { class: 'edit' }, field, h('button', {}, label));
@@ -59,7 +60,7 @@ class KeyDialog {
     };
     form.addEventListener('submit', (event) => {
       event.preventDefault();
-      void this.#attempt(change, 'Saved. All regions receive the change.');
+      void this.#runAndReport(change, 'Saved. All regions receive the change.');
     });
     return form;
   }
@@ -72,11 +73,11 @@ class KeyDialog {
     const title = `Delete ${this.#key}`;
     const consequence = 'The key and its value are removed in all regions. This cannot be undone.';
     if (!(await confirm({ title, consequence, action: 'Delete' }))) return;
-    if (await this.#attempt(() => this.#db.delete(this.#key), '')) this.#dialog.close();
+    if (await this.#runAndReport(() => this.#db.delete(this.#key))) this.#dialog.close();
   }
 
   /** Runs `work`, and shows either the message `success` or the error. Returns whether `work` succeeded. */
-  async #attempt(work: () => Promise<unknown>, success: string): Promise<boolean> {
+  async #runAndReport(work: () => Promise<unknown>, success = ''): Promise<boolean> {
     try {
       await work();
       setText(this.#result, success);

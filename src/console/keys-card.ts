@@ -12,7 +12,7 @@ import { poll } from './status.js';
 
 const TITLES = ['key', 'type', 'value'] as const;
 const PAGE_KEYS = 50;
-/** Longer keys are truncated. A tooltip shows them in full. */
+/** The length at which `brief` truncates a key. A tooltip shows longer keys in full. */
 const MAX_KEY_CHARACTERS = 120;
 const REFRESH_MS = 1_000;
 
@@ -47,7 +47,7 @@ export class KeysCard {
   );
   /** A stack of pagination cursors: the last key of each earlier page. The current page begins after the top one. */
   #earlierPages: readonly string[] = [];
-  /** The last key of the present page. */
+  /** The last key of the current page, which the button "Next" pushes onto `#earlierPages`. */
   #lastKey = '';
 
   constructor(db: Database) {
@@ -57,7 +57,8 @@ export class KeysCard {
     this.#prefix.addEventListener('input', () => void this.#turnTo([]));
     this.#previous.addEventListener('click', () => void this.#turnTo(this.#earlierPages.slice(0, -1)));
     this.#next.addEventListener('click', () => void this.#turnTo([...this.#earlierPages, this.#lastKey]));
-    this.#rows.addEventListener('click', (event) => this.#open(event.target as Element));
+    this.#rows.addEventListener('click', (event) => this.#openDialog(event.target as Element));
+    // The last callback would show the result. It is empty, because `#refresh` updates the page itself.
     poll(
       REFRESH_MS,
       () => this.#refresh(),
@@ -65,6 +66,7 @@ export class KeysCard {
     );
   }
 
+  /** Called with each new status of the node. `keys` is the node's number of keys. */
   show({ keys }: Status): void {
     setAttributes(this.#instructions, { hidden: keys > 0 });
     setAttributes(this.#list, { hidden: keys === 0 });
@@ -81,7 +83,7 @@ export class KeysCard {
     try {
       // Request one extra key, to learn whether there is a next page.
       const keys = await this.#db.keys(prefix, { limit: PAGE_KEYS + 1, after: earlierPages.at(-1) ?? '' });
-      const rows = await Promise.all(keys.slice(0, PAGE_KEYS).map((key) => this.#row(key)));
+      const rows = await Promise.all(keys.slice(0, PAGE_KEYS).map((key) => this.#loadRow(key)));
       // Discard the result if the user has chosen another page or prefix meanwhile.
       if (earlierPages !== this.#earlierPages || prefix !== this.#prefix.value) return;
       // Go back one page if all keys of this page were deleted.
@@ -111,12 +113,13 @@ export class KeysCard {
   }
 
   /** Opens the dialog for a key if the click has hit the key's button. */
-  #open(target: Element): void {
+  #openDialog(target: Element): void {
     const key = target.closest('button')?.closest<HTMLElement>('[data-key]')?.dataset['key'];
     if (key !== undefined) showKey(this.#db, this.#values, key);
   }
 
-  async #row(key: string): Promise<HTMLElement> {
+  /** Reads the type, a one-line value and the TTL of a key, and builds its table row. */
+  async #loadRow(key: string): Promise<HTMLElement> {
     const [[type, value], ttl = Infinity] = await Promise.all([this.#values.readLine(key), this.#db.ttl(key)]);
     return stackingRow(
       TITLES,

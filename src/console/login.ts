@@ -1,6 +1,6 @@
 /**
  * The login form of the console. It appears if the node requires an access token, and the browser has no valid token.
- * The browser stores the token until the tab is closed.
+ * The browser stores the token until the tab is closed. `h(tag, attributes, ...children)` creates an HTML element.
  */
 import { h, setText } from './dom.js';
 import { accessToken, keepToken } from './status.js';
@@ -13,7 +13,7 @@ export type Permitted = 'cluster' | 'keys';
 
 /** Shows the form, if necessary, until the user has entered a valid token. Resolves with the permitted view. */
 export async function logIn(root: Element): Promise<Permitted> {
-  const permitted = await readPermission();
+  const permitted = await fetchPermittedView();
   if (permitted !== undefined) return permitted;
   const input = h('input', { type: 'password', autocomplete: 'off', 'aria-label': 'access token', required: true });
   const errorLine = h(
@@ -40,7 +40,7 @@ export async function logIn(root: Element): Promise<Permitted> {
       event.preventDefault();
       const tryToken = async (): Promise<void> => {
         keepToken(input.value.trim());
-        const result = await readPermission();
+        const result = await fetchPermittedView();
         if (result === undefined) setText(errorLine, 'The node does not accept this token.');
         else resolve(result);
       };
@@ -52,12 +52,13 @@ export async function logIn(root: Element): Promise<Permitted> {
 }
 
 /** Tests the stored token with a request for the status. Returns undefined if the node requires another token. */
-async function readPermission(): Promise<Permitted | undefined> {
+async function fetchPermittedView(): Promise<Permitted | undefined> {
   const token = accessToken();
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   try {
     const { status } = await fetch('./status', { headers });
     if (status === 401) return undefined;
+    // 403 means that the token is valid, but may not monitor the cluster.
     return status === 403 ? 'keys' : 'cluster';
   } catch {
     // The node is unreachable. Open the cluster view, because it reports that to the user.

@@ -2,7 +2,8 @@
  * The console: the web page that every node serves at `/`.
  *
  * The page is an ordinary client of the SDK, connected to the node that served it. Data comes from live subscriptions,
- * and information about the node from `/status`. If the demo is running, the page uses its HTTP interface as well.
+ * and information about the node from `/status`. During `merganser demo`, which simulates a call centre in several
+ * regions, the page also uses the HTTP interface of the demo.
  */
 import { connect, type Database } from '../client/index.js';
 import { ActionsCard } from './actions-card.js';
@@ -24,9 +25,10 @@ import { accessToken, follow, forgetToken, type Status } from './status.js';
 
 const STATUS_INTERVAL_MS = 500;
 /** Interval at which the page looks for keys of the call-centre example. */
-const CALLS_MS = 1_000;
+const CALLS_POLL_MS = 1_000;
 const CONNECT_TIMEOUT_MS = 60_000;
 
+/** The full page, made of panels called cards. The constructor adds the cards that need only `/status`. */
 class Page {
   readonly #health = new Health();
   readonly #head = new Head();
@@ -48,6 +50,8 @@ class Page {
     const cards = [this.#history, this.#peers, this.#actions, this.#objects, this.#slow];
     this.#body.append(...cards.map(({ element }) => element));
     root.append(this.#health.element, this.#head.element, this.#body);
+    // Poll the status. If a request is slow, `showDelay` is called while it is in flight, and `isSlow` is set
+    // afterwards.
     follow<Status>(STATUS_INTERVAL_MS, () => './status', {
       show: (status, isSlow) => this.#showStatus(status, isSlow),
       showDelay: () => this.#health.showDelay(),
@@ -68,7 +72,7 @@ class Page {
   #lookForCalls(db: Database): void {
     const look = async (): Promise<void> => {
       if (await hasCalls(db)) this.#body.prepend(new CallCentre(db).element);
-      else setTimeout(() => void look(), CALLS_MS);
+      else setTimeout(() => void look(), CALLS_POLL_MS);
     };
     // Ignores errors, because the token may not permit reading these keys.
     look().catch(() => undefined);
@@ -106,7 +110,7 @@ class Page {
 }
 
 /** Shows a reduced page with only the list of keys, for an access token that may not read the status. */
-async function showKeys(root: Element): Promise<void> {
+async function showKeysOnly(root: Element): Promise<void> {
   const change = h('button', {}, 'Use another token');
   change.addEventListener('click', () => {
     forgetToken();
@@ -119,6 +123,7 @@ async function showKeys(root: Element): Promise<void> {
   body.append(new KeysCard(db).element);
 }
 
+// Entry point. `logIn` prompts for an access token if necessary, and resolves with the view that the token permits.
 const root = document.querySelector('#page');
 if (root !== null)
-  void logIn(root).then((permitted) => (permitted === 'cluster' ? new Page(root).fill() : showKeys(root)));
+  void logIn(root).then((permitted) => (permitted === 'cluster' ? new Page(root).fill() : showKeysOnly(root)));

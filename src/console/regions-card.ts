@@ -24,7 +24,9 @@ interface DrawnLink {
 /** The elements of a region: its circle in the picture (`group`), its table row, and three cells of that row. */
 interface DrawnRegion {
   readonly group: SVGGElement;
+  /** Shows the number of simulated telephone calls that the region knows of. */
   readonly calls: Element;
+  /** Shows how many writes of other regions have not arrived yet. */
   readonly lacks: Element;
   readonly digest: Element;
   readonly row: Element;
@@ -142,8 +144,8 @@ export class RegionsCard {
     const group = svg('g', { class: 'region' }, svg('circle', { cx: x, cy: y, r: RADIUS }), inPicture);
     colour(group, region);
     const cells = { calls: h('td'), lacks: h('td'), digest: h('td', { class: 'digest' }) };
-    // Create a hyperlink only for a local URL. The URL is untrusted: it comes from the server at the port in the demo's
-    // register, and any client with write permission can change that port.
+    // Link only to a local URL, because the URL is untrusted. The page reads the demo server's port from a key in the
+    // database, so any client with write permission can point the page at another server.
     const hasHyperlink = region !== this.#ownRegion && /^http:\/\/127\.0\.0\.1:\d+\/?$/.test(url);
     const name = hasHyperlink ? h('a', { href: url, target: region }, region) : h('b', {}, region);
     const row = h('tr', { 'data-region': region }, h('td', {}, name), cells.calls, cells.lacks, cells.digest);
