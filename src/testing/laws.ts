@@ -9,6 +9,13 @@
  *
  * A `Subject` (subject.ts) describes the type. A `Random` determines the run, so that a failure can be repeated and
  * shrunk.
+ *
+ * `Replicas` (replicas.ts) provides the mechanics:
+ *
+ *   State       one replica: the CRDT state (`slots` and `head`) and its version vector (`vv`)
+ *   pack        encodes a state as a `Packet`. Given a version vector, the *base*, it encodes only the later changes
+ *   receive     decodes a packet into separate staging slots (`unpack`), and merges it
+ *   translate   converts a version vector for another replica, because each replica numbers the actors differently
  */
 import { deepEqual } from './equal.js';
 import { LawBroken, must } from './law-broken.js';
@@ -199,11 +206,11 @@ class World<Op> {
    * the present version vector of `left`, and an older one.
    */
   #checkDelta(left: State, right: State): void {
-    const covered = this.#replicas.translate(left.vv, left.replica, right.replica);
+    const presentBase = this.#replicas.translate(left.vv, left.replica, right.replica);
     const older = this.#random.pick(this.#history[left.replica] as VersionVector[]);
-    const outdated = this.#replicas.translate(older, left.replica, right.replica);
+    const olderBase = this.#replicas.translate(older, left.replica, right.replica);
     const joined = this.#merged(left, right);
-    for (const since of [covered, outdated]) {
+    for (const since of [presentBase, olderBase]) {
       const copy = this.#replicas.copy(left);
       const delta = this.#replicas.pack(right, since);
       this.#replicas.receive(copy, delta);
@@ -230,6 +237,7 @@ class World<Op> {
   /** Checks `Crdt.forget`, which removes the operations that a version vector covers. */
   #checkForget(left: State, right: State): void {
     const merged = this.#replicas.copy(left);
+    // `packNothing` sends an empty state with the version vector of `right`, as if `right` had removed everything.
     this.#replicas.receive(merged, this.#replicas.packNothing(right));
     const forgot = this.#replicas.copy(left);
     const context = this.#replicas.translate(right.vv, right.replica, left.replica);
@@ -243,14 +251,14 @@ class World<Op> {
    */
   #checkNewDots(left: State, right: State): void {
     const copy = this.#replicas.copy(left);
-    const had = this.#replicas.seen(left);
-    const has = this.#replicas.seen(right);
+    const seenByLeft = this.#replicas.seen(left);
+    const seenByRight = this.#replicas.seen(right);
     const expected = this.#replicas.events.some(
-      ({ actor, dot }) => dot > (had[actor] as number) && dot <= (has[actor] as number),
+      ({ actor, dot }) => dot > (seenByLeft[actor] as number) && dot <= (seenByRight[actor] as number),
     );
     this.#replicas.receive(copy, this.#replicas.pack(right));
-    const isRight = copy.slots.hasNewDots === expected;
-    must(isRight, `a merge reports new dots exactly if it brings one that was not covered (expected ${expected})`);
+    const isCorrect = copy.slots.hasNewDots === expected;
+    must(isCorrect, `a merge reports new dots exactly if it brings one that was not covered (expected ${expected})`);
   }
 
   #checkCodec(state: State): void {
@@ -274,6 +282,7 @@ class World<Op> {
     }
   }
 
+  /** An encoding that is the same for equal states, however their replicas number the actors. */
   #canonical(state: State): string {
     return canonical(this.#subject.crdt, state.slots, state.head);
   }

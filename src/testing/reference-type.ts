@@ -1,7 +1,7 @@
 /**
- * Reference implementations of the data types, as simple as possible: plain objects and whole states without garbage
- * collection, and no code shared with the types under test. The version vector of a replica is the context of its whole
- * state. Merging keeps the entries that both sides have, and those that the other side has not seen.
+ * The interface and helpers for reference implementations, against which tests compare the real data types. A reference
+ * is as simple as possible: it uses plain objects, merges whole states, collects no garbage, and shares no code with
+ * the type under test. It needs no tombstones, because version vectors reveal removals (`mergeDotted`).
  *
  * Source: the state-based definitions in Shapiro et al. (SSS 2011) and Almeida et al. (JPDC 2018).
  */
@@ -10,7 +10,7 @@ import type { ActorOrder } from './models/event.js';
 /** A version vector: for each process, the number of its last operation that a replica has seen. */
 export type Seen = readonly number[];
 
-/** Identifies an operation: dot `n` of a process. */
+/** Identifies an operation by its *dot*: it is the `n`-th operation of a process. */
 export interface OpId {
   readonly process: number;
   readonly n: number;
@@ -19,7 +19,10 @@ export interface OpId {
 export interface ReferenceType<Op, State = unknown> {
   /** The initial state. */
   readonly nothing: State;
-  /** Returns the state after a local operation. The operation causally follows everything in `state`. */
+  /**
+   * Returns the state after a local operation. The operation causally follows everything in `state`.
+   * @param order compares two writers, to break ties between concurrent writes in the same way on all replicas
+   */
   perform(state: State, op: Op, id: OpId, order: ActorOrder): State;
   merge(one: State, two: State, seenByOne: Seen, seenByTwo: Seen, order: ActorOrder): State;
   /**

@@ -1,7 +1,10 @@
 /**
- * Several replicas of one cell of a data type. Each has a state, a version vector and its own numbering of actors. All
- * operations are recorded with the version vectors of their authors, for the model. States are exchanged as bytes, as
- * between nodes.
+ * A test bench for checking the laws of a data type (laws.ts): several replicas of one cell, without a store or
+ * network. Each replica has a state, a version vector and its own numbering of actors. States are exchanged as bytes,
+ * as between nodes: `pack`, then `unpack` and `merge`.
+ *
+ * The *subject* is the type under test. It provides the implementation (`crdt`) and a *model*, which computes the
+ * expected value from the recorded operations and the version vectors of their authors.
  */
 import { ActorTable } from '../base/actor.js';
 import { Reader, Writer } from '../base/bytes.js';
@@ -26,6 +29,8 @@ const READABLE = 'other replicas can decode an encoded state';
 const CHUNK = 4096;
 /** In its own version vector, each replica is actor 0. */
 const OWN_ACTOR = 0;
+/** These replicas never restart, so each has only one incarnation. */
+const INCARNATION = 1;
 
 /** The current state of a replica, or a copy for experiments. */
 export interface State {
@@ -68,7 +73,7 @@ export class Replicas<Op> {
     this.subject = subject;
     this.states = Array.from({ length: count }, (_, replica) => {
       const actors = new ActorTable();
-      actors.intern(NODES[replica] as string, 1);
+      actors.intern(NODES[replica] as string, INCARNATION);
       return {
         replica,
         slots: new Slots(actors),
@@ -165,6 +170,7 @@ export class Replicas<Op> {
 
   merge(into: State, arrival: Arrival): void {
     const { slots, vv } = into;
+    // The merge sets this flag if it brings an unseen operation. Clear it first, as the store does.
     slots.hasNewDots = false;
     into.head = this.subject.crdt.merge(slots, into.head, vv, arrival.staging, arrival.head, arrival.top);
     vv.join(arrival.top);
@@ -193,8 +199,14 @@ export class Replicas<Op> {
   expected(state: State): unknown {
     const seen = this.seen(state);
     const visible = this.events.filter(({ actor, dot }) => dot <= (seen[actor] as number));
-    return this.subject.model(visible, (a, b) => ((NODES[a] as string) < (NODES[b] as string) ? -1 : a === b ? 0 : 1));
+    return this.subject.model(visible, compareByName);
   }
+}
+
+/** Orders replica numbers by the names of the replicas. */
+function compareByName(a: number, b: number): number {
+  if (a === b) return 0;
+  return (NODES[a] as string) < (NODES[b] as string) ? -1 : 1;
 }
 
 /** Returns a text that is the same for equal states on any replica: `Crdt.canonical`, with one character per byte. */

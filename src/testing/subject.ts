@@ -1,6 +1,7 @@
 /**
- * Describes a data type to the test harness. The laws (laws.ts) draw operations, apply them to a state, and compare its
- * value with the model.
+ * A *subject* describes a data type to the test harness. The property tests (laws.ts) draw random operations and apply
+ * them to a state. They compare its value with the *model*, which computes the correct value from the *events*: the
+ * recorded operations, each with its author and the operations that the author had seen.
  *
  * `onStore` describes the same operations through the public handles of a store, for simulated clusters (*worlds*, see
  * simulator/). Plain types need only its members `perform`, `value`, `deletionOps`, `exists` and `kinds`. `reference`
@@ -35,6 +36,7 @@ export interface Subject<Op> {
   value(slots: Slots, head: number): unknown;
   /**
    * Returns the correct value if exactly these events, in any order, are visible.
+   * @param order compares two actors, to break ties between concurrent writes
    * @param hidden for types whose value depends on the running nodes: whether an actor's node is down
    */
   model(events: readonly Event<Op>[], order: ActorOrder, hidden?: (actor: number) => boolean): unknown;
@@ -44,13 +46,19 @@ export interface Subject<Op> {
   readonly reference?: ReferenceType<Op>;
 }
 
-/** Reads properties of a store that handles do not show. Each release of the store implements it for itself. */
+/**
+ * Reads properties of a store that handles do not show. A world can run several releases of the code, and each release
+ * has its own implementation.
+ */
 export interface Inspector {
-  /** The declared cap of a log. */
+  /** The declared maximum number of entries of a log. */
   cap(store: Engine, name: string): number | undefined;
   /** The declared retention of a window. */
   keep(store: Engine, name: string): number | undefined;
-  /** By how much the last append to a log was moved behind newer entries (`lift` in crdt/log.ts). */
+  /**
+   * The milliseconds that a log adds to the time of an append, so that it sorts after entries from a clock that is far
+   * ahead (crdt/log.ts).
+   */
   lift(store: Engine, name: string): number;
   /** The buckets that an addition to the bucket at `start` of a window would drop now. */
   expiryLimits(store: Engine, name: string, start: number): ExpiryLimits;
@@ -82,6 +90,7 @@ export interface RecordedOp<Op> {
   readonly element?: string;
 }
 
+/** How the simulator uses and checks a data type through the public handles of a store. */
 export interface OnStore<Op> {
   /** Performs an operation through a handle. */
   perform(store: Engine, key: string, op: Op): void;
@@ -96,8 +105,8 @@ export interface OnStore<Op> {
   /** Names of the kinds of operations. Each world omits some kinds. */
   readonly kinds: readonly string[];
   /**
-   * Draws and performs an operation, if `draw` and `perform` are not sufficient. Returns one entry for each dot that
-   * was used, in their order. Operations without a dot are omitted.
+   * Replaces `draw` and `perform` for types that need the `scene`. Draws and performs a random operation, and returns
+   * one entry for each dot that it used, in order. An operation that used no dot has no entry.
    */
   performRandom?(scene: Scene, key: string): readonly RecordedOp<Op>[];
   /**
@@ -112,11 +121,17 @@ export interface OnStore<Op> {
   checkAcknowledged?(this: void, key: string, events: readonly Event<Op>[]): string | undefined;
   /** Checks the key at the end of the simulation. Returns a description of a violation, or undefined. */
   checkFinalState?(store: Engine, key: string): string | undefined;
-  /** For containers, instead of `exists`: whether an element exists, visible or hidden, after its events. */
+  /**
+   * For containers, instead of `exists`: whether an element exists, visible or hidden, after its events.
+   * @param actorOf returns the actor as which a process wrote. A restarted node may continue with its previous actor
+   */
   elementExists?(this: void, events: readonly Event<Op>[], actorOf: (process: number) => number): boolean;
   /** For containers: computes the visible value from the values of its elements, by name. */
   combineElements?(this: void, elements: ReadonlyMap<string, unknown>): unknown;
-  /** For containers with elements of several types ("type name"): returns the subject of an element. */
+  /**
+   * For containers with elements of several types: returns the subject of an element.
+   * @param element the type of the element, a space, and its name
+   */
   subjectOfElement?(element: string): Subject<unknown>;
 }
 

@@ -1,6 +1,17 @@
 /**
- * Lists the *subject* of each data type: the description with which the law tests and the simulator exercise it
- * (subject.ts). Short subjects are defined here, longer ones in models/.
+ * Lists the *subject* of each data type: the adapter through which the property tests and the simulator exercise it.
+ * Short subjects are defined here, longer ones in models/. A subject has these parts:
+ *
+ *   draw        returns a random operation. `random.chance` takes a percentage
+ *   perform     applies an operation to the raw CRDT state. Returns the new state, or undefined if nothing changes
+ *   value       reads the raw state
+ *   model       the oracle: computes the correct value from the *events*, the operations that a replica has seen
+ *   onStore     writes and reads through the public API of a store. It also states which operations delete a key
+ *               (`deletionOps`), when the key exists, and which `kinds` of operations a simulation can disable
+ *   reference   a simple second implementation. With `observedRemoveReference`, its state is a list of values, each
+ *               tagged with the `id` of its write. The first callback applies an operation, the second reads the list
+ *
+ * `hidden` tells whether a writer's node is down.
  */
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
 import * as gauges from '../crdt/gauge.js';
@@ -59,19 +70,19 @@ const gaugeSubject: Subject<GaugeOp> = {
       if (!allows('share')) return [];
       const gauge = store.gauge(key);
       const n = random.between(-3, 9);
-      const sets = random.chance(50);
+      const usesSet = random.chance(50);
       // Compute the new share before writing. If it becomes zero, a key of another type may take over the name, and the
       // gauge can no longer be read.
-      const share = sets ? n : gauge.share() + n;
-      if (sets) gauge.set(n);
+      const share = usesSet ? n : gauge.share() + n;
+      if (usesSet) gauge.set(n);
       else gauge.add(n);
       return [{ op: { share } }];
     },
   },
   reference: observedRemoveReference<GaugeOp, number>(
     // A new share replaces the previous one of the same incarnation.
-    (dots, { share }, id) => [...dots.filter(({ process }) => process !== id.process), { ...id, value: share }],
-    (dots, _order, hidden) => dots.reduce((sum, { process, value }) => sum + (hidden(process) ? 0 : value), 0),
+    (writes, { share }, id) => [...writes.filter(({ process }) => process !== id.process), { ...id, value: share }],
+    (writes, _order, hidden) => writes.reduce((sum, { process, value }) => sum + (hidden(process) ? 0 : value), 0),
   ),
 };
 
@@ -90,6 +101,7 @@ const peakSubject: Subject<PeakOp> = {
     return changesPeak ? peaks.report(slots, head, self, dot, n) : undefined;
   },
   value: peaks.highest,
+  // `unobserved` keeps the events that no later operation has replaced.
   model: (events) => Math.max(0, ...unobserved(events, events).map(({ op }) => op.n)),
   onStore: {
     perform: (store, key, { n }) => (n === 0 ? store.peak(key).clear() : store.peak(key).report(n)),
@@ -99,8 +111,8 @@ const peakSubject: Subject<PeakOp> = {
     kinds: ['n'],
   },
   reference: observedRemoveReference<PeakOp, number>(
-    (_dots, { n }, id) => (n === 0 ? [] : [{ ...id, value: n }]),
-    (dots) => Math.max(0, ...dots.map(({ value }) => value)),
+    (_writes, { n }, id) => (n === 0 ? [] : [{ ...id, value: n }]),
+    (writes) => Math.max(0, ...writes.map(({ value }) => value)),
   ),
 };
 

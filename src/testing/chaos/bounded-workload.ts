@@ -1,12 +1,15 @@
 /**
  * The chaos workload for bounded counters. Clients of all regions seize and release the circuits of a telephone trunk,
- * and pay from an account. Each region may change a counter only as far as it has *rights*, so operations may be
- * refused. The workload checks:
+ * and pay from an account. The room between a counter's value and its bounds is divided among the regions as quotas,
+ * called *rights*. A region refuses an operation for which it lacks rights. The workload checks:
  *
  * - No region ever shows a value outside the bounds, or more rights than the value leaves room for.
  * - The acknowledged operations never exceed a bound, whichever of the unanswered ones were executed.
  * - In the end, the value equals the sum of the acknowledged operations.
  * - In the end, the rights of all regions together, with those that crashed nodes may have spent, fit into the bounds.
+ *
+ * The chaos runner calls `write` and `check` during the run. At the end it calls `judge` for each region, and
+ * `judgeTogether` for all regions. The checks return one line per violation.
  */
 import type { BoundedOptions } from '../../store/handles/bounded.js';
 import type { Database } from '../../client/database.js';
@@ -24,6 +27,8 @@ const ACCOUNT: Bounds = { min: 0 };
 /** The largest amount of one operation on the trunk and on the account. They are large enough to reach the bounds. */
 const SEIZED_MAX = 30;
 const PAID_MAX = 10_000;
+const GIVE_BACK_PERCENT = 45;
+const DEPOSIT_PERCENT = 20;
 
 /** The result of one read. */
 interface Shown {
@@ -39,21 +44,21 @@ export class Bounded implements Workload {
   readonly #max: number;
   readonly #largestAmount: number;
   /** The direction in which taking moves the counter: up to seize circuits, down to pay. Giving back reverses it. */
-  readonly #taken: Side;
-  /** Amount taken and not yet returned, per session. */
-  readonly #holds = new Map<string, number>();
+  readonly #takeSide: Side;
+  /** Amount taken and not yet returned, by the name of the client. */
+  readonly #heldByClient = new Map<string, number>();
   /** The value that the acknowledged operations result in. */
   #expected: number;
   /** Amounts of the operations that were not answered yet. */
   readonly #unanswered = { up: 0, down: 0 };
   readonly #violations: string[] = [];
 
-  private constructor(key: string, bounds: Bounds, largestAmount: number, taken: Side) {
+  private constructor(key: string, bounds: Bounds, largestAmount: number, takeSide: Side) {
     this.#key = key;
     this.#bounds = bounds;
     this.#max = bounds.max ?? Number.POSITIVE_INFINITY;
     this.#largestAmount = largestAmount;
-    this.#taken = taken;
+    this.#takeSide = takeSide;
     this.#expected = bounds.min;
   }
 
@@ -65,14 +70,16 @@ export class Bounded implements Workload {
     return new Bounded('bounded/account', ACCOUNT, PAID_MAX, 'down');
   }
 
+  /** Starts one random operation without awaiting it. `track` reports a violation if the operation throws. */
   write(client: WorkloadClient): void {
     const { name, db, random, track } = client;
-    const held = this.#holds.get(name) ?? 0;
+    const held = this.#heldByClient.get(name) ?? 0;
     const holdsTooMuch = held > 4 * this.#largestAmount;
-    const givesBack = holdsTooMuch || (held > 0 && random.chance(45));
+    const givesBack = holdsTooMuch || (held > 0 && random.chance(GIVE_BACK_PERCENT));
     const n = random.between(1, givesBack ? Math.min(this.#largestAmount, held) : this.#largestAmount);
     // The account starts at its lower bound, so payments can succeed only after deposits.
-    if (this.#taken === 'down' && random.chance(20)) track(this.#key, this.#payIn(db, n));
+    const isAccount = this.#takeSide === 'down';
+    if (isAccount && random.chance(DEPOSIT_PERCENT)) track(this.#key, this.#payIn(db, n));
     else track(this.#key, givesBack ? this.#giveBack(client, n) : this.#take(client, n));
   }
 
@@ -114,14 +121,15 @@ export class Bounded implements Workload {
   }
 
   async #take({ name, db }: WorkloadClient, n: number): Promise<void> {
-    if (await this.#change(db, this.#taken, n)) this.#holds.set(name, (this.#holds.get(name) ?? 0) + n);
+    const isAccepted = await this.#change(db, this.#takeSide, n);
+    if (isAccepted) this.#heldByClient.set(name, (this.#heldByClient.get(name) ?? 0) + n);
   }
 
-  /** Deducts `n` from `#holds` before sending, so that it is not given back twice. Restores it after a refusal. */
+  /** Deducts `n` from the held amount first, so that it is not given back twice. Restores it after a refusal. */
   async #giveBack({ name, db }: WorkloadClient, n: number): Promise<void> {
-    this.#holds.set(name, (this.#holds.get(name) ?? 0) - n);
-    if (!(await this.#change(db, this.#taken === 'up' ? 'down' : 'up', n)))
-      this.#holds.set(name, (this.#holds.get(name) ?? 0) + n);
+    this.#heldByClient.set(name, (this.#heldByClient.get(name) ?? 0) - n);
+    const isAccepted = await this.#change(db, this.#takeSide === 'up' ? 'down' : 'up', n);
+    if (!isAccepted) this.#heldByClient.set(name, (this.#heldByClient.get(name) ?? 0) + n);
   }
 
   /** Changes the counter by `n`. Returns false if the region refuses for lack of rights. */

@@ -5,8 +5,11 @@
  * - Writes that the region has acknowledged stay visible there.
  * - The conditions of each workload hold, such as the bounds of a bounded counter.
  *
- * The checker reads from a snapshot, so it can compare values with each other. keys.ts describes the keys that writers
- * change together.
+ * The checker reads from a snapshot, so it can compare values with each other. Writers change these keys together:
+ *
+ *   PAIRS     the counters `<pair>/a` and `<pair>/b`, which must be equal
+ *   CROWD     a set and a counter, which must equal the size of the set
+ *   twinsOf   two registers per writer, which must have the same value
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -22,6 +25,7 @@ const MAX_REPORTED = 3;
 export class Checker {
   readonly #region: string;
   readonly #db: Database;
+  /** The shared record of the chaos run: its workloads, the acknowledged writes, and the problems found. */
   readonly #ledger: Ledger;
   /** The names of all writers. Each comparison checks the twin registers (`twinsOf`) of the next writer in turn. */
   readonly #writers: readonly string[];
@@ -58,17 +62,17 @@ export class Checker {
 
   async close(): Promise<void> {
     this.#stopped = true;
-    await this.#db.close(0);
+    await this.#db.close(/* timeout */ 0);
   }
 
   /** Checks all invariants once. */
   async #compare(): Promise<void> {
     // Read the acknowledged sums before taking the snapshot, so that the snapshot must contain at least these sums.
-    const atLeast = PAIRS.map((pair) => this.#ledger.leastOfPair(this.#region, pair));
+    const acknowledgedSums = PAIRS.map((pair) => this.#ledger.leastOfPair(this.#region, pair));
     const halves = PAIRS.flatMap((pair) => [`${pair}/a`, `${pair}/b`]);
     const twins = twinsOf(this.#writers[this.comparisons % this.#writers.length] ?? 'nobody');
     const snapshot = await this.#db.snapshot();
-    const [one, other, size, count, ...values] = await Promise.all([
+    const [twinA, twinB, size, count, ...values] = await Promise.all([
       snapshot.register(twins[0]).get(),
       snapshot.register(twins[1]).get(),
       snapshot.set(CROWD.set).size(),
@@ -79,11 +83,11 @@ export class Checker {
     for (const [at, pair] of PAIRS.entries()) {
       const [a, b] = [values[2 * at] as number, values[2 * at + 1] as number];
       if (a !== b) this.#report(`${pair} was seen in half: ${a} and ${b}`);
-      const answered = atLeast[at] as number;
+      const answered = acknowledgedSums[at] as number;
       if (a < answered) this.#report(`${pair} shows ${a}, after writes of ${answered} were answered there`);
     }
     if (size !== count) this.#report(`a set of ${size} elements was seen beside a count of ${count}`);
-    if (!isDeepStrictEqual(one, other)) this.#report(`${twins.join(' and ')} were seen apart`);
+    if (!isDeepStrictEqual(twinA, twinB)) this.#report(`${twins.join(' and ')} were seen apart`);
     for (const workload of this.#ledger.workloads) {
       for (const difference of (await workload.check?.(this.#db)) ?? []) this.#report(difference);
     }

@@ -2,9 +2,12 @@
  * The chaos workload for docs, the shared texts of Yjs. Clients of all regions edit some docs concurrently, each in a
  * local copy that it updates from time to time. Each client also has a private doc, which it sometimes deletes.
  *
- * A text consists of unique *tokens*, such as `<r1w2 17>`. A client inserts a token between two others, and deletes
- * only its own tokens. Each field belongs to one client as well. Checks: every expected token exists exactly once,
- * nothing else exists, fields have their last value, and all regions show the same content in the same order.
+ * Each doc has a text (`body`) and a map of numbers (`fields`). The text consists of unique *tokens*, such as `<r1w2
+ * 17>`: a client's name and a serial number. A client inserts a token between two others, and deletes only its own
+ * tokens. Each field belongs to one client as well. So the final tokens and fields do not depend on timing.
+ *
+ * The chaos run calls `write` repeatedly, and at the end `judge` for each region. It checks that every expected token
+ * exists exactly once, nothing else exists, fields have their last value, and all regions show the same order.
  */
 import { isDeepStrictEqual } from 'node:util';
 import * as Y from 'yjs';
@@ -12,15 +15,15 @@ import type { Database } from '../../client/database.js';
 import type { Random } from '../random.js';
 import type { WorkloadClient, Workload } from './workload.js';
 
-/** Number of documents that all sessions edit. */
-const SHARED = 3;
+/** Number of docs that all clients edit. */
+const SHARED_DOCS = 3;
 /** The kinds of edits. Each is repeated according to its weight in a random pick. */
 const EDITS = [
   ...Array<'set a field'>(5).fill('set a field'),
   ...Array<'delete a token'>(3).fill('delete a token'),
   ...Array<'insert a token'>(12).fill('insert a token'),
 ];
-const FIELDS = 4;
+const FIELDS_PER_CLIENT = 4;
 const TOKEN = /<[^<>]*>/g;
 
 /** The expected content. */
@@ -37,17 +40,18 @@ interface Shown {
 
 export class Docs implements Workload {
   readonly #expected = new Map<string, Content>();
-  /** The clients' local copies of the docs, by "<session> <key>". */
+  /** The clients' local copies of the docs, by "<client name> <key>". */
   readonly #copies = new Map<string, Y.Doc>();
   /** Node → key → the content that `judge` has read there. Each later node is compared with these contents. */
   readonly #shown = new Map<string, ReadonlyMap<string, Shown>>();
-  readonly #problems: string[] = [];
+  readonly #readErrors: string[] = [];
   #serial = 0;
 
+  /** Sends one random write without awaiting it. `track` checks that it succeeds. `chance` takes a percentage. */
   write(client: WorkloadClient): void {
     const { name, db, random, track } = client;
     const isPrivate = random.chance(30);
-    const key = isPrivate ? `doc/${name}` : `doc/${random.below(SHARED)}`;
+    const key = isPrivate ? `doc/${name}` : `doc/${random.below(SHARED_DOCS)}`;
     if (isPrivate && random.chance(8)) {
       this.#expected.set(key, { tokens: new Set(), fields: new Map() });
       this.#copies.delete(`${name} ${key}`);
@@ -58,10 +62,11 @@ export class Docs implements Workload {
     // Only copies of shared docs catch up. For a private doc, the answer could contain content from before a deletion,
     // and edits of that content would be lost.
     if (!isPrivate && random.chance(30)) void this.#catchUp(db, key, copy);
-    const update = updateOf(copy, () => this.#edit(copy, this.#contentOf(key), client));
+    const update = updateOf(copy, () => this.#edit(copy, this.#expectedOf(key), client));
     if (update !== undefined) track(key, db.doc(key).apply(update));
   }
 
+  /** Reads all docs through `db`. Returns one line per problem. */
   async judge(db: Database): Promise<string[]> {
     const shown = new Map<string, Shown>();
     const wrong: string[] = [];
@@ -78,10 +83,10 @@ export class Docs implements Workload {
       );
       wrong.push(...differing.map(([key]) => `${key} is not what ${there} shows`));
     }
-    return [...this.#problems.splice(0), ...wrong];
+    return [...this.#readErrors.splice(0), ...wrong];
   }
 
-  #contentOf(key: string): Content {
+  #expectedOf(key: string): Content {
     const content = this.#expected.get(key) ?? { tokens: new Set(), fields: new Map() };
     this.#expected.set(key, content);
     return content;
@@ -103,7 +108,7 @@ export class Docs implements Workload {
     try {
       Y.applyUpdate(copy, await db.doc(key).update(Y.encodeStateVector(copy)));
     } catch (error) {
-      this.#problems.push(`${key} could not be read: ${String(error)}`);
+      this.#readErrors.push(`${key} could not be read: ${String(error)}`);
     }
   }
 
@@ -111,7 +116,7 @@ export class Docs implements Workload {
   #edit(copy: Y.Doc, { tokens, fields }: Content, { name, random }: WorkloadClient): void {
     const choice = random.pick(EDITS);
     if (choice === 'set a field') {
-      const field = `${name}/${random.below(FIELDS)}`;
+      const field = `${name}/${random.below(FIELDS_PER_CLIENT)}`;
       const map = copy.getMap<number>('fields');
       const n = random.below(100);
       if (random.chance(25)) {

@@ -1,5 +1,8 @@
 /**
- * Applies a plan of faults to a running cluster. The following rules make the final verdict exact:
+ * Applies a plan of faults to a running cluster with one process per region. The plan has two lists of *steps*, which
+ * run in parallel: faults of links, and faults of processes. A step begins `at` ms after the start, and lasts `ms`.
+ *
+ * At the end, the chaos run checks that no write was lost or counted twice. These rules keep that expectation valid:
  * - A region is only killed after the previously killed one is ready again. Everything acknowledged as held by another
  *   region is therefore in a running process at every moment.
  * - Before a killed region restarts, its links are healed, and they stay healthy until it is ready. The region thus
@@ -102,6 +105,7 @@ export class Faults {
 
   #heal(name: string): void {
     const link = this.#cluster.mesh.link(name);
+    // Restore the link's normal latency.
     link.slow(this.#configuredMs.get(name) as number);
     link.heal();
   }

@@ -4,6 +4,8 @@
  *
  * Expectations are recorded when a write is issued. Where the order of writes matters (registers, elements, counters
  * that are reset), a single session makes all of them, and so preserves their order. All other operations commute.
+ *
+ * A *pair* consists of two counters that clients always increment together, in one transaction.
  */
 import type { Workload } from './workload.js';
 import { allWorkloads } from './workloads.js';
@@ -13,16 +15,16 @@ export class Ledger {
   readonly counters: Map<string, number> = new Map();
   readonly registers: Map<string, unknown> = new Map();
   readonly sets: Map<string, Set<string>> = new Map();
-  /** Gauge → session → its share. */
+  /** Gauge → session → its *share*: the amount that the session contributes until it ends. */
   readonly gauges: Map<string, Map<string, number>> = new Map();
-  /** All other kinds of data. */
+  /** The tests of all other data types. Each workload defines its own writes and checks. */
   readonly workloads: readonly Workload[] = allWorkloads();
   /** One line per violation. */
   readonly problems: string[] = [];
   /** How many writes were sent, and how many were answered, with success or with an error. */
   issued = 0;
   answered = 0;
-  /** The sum of the acknowledged increments, by region and pair of counters (keys.ts). */
+  /** "REGION PAIR" → the sum of the increments of the pair that were acknowledged in the region. */
   readonly #pairs = new Map<string, number>();
 
   /** Awaits the answer to a write. Calls `done` on success, and records an error in `problems`. Never rejects. */

@@ -1,6 +1,6 @@
 /**
- * The faults of a run and their times, determined by the seed. Two sequences run in parallel: faults of links (cut,
- * slowed, broken) and of processes (killed, paused).
+ * Plans the faults of a chaos run and their times, from a random seed. Two sequences run in parallel: faults of the
+ * network links between regions, and faults of processes. `random.chance` takes a percentage.
  *
  * Each seed omits some kinds of faults (swarm testing: fewer kinds occur more often each, which reaches states that a
  * mixture of all kinds prevents).
@@ -8,11 +8,20 @@
 import type { CutMode, Heading } from '../../node/delayed-link.js';
 import type { Random } from '../random.js';
 
+/**
+ *   reset      cuts the link, and resets its connections
+ *   silence    cuts the link without any notice to either end
+ *   one-way    like silence, in one direction
+ *   throttle   limits the bandwidth
+ *   slow       changes the latency
+ *   break      delivers some more bytes, and then resets the connections
+ */
 export const LINK_FAULTS = ['reset', 'silence', 'one-way', 'throttle', 'slow', 'break'] as const;
 export type LinkFaultKind = (typeof LINK_FAULTS)[number];
 export const PROCESS_FAULTS = ['kill', 'kill while cut off', 'pause'] as const;
 export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number];
 
+/** One fault of a link. All parameters are drawn for every fault, but only those of its `kind` are used. */
 export interface LinkStep {
   /** Milliseconds after the start. */
   readonly at: number;
@@ -56,19 +65,22 @@ const LONG_MS: readonly [number, number] = [5_500, 7_000];
 const SHORT_MS: readonly [number, number] = [100, 2_500];
 /** The first faults occur after the writers have started. */
 const WARM_UP_MS = 300;
+/** Every plan keeps at least this many kinds of faults. */
+const MIN_LINK_KINDS = 2;
+const MIN_PROCESS_KINDS = 1;
 
 /**
- * @param ms the length of the period in which faults begin
+ * @param periodMs the length of the period in which faults begin
  * @param links the names of all links
  */
-export function makePlan(random: Random, ms: number, regions: readonly string[], links: readonly string[]): Plan {
+export function makePlan(random: Random, periodMs: number, regions: readonly string[], links: readonly string[]): Plan {
   const durable = regions.length > 3 && random.chance(35) ? 2 : 1;
-  const linkKinds = randomSubset(random, LINK_FAULTS, 2);
-  const processKinds = randomSubset(random, PROCESS_FAULTS, 1);
+  const linkKinds = randomSubset(random, LINK_FAULTS, MIN_LINK_KINDS);
+  const processKinds = randomSubset(random, PROCESS_FAULTS, MIN_PROCESS_KINDS);
   return {
     durable,
-    links: linkSteps(random, ms, links, linkKinds),
-    processes: processSteps(random, ms, regions, processKinds, durable),
+    links: linkSteps(random, periodMs, links, linkKinds),
+    processes: processSteps(random, periodMs, regions, processKinds, durable),
     without: [...LINK_FAULTS, ...PROCESS_FAULTS].filter(
       (kind) => !(linkKinds as readonly string[]).includes(kind) && !(processKinds as readonly string[]).includes(kind),
     ),
@@ -85,11 +97,16 @@ function randomSubset<T>(random: Random, all: readonly T[], least: number): T[] 
   return chosen;
 }
 
-function linkSteps(random: Random, ms: number, links: readonly string[], kinds: readonly LinkFaultKind[]): LinkStep[] {
+function linkSteps(
+  random: Random,
+  periodMs: number,
+  links: readonly string[],
+  kinds: readonly LinkFaultKind[],
+): LinkStep[] {
   const steps: LinkStep[] = [];
   // More links need more frequent faults: about one per second with three links.
   const gapMs = Math.round(2_400 / links.length) + 150;
-  for (let at = WARM_UP_MS; at < ms; at += random.between(gapMs / 4, gapMs * 2)) {
+  for (let at = WARM_UP_MS; at < periodMs; at += random.between(gapMs / 4, gapMs * 2)) {
     const [low, high] = random.chance(6) ? LONG_MS : SHORT_MS;
     steps.push({
       at: Math.round(at),
@@ -107,13 +124,13 @@ function linkSteps(random: Random, ms: number, links: readonly string[], kinds: 
 
 function processSteps(
   random: Random,
-  ms: number,
+  periodMs: number,
   regions: readonly string[],
   kinds: readonly ProcessFaultKind[],
   durable: 1 | 2,
 ): ProcessStep[] {
   const steps: ProcessStep[] = [];
-  for (let at = 3 * WARM_UP_MS; at < ms; at += random.between(800, 3_000)) {
+  for (let at = 3 * WARM_UP_MS; at < periodMs; at += random.between(800, 3_000)) {
     const kind = random.pick(kinds);
     const first = random.pick(regions);
     const second = random.pick(regions);

@@ -2,6 +2,14 @@
  * Runs the chaos test: starts each region as a process, lets clients write all data types while faults occur, heals all
  * faults, and compares the content of each region with the writes.
  *
+ * Each region has three kinds of clients:
+ *
+ *   writers    write all the time, and record each write in the *ledger*, which thus knows the expected final content
+ *   checker    reads during the faults, and checks invariants, such as that transactions appear atomically
+ *   visitors   connect, write and close. A visitor's *share* of a gauge must disappear with its session
+ *
+ * Violations are collected in the ledger's `problems`, and do not stop the run.
+ *
  * The seed determines the writes and the schedule of the faults, but not the exact timing of the processes. A violation
  * therefore often recurs with its seed, but not always.
  */
@@ -55,13 +63,13 @@ export interface ChaosOutcome {
 }
 
 /** Client options that outlast the restart of a killed region, which can take over half a minute on a busy machine. */
-const PATIENT = { connectTimeout: 120_000, timeout: Infinity, durableTimeout: Infinity };
+const PATIENT_TIMEOUTS = { connectTimeout: 120_000, timeout: Infinity, durableTimeout: Infinity };
 /** After the last fault, all writes must be acknowledged within this time. */
 const ANSWERS_MS = 40_000;
 const CONVERGE_MS = 40_000;
 /** How long a node keeps the gauge share of a client that has disconnected without closing its session. */
 const GRACE_MS = 1_000;
-const FLAGS = ['--grace', String(GRACE_MS), '--join-timeout', '20000'];
+const SERVER_FLAGS = ['--grace', String(GRACE_MS), '--join-timeout', '20000'];
 /** Largest one-way latency between two regions. */
 const FARTHEST_MS = 60;
 
@@ -69,21 +77,22 @@ export async function chaos(options: ChaosOptions): Promise<ChaosOutcome> {
   const names = Array.from({ length: options.regions }, (_, at) => `r${at + 1}`);
   const distances = Random.seeded(options.seed + 1);
   const backgroundErrors = new BackgroundErrors();
-  const over = new AbortController();
+  const runEnded = new AbortController();
   const cluster = await Cluster.start({
     name: `chaos-${options.seed}-${process.pid}`,
     regions: names,
     oneWayMs: () => distances.between(1, FARTHEST_MS),
-    flags: FLAGS,
+    flags: SERVER_FLAGS,
     data: options.data,
     died: (reason) => backgroundErrors.raise(reason),
     ...(options.onOutput !== undefined && { onOutput: options.onOutput }),
   });
-  const run = new Run(cluster, options, backgroundErrors, over);
+  const run = new Run(cluster, options, backgroundErrors, runEnded);
   try {
+    // `interrupt` rejects as soon as a background error is raised, without waiting for `drive`.
     return await backgroundErrors.interrupt(run.drive());
   } finally {
-    over.abort();
+    runEnded.abort();
     await run.close();
     await cluster.stop();
   }
@@ -95,23 +104,24 @@ class Run {
   /** Ends the run with an error if a region dies unexpectedly, or if a client's loop throws. */
   readonly #backgroundErrors: BackgroundErrors;
   /** Aborted at the end of the run. */
-  readonly #over: AbortController;
+  readonly #runEnded: AbortController;
   readonly #ledger = new Ledger();
   readonly #start: number = performance.now();
   readonly #random: Random;
+  /** The choices of the seed: the schedule of the faults, and the `durable` option of the writes. */
   readonly #plan: Plan;
   /** Aborted when the clients must stop writing. */
-  readonly #writing = new AbortController();
+  readonly #stopWriting = new AbortController();
   #writers: Writer[] = [];
   #checkers: Checker[] = [];
   /** The loops of the writers, checkers and visitors, as started by `#runInBackground`. */
-  #work: Promise<void>[] = [];
+  #clientLoops: Promise<void>[] = [];
 
-  constructor(cluster: Cluster, options: ChaosOptions, backgroundErrors: BackgroundErrors, over: AbortController) {
+  constructor(cluster: Cluster, options: ChaosOptions, backgroundErrors: BackgroundErrors, runEnded: AbortController) {
     this.#cluster = cluster;
     this.#options = options;
     this.#backgroundErrors = backgroundErrors;
-    this.#over = over;
+    this.#runEnded = runEnded;
     this.#random = Random.seeded(options.seed);
     this.#plan = makePlan(this.#random, options.seconds * 1000, cluster.regions, cluster.mesh.names);
   }
@@ -126,28 +136,32 @@ class Run {
     const faults = new Faults(
       this.#cluster,
       (region) => this.#unansweredWrites(region),
-      this.#over.signal,
+      this.#runEnded.signal,
       (event) => this.#log(event),
     );
     await Promise.all([
       faults.run(this.#plan, seconds * 1000),
-      sleep(seconds * 1000, undefined, { signal: this.#over.signal }),
+      sleep(seconds * 1000, undefined, { signal: this.#runEnded.signal }),
     ]);
+
+    // The faults are over. Stop writing, and let the regions converge.
     const healed = performance.now();
     this.#log('everything is healed');
-    this.#writing.abort();
+    this.#stopWriting.abort();
     await this.#waitForAnswers();
     await this.#waitForConvergence();
     const convergedMs = Math.round(performance.now() - healed);
     this.#log(`converged ${convergedMs} ms after the last fault`);
+
+    // Verify the final state.
     await Promise.all(this.#checkers.map((checker) => checker.close()));
-    await Promise.all(this.#work);
+    await Promise.all(this.#clientLoops);
     await this.#checkContents();
     await Promise.all(this.#writers.map((writer) => writer.close()));
     // Closing the writers removes their gauge shares. Wait until these removals have replicated.
     await this.#waitForConvergence();
-    await this.#compareReplicas();
-    const quiet = await measureIdleTraffic(this.#cluster);
+    await this.#checkScrub();
+    const idleTraffic = await measureIdleTraffic(this.#cluster);
     // Nothing was written meanwhile, so the regions must still be equal.
     await this.#waitForConvergence();
     return {
@@ -158,16 +172,19 @@ class Run {
       writes: this.#ledger.issued,
       comparisons: this.#checkers.reduce((sum, { comparisons }) => sum + comparisons, 0),
       convergedMs,
-      idleBytesPerSecond: quiet.bytesPerSecond,
+      idleBytesPerSecond: idleTraffic.bytesPerSecond,
       seconds: Math.round((performance.now() - this.#start) / 1000),
-      violations: [...this.#ledger.problems, ...quiet.problems],
+      violations: [...this.#ledger.problems, ...idleTraffic.problems],
     };
   }
 
   /** Closes all clients, also after a failure. */
   async close(): Promise<void> {
-    this.#writing.abort();
-    await Promise.all([...this.#checkers.map((one) => one.close()), ...this.#writers.map((one) => one.close(0))]);
+    this.#stopWriting.abort();
+    await Promise.all([
+      ...this.#checkers.map((one) => one.close()),
+      ...this.#writers.map((one) => one.close(/* waitMs */ 0)),
+    ]);
   }
 
   #log(event: string): void {
@@ -182,14 +199,15 @@ class Run {
   async #openClients(): Promise<void> {
     const { seed, writersPerRegion = 2 } = this.#options;
     const { durable } = this.#plan;
-    const { signal } = this.#writing;
+    const { signal } = this.#stopWriting;
     const { regions } = this.#cluster;
     const writerNumbers = Array.from({ length: writersPerRegion }, (_, at) => at + 1);
     const names = regions.flatMap((region) => writerNumbers.map((nth) => `${region}w${nth}`));
     for (const [at, region] of regions.entries()) {
       const url = this.#cluster.region(region).clientUrl;
       for (const nth of writerNumbers) {
-        const db = await connect(url, { durable, ...PATIENT });
+        const db = await connect(url, { durable, ...PATIENT_TIMEOUTS });
+        // Give each client a seed of its own. Writers count from 1, and the visitors below take the number 0.
         const random = Random.seeded(seed * 1000 + at * 10 + nth);
         const writer = new Writer(`${region}w${nth}`, region, db, random, this.#ledger);
         this.#writers.push(writer);
@@ -198,7 +216,7 @@ class Run {
       const checker = await Checker.open(region, url, this.#ledger, names);
       this.#checkers.push(checker);
       this.#runInBackground(checker.run());
-      const visitor = { name: `${region}v`, url, connectOptions: { durable, ...PATIENT } };
+      const visitor = { name: `${region}v`, url, connectOptions: { durable, ...PATIENT_TIMEOUTS } };
       this.#runInBackground(runVisitors(visitor, Random.seeded(seed * 1000 + at * 10), this.#ledger, signal));
     }
   }
@@ -208,7 +226,7 @@ class Run {
     const guarded = work.catch((error: unknown) =>
       this.#backgroundErrors.raise(error instanceof Error ? error : new Error(String(error))),
     );
-    this.#work.push(guarded);
+    this.#clientLoops.push(guarded);
   }
 
   async #waitForAnswers(): Promise<void> {
@@ -234,7 +252,7 @@ class Run {
   }
 
   /** Checks that the nodes' built-in comparison of their replicas (scrub) finds no difference. */
-  async #compareReplicas(): Promise<void> {
+  async #checkScrub(): Promise<void> {
     try {
       await waitForComparisons(this.#cluster, CONVERGE_MS);
     } catch (error) {
@@ -253,6 +271,7 @@ class Run {
     const urls = this.#cluster.regions.map((region) => this.#cluster.region(region).clientUrl);
     const regions = await Promise.all(urls.map((url) => connect(url, { timeout: Infinity })));
     try {
+      // `judgeTogether` repeats its reads until this digest of all regions is the same before and after them.
       const state = (): Promise<string> => waitUntilEqual(this.#cluster, CONVERGE_MS);
       this.#ledger.problems.push(...(await judgeTogether(regions, this.#ledger, state)));
     } catch (error) {

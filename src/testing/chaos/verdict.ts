@@ -1,6 +1,7 @@
 /**
- * Judges a chaos run: compares the final content of the regions with the writes in the ledger. Each function returns
- * one line per difference.
+ * Judges a chaos run: compares the final content of the regions with the *ledger*, which has recorded all writes of the
+ * run and so knows the expected values. Counters, registers, sets and gauges are checked here; each of
+ * `ledger.workloads` checks its own keys. Each function returns one line per difference.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { connect, type Database } from '../../client/database.js';
@@ -10,7 +11,7 @@ import { brief } from './workloads.js';
 /** Maximum number of differences per kind that are reported individually. */
 const MAX_REPORTED = 5;
 /** The timeout for the regions to stop changing. Rights of bounded counters normally settle within seconds. */
-const REST_LIMIT_MS = 40_000;
+const SETTLE_TIMEOUT_MS = 40_000;
 
 /** Compares the content of one region with the ledger. */
 export async function judge(region: string, url: string, ledger: Ledger): Promise<string[]> {
@@ -40,12 +41,12 @@ export async function judgeTogether(
   { workloads }: Pick<Ledger, 'workloads'>,
   state: () => Promise<string>,
 ): Promise<string[]> {
-  const deadline = performance.now() + REST_LIMIT_MS;
+  const deadline = performance.now() + SETTLE_TIMEOUT_MS;
   for (let before = await state(); ;) {
     const found = await Promise.all(workloads.map(async (workload) => (await workload.judgeTogether?.(regions)) ?? []));
     const after = await state();
     if (after === before) return found.flat();
-    if (performance.now() > deadline) return [`the regions still change after ${REST_LIMIT_MS / 1000} s`];
+    if (performance.now() > deadline) return [`the regions still change after ${SETTLE_TIMEOUT_MS / 1000} s`];
     before = after;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * *Visitors* are the short-lived clients of a chaos run. Each takes a gauge share, joins presences, writes a little,
- * waits until everything is acknowledged, and closes. Its share and presence must disappear, its writes must remain.
+ * *Visitors* are the short-lived clients of a chaos run. Each visitor adds an amount (its *share*) to a gauge, joins a
+ * presence, and writes to a counter and a set. It closes once all writes are acknowledged. Its share and its presence
+ * must then disappear, because they belong to its session. The other writes must remain.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectOptions } from '../../client/connect-options.js';
@@ -32,14 +33,17 @@ export async function runVisitors(
       const counter = keys.counterOf(random.below(keys.COUNTERS));
       const set = keys.setOf(random.below(keys.SETS));
       const share = random.between(1, 1_000_000);
+      // Record the expected results in the ledger, against which all regions are checked at the end of the run.
       ledger.noteShare(gauge, name, share);
       ledger.add(counter, 1);
-      ledger.noteElement(set, name, true);
+      const isPresent = true;
+      ledger.noteElement(set, name, isPresent);
       await Promise.all([
         ledger.track(`${name}: ${gauge}`, db.gauge(gauge).add(share)),
         ledger.track(`${name}: ${counter}`, db.counter(counter).increment()),
         ledger.track(`${name}: ${keys.ROOM}`, db.presence(keys.ROOM).join(name)),
-        // The writers join the member `all/0` too (workloads.ts). Their presence must survive the end of this visitor.
+        // Also join as `all/0`, a member that the long-lived clients use too (workloads.ts). This tests that their
+        // presence survives the end of this visitor.
         ledger.track(`${name}: ${keys.ROOM}`, db.presence(keys.ROOM).join('all/0', name)),
         ledger.track(`${name}: ${set}`, db.set(set).add(name)),
       ]);

@@ -3,6 +3,10 @@
  * final content of a region. Counters, registers, sets and gauges are in writer.ts instead. A new type needs one entry
  * in `allWorkloads`. Where the order of writes matters, a single session makes all of them; all other operations
  * commute.
+ *
+ * Many client sessions call `write`. `name` identifies the calling session, so a key that contains `name` has a single
+ * writer. `track` registers a write that must be acknowledged without an error. After the run, `judge` returns one
+ * message for each problem in a region.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -132,6 +136,7 @@ function scores(): Workload {
  * are integers, `top` gets fewer items than it tracks, and `unique` is compared with a local HyperLogLog.
  */
 function sketches(): Workload {
+  // The local HyperLogLog. `raise(entryOf(item))` adds an item.
   const callers = new Registers();
   const waits = { count: 0, sum: 0, min: Infinity, max: -Infinity };
   const agents = new Map<string, number>();
@@ -222,9 +227,10 @@ function logs(): Workload {
     },
     async judge(db) {
       const wrong = [...expected].map(async ([key, entries]) => {
+        // Request more entries than the cap, to detect a log that keeps too many.
         const actual = await db.log<string>(key, { cap: LOG_CAP }).last(2 * LOG_CAP);
-        const expected = entries.slice(-LOG_CAP);
-        return isDeepStrictEqual(actual, expected) ? [] : [`log ${key} ${brief(actual)}, not ${brief(expected)}`];
+        const newest = entries.slice(-LOG_CAP);
+        return isDeepStrictEqual(actual, newest) ? [] : [`log ${key} ${brief(actual)}, not ${brief(newest)}`];
       });
       return (await Promise.all(wrong)).flat();
     },
@@ -281,16 +287,16 @@ function windows(): Workload {
       const at = Date.now() - random.below(5_000);
       const buckets = expected.get(key) ?? new Map<number, number>();
       expected.set(key, buckets);
-      const place = Math.floor(at / bucket);
-      buckets.set(place, (buckets.get(place) ?? 0) + n);
+      const bucketIndex = Math.floor(at / bucket);
+      buckets.set(bucketIndex, (buckets.get(bucketIndex) ?? 0) + n);
       track(key, db.window(key, WINDOW).add(n, { at }));
     },
     async judge(db) {
       const wrong = [...expected].map(async ([key, buckets]) => {
         const [first, last] = [Math.min(...buckets.keys()), Math.max(...buckets.keys())];
         const actual = await db.window(key, WINDOW).series(first * bucket, (last + 1) * bucket, bucket);
-        const expected = Array.from({ length: last - first + 1 }, (_, at) => buckets.get(first + at) ?? 0);
-        return isDeepStrictEqual(actual, expected) ? [] : [`window ${key} is ${brief(actual)}, not ${brief(expected)}`];
+        const sums = Array.from({ length: last - first + 1 }, (_, at) => buckets.get(first + at) ?? 0);
+        return isDeepStrictEqual(actual, sums) ? [] : [`window ${key} is ${brief(actual)}, not ${brief(sums)}`];
       });
       return (await Promise.all(wrong)).flat();
     },

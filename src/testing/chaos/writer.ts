@@ -2,6 +2,10 @@
  * A client of one region that writes all kinds of data, a few operations per turn of the event loop, with occasional
  * bursts that exceed the usual message size. It only waits for answers when too many are outstanding, so that kills and
  * cuts affect writes in every state: queued, sent, executed, replicated, acknowledged.
+ *
+ * The writer is part of the chaos run, which kills nodes and cuts links. It records the expected effect of each write
+ * in the *ledger* when it issues the write. At the end, all regions must match the ledger. `random.chance` takes a
+ * percentage.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Database } from '../../client/database.js';
@@ -13,7 +17,7 @@ import type { Ledger } from './ledger.js';
 /** With more unanswered writes than this, the client waits. */
 const MAX_UNANSWERED = 1_500;
 /** Maximum number of transactions with large values in a burst, and the size of each value. */
-const BURST = 60;
+const MAX_BURST_TRANSACTIONS = 60;
 const BURST_BYTES = 2_000;
 const PAUSE_MAX_MS = 24;
 
@@ -71,9 +75,12 @@ export class Writer {
     else this.#writeWorkload();
   }
 
-  /** Writes more in one turn than several usual messages hold. */
+  /**
+   * Writes more in one turn than several usual messages hold. The *twins* are two registers that always receive the
+   * same large value in one transaction, so they must never differ.
+   */
   #writeBurst(): void {
-    for (let i = this.#random.between(1, BURST); i > 0; i -= 1) {
+    for (let i = this.#random.between(1, MAX_BURST_TRANSACTIONS); i > 0; i -= 1) {
       const value = { id: this.#nextId(), padding: 'x'.repeat(BURST_BYTES) };
       const twins = keys.twinsOf(this.name);
       for (const twin of twins) this.#ledger.registers.set(twin, value);
@@ -117,11 +124,11 @@ export class Writer {
     );
   }
 
-  /** Adds an element to a set and increments its count, in one transaction. */
+  /** Adds an element to a set and increments a counter in one transaction, so the counter must equal the set's size. */
   #addToCrowd(): void {
     const member = this.#nextId();
     const { set, count } = keys.CROWD;
-    this.#ledger.noteElement(set, member, true);
+    this.#ledger.noteElement(set, member, /* isAdded */ true);
     this.#ledger.add(count, 1);
     this.#transact('crowd', (tx) => {
       tx.set(set).add(member);
@@ -143,6 +150,7 @@ export class Writer {
     this.#track(key, counter.increment(n));
   }
 
+  /** Sets or deletes a register that only this session writes. @param bytes the padding of the value */
   #changeRegister(bytes: number): void {
     const key = `register/${this.name}/${this.#random.below(keys.OWN_REGISTERS)}`;
     const register = this.#db.register(key);
@@ -169,6 +177,7 @@ export class Writer {
     this.#track(`${isAdded ? 'add' : 'removal'} of ${element}`, isAdded ? set.add(element) : set.delete(element));
   }
 
+  /** Sets this session's share of a gauge. The gauge is the sum of the shares of all sessions. */
   #setGauge(): void {
     const key = keys.gaugeOf(this.#random.below(keys.GAUGES));
     const share = this.#random.between(0, 50);
@@ -176,6 +185,7 @@ export class Writer {
     this.#track(key, this.#db.gauge(key).set(share));
   }
 
+  /** Lets a random workload write. Workloads cover the remaining data types, each with its own writes and checks. */
   #writeWorkload(): void {
     const { name } = this;
     const track = (label: string, answer: Promise<void>): void => this.#track(label, answer);

@@ -18,6 +18,9 @@ const MAX_CLOCK_SKEW_MS = 60_000;
 const signal = new AbortController().signal;
 /** The options for a write without headers or conditions. */
 const PLAIN_WRITE = { headers: {}, signal };
+/** Arguments of `store.read`: the offset of the first byte, and the ETag that the object must have. */
+const FROM_START = 0;
+const ANY_ETAG = undefined;
 
 /** Returns the clauses. @param open called once per clause; must return an empty store */
 export function backingContract(open: () => BackingStore | Promise<BackingStore>): Clause[] {
@@ -38,15 +41,16 @@ async function returnsWritten(store: BackingStore): Promise<void> {
   const headers = { 'content-type': 'text/plain', 'cache-control': 'no-cache', 'x-amz-meta-author': 'Ann' };
   for (const key of ['a', 'folder/b c+d%2F&', 'é\u{1f986}', 'x'.repeat(200)]) {
     mustEqual(await store.info(key, signal), undefined, 'the description of a missing object');
-    mustEqual(await store.read(key, 0, undefined, signal), undefined, 'the content of a missing object');
+    mustEqual(await store.read(key, FROM_START, ANY_ETAG, signal), undefined, 'the content of a missing object');
     mustEqual(await store.write(key, [part], { headers, signal }), part.md5, 'the ETag');
     const info = await store.info(key, signal);
     must(info !== undefined, `${key} is missing after it was written`);
     const expected = { key, size: bytes.length, etag: part.md5, md5: part.md5, headers };
+    // Mask `modified`, which can only be checked approximately.
     mustEqual({ ...info, modified: 0 }, { ...expected, modified: 0 }, 'the description');
     must(Math.abs(Date.now() - info.modified) < MAX_CLOCK_SKEW_MS, 'modified is not the time of the write');
     for (const start of [0, 12_345]) {
-      const content = await store.read(key, start, start === 0 ? undefined : info.etag, signal);
+      const content = await store.read(key, start, start === 0 ? ANY_ETAG : info.etag, signal);
       mustEqual(content?.info, info, 'the description with the bytes');
       must((await readBody(content)).equals(bytes.subarray(start)), `the bytes from ${start} on differ`);
     }
@@ -58,17 +62,21 @@ async function returnsWritten(store: BackingStore): Promise<void> {
 }
 
 async function joinsParts(store: BackingStore): Promise<void> {
+  // S3 requires at least 5 MiB in each part but the last.
   const bytes = [seededBytes(5 * MIB, 1), seededBytes(5 * MIB, 2), seededBytes(7, 3)];
   const parts = bytes.map(partOf);
   const etag = etagOfParts(parts.map(({ md5 }) => md5));
   mustEqual(await store.write('a', parts, PLAIN_WRITE), etag, 'the ETag');
-  must((await readBody(await store.read('a', 0, etag, signal))).equals(Buffer.concat(bytes)), 'the bytes differ');
+  must(
+    (await readBody(await store.read('a', FROM_START, etag, signal))).equals(Buffer.concat(bytes)),
+    'the bytes differ',
+  );
 }
 
 async function keepsEmpty(store: BackingStore): Promise<void> {
   await store.write('a', [partOf(seededBytes(0))], PLAIN_WRITE);
   mustEqual((await store.info('a', signal))?.size, 0, 'the size');
-  mustEqual((await readBody(await store.read('a', 0, undefined, signal))).length, 0, 'the number of bytes');
+  mustEqual((await readBody(await store.read('a', FROM_START, ANY_ETAG, signal))).length, 0, 'the number of bytes');
 }
 
 async function checksConditions(store: BackingStore): Promise<void> {
@@ -79,12 +87,12 @@ async function checksConditions(store: BackingStore): Promise<void> {
   await mustRefuse(store.write('a', [second], { ...PLAIN_WRITE, ifNoneMatch: ['*'] }), 'ifNoneMatch');
   await mustRefuse(store.write('a', [second], { ...PLAIN_WRITE, ifMatch: [second.md5] }), 'ifMatch');
   await store.write('a', [second], { ...PLAIN_WRITE, ifMatch: [first.md5] });
-  await mustRefuse(store.read('a', 0, first.md5, signal), 'the ETag of a read');
+  await mustRefuse(store.read('a', FROM_START, first.md5, signal), 'the ETag of a read');
 }
 
 async function keepsVersion(store: BackingStore): Promise<void> {
   await store.write('a', [partOf(seededBytes(10, 1))], PLAIN_WRITE);
-  const content = await store.read('a', 0, undefined, signal);
+  const content = await store.read('a', FROM_START, ANY_ETAG, signal);
   await store.write('a', [partOf(seededBytes(10, 2))], PLAIN_WRITE);
   // The object was overwritten during the read. The store may fail the read or return the old bytes, but no new bytes.
   const bytes = await readBody(content).catch(() => undefined);
@@ -143,6 +151,7 @@ function seededBytes(length: number, seed = 0): Buffer {
   return createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16)).update(Buffer.alloc(length));
 }
 
+/** Wraps bytes for `store.write`, which takes an object as a list of parts. The ETag of a single part is its MD5. */
 function partOf(bytes: Buffer): BackedPart {
   return {
     size: bytes.length,

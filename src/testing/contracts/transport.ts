@@ -42,8 +42,10 @@ const UNUSED_LINK = 2 ** 40;
 
 /** The events of one link at one end. */
 interface Observed {
+  /** Whether this end has opened the link. */
   readonly dialled: boolean;
   readonly received: Uint8Array[];
+  /** False while the transport applies backpressure. */
   writable: boolean;
   closed: boolean;
 }
@@ -140,6 +142,7 @@ class TestedPair {
     this.#transports.dial();
     const isNew = ({ links }: TestedEnd, side: number): boolean => links.size > (before[side] as number);
     await this.until('both ends were notified of a new link', () => this.#ends.every(isNew));
+    // A Map keeps its insertion order, so each side's new link follows the links that it had before.
     return this.#ends.map(({ links }, side) => [...links.keys()][before[side] as number]) as [number, number];
   }
 
@@ -209,7 +212,7 @@ class TestedPair {
  * Returns `count` messages with deterministic content. The last message is large. The other sizes include the
  * boundaries at which the length field of a WebSocket frame grows (126 and 65,536).
  */
-function messages(seed: number, count: number): Uint8Array[] {
+function messages({ seed, count }: { readonly seed: number; readonly count: number }): Uint8Array[] {
   const random = Random.seeded(seed);
   return Array.from({ length: count }, (_, i) => {
     const size = i === count - 1 ? LARGE_BYTES : random.pick([1, 10, 125, 126, 1000, 65_535, 65_536, 70_000]);
@@ -221,7 +224,7 @@ function messages(seed: number, count: number): Uint8Array[] {
 
 async function checkMessages(pair: TestedPair): Promise<void> {
   const link = await pair.link();
-  const [outgoing, incoming] = [messages(1, 60), messages(2, 60)];
+  const [outgoing, incoming] = [messages({ seed: 1, count: 60 }), messages({ seed: 2, count: 60 })];
   for (const [i, bytes] of outgoing.entries()) {
     pair.send(0, link, bytes.slice());
     pair.send(1, link, (incoming[i] as Uint8Array).slice());
@@ -232,19 +235,22 @@ async function checkMessages(pair: TestedPair): Promise<void> {
 
 /** Sends on three links and closes the middle one. The other two must stay open and deliver all messages. */
 async function checkIndependence(pair: TestedPair): Promise<void> {
-  const links = [await pair.link(), await pair.link(), await pair.link()];
-  const sent = links.map((_, i) => messages(i, 20));
-  for (let i = 0; i < 20; i++)
-    links.forEach((link, at) => pair.send(0, link, (sent[at] as Uint8Array[])[i]?.slice() as Uint8Array));
-  pair.close(1, links[1] as Link);
-  for (const at of [0, 2]) await pair.expectMessages(1, links[at] as Link, sent[at] as Uint8Array[]);
-  for (const at of [0, 2]) must(!pair.observed(0, links[at] as Link).closed, 'closing a link also closes another one');
+  const links = [await pair.link(), await pair.link(), await pair.link()] as const;
+  const count = 20;
+  const flows = links.map((link, seed) => ({ link, sent: messages({ seed, count }) }));
+  for (let i = 0; i < count; i++)
+    for (const { link, sent } of flows) pair.send(0, link, (sent[i] as Uint8Array).slice());
+  const [, middle] = links;
+  pair.close(1, middle);
+  const others = flows.filter(({ link }) => link !== middle);
+  for (const { link, sent } of others) await pair.expectMessages(1, link, sent);
+  for (const { link } of others) must(!pair.observed(0, link).closed, 'closing a link also closes another one');
 }
 
 /** The side `by` sends messages and closes the link at once. All messages must still arrive. */
 async function checkClose(pair: TestedPair, by: Side): Promise<void> {
   const link = await pair.link();
-  const sent = messages(3, 40);
+  const sent = messages({ seed: 3, count: 40 });
   for (const bytes of sent) pair.send(by, link, bytes.slice());
   pair.close(by, link);
   await pair.waitForEnd(link);
@@ -272,7 +278,7 @@ async function checkClosedLink(pair: TestedPair): Promise<void> {
 
 async function checkLostConnection(pair: TestedPair): Promise<void> {
   const link = await pair.link();
-  const sent = messages(4, 40);
+  const sent = messages({ seed: 4, count: 40 });
   for (const bytes of sent) pair.send(0, link, bytes.slice());
   await pair.until('a message arrived', () => pair.observed(1, link).received.length > 0);
   pair.sever();
@@ -289,7 +295,7 @@ async function checkBackpressure(pair: TestedPair): Promise<void> {
   await pair.until('the sender was notified that it may continue', () => pair.observed(0, link).writable);
 }
 
-/** Returns the tests. Each test calls `make` for a new pair of transports. */
+/** Returns the tests. Each `Clause` is one named test, which calls `make` for a new pair of transports. */
 export function transportContract(make: TransportMaker, options: ContractOptions = {}): Clause[] {
   const newPair = (): Promise<TestedPair> => TestedPair.make(make, options);
   const checkOpen = async (pair: TestedPair): Promise<void> => {

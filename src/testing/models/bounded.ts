@@ -10,7 +10,7 @@
  * rights between them (crdt/escrow.ts), which never changes the value. So the model ignores rights. Whether they keep
  * the counter within its bounds is checked in simulated clusters (`checkBounds`), where stores refuse changes.
  */
-import * as type from '../../crdt/bounded.js';
+import * as boundedCrdt from '../../crdt/bounded.js';
 import * as escrow from '../../crdt/escrow.js';
 import { NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { Engine } from '../../store/engine.js';
@@ -44,6 +44,7 @@ interface BoundedValue {
 
 const INITIAL = 3;
 
+/** The expected result of a history of operations. The tests compare the real counter with it. */
 function boundedModel(events: readonly Event<BoundedOp>[]): BoundedValue {
   const changes = lastGeneration(events).flatMap(({ op }) => (op.kind === 'add' ? [op.n] : []));
   return { value: changes.reduce((sum, n) => sum + n, INITIAL), live: changes.length > 0 };
@@ -59,6 +60,7 @@ const OTHER_MAXIMA = [undefined, 90];
 /** The balance of rights that `withGift` assumes for the giver. It exceeds any amount that the tests give away. */
 const RIGHTS_OF_GIVER = 100;
 
+/** Draws a random operation. `add` is four times as likely as each other kind. */
 function draw(random: Random): BoundedOp {
   const side = random.pick(escrow.SIDES);
   const others = ['give', 'take over', 'publish', 'request', 'take parts', 'clear'] as const;
@@ -77,13 +79,14 @@ function draw(random: Random): BoundedOp {
   }
 }
 
+/** Applies `op` as the write `dot` of the actor `self`. Returns the new head of the state; undefined if unchanged. */
 function perform(slots: Slots, head: number, self: number, dot: number, op: BoundedOp): number | undefined {
-  if (op.kind === 'clear') return head === NO_SLOT ? undefined : type.clear(slots, head, self, dot);
+  if (op.kind === 'clear') return head === NO_SLOT ? undefined : boundedCrdt.clear(slots, head, self, dot);
   // Any actor will do as the partner of a transfer. Derive it from `dot`, so that the test is deterministic.
-  const actors = [...type.rowsOf(slots, head).keys()];
+  const actors = [...boundedCrdt.rowsOf(slots, head).keys()];
   const other = actors.length === 0 ? self : (actors[dot % actors.length] as number);
   const bounds = { min: 0, max: op.kind === 'add' ? op.max : undefined, initial: INITIAL };
-  return type.updateRow(slots, head, self, dot, bounds, (row) => rowAfter(row, op, other));
+  return boundedCrdt.updateRow(slots, head, self, dot, bounds, (row) => rowAfter(row, op, other));
 }
 
 /** Applies an operation to the record (`row`) of its actor. @param other the other actor of a transfer */
@@ -134,6 +137,7 @@ function performOnStore(store: Engine, key: string, op: BoundedOp): void {
  * number (dot) that the store has used.
  */
 function performRandom({ store, random, allows }: Scene, key: string): RecordedOp<BoundedOp>[] {
+  // A simulation can disable some kinds of operations.
   if (!allows('add')) return [];
   const op: BoundedOp = { kind: 'add', n: drawChange(random, boundsOf(key)), max: undefined };
   const dotBefore = store.dot;
@@ -185,17 +189,20 @@ const onStore: OnStore<BoundedOp> = {
   /** If the store's background work has written to this key at `dot`, the write was an operation on rights. */
   describeBackgroundOp: (store, key) => (dot) => {
     // Called only for its side effect: it merges received changes that are still pending into the key.
-    containerCell(store, type.bounded.tag, key);
-    return lastOwnDot(store, type.bounded.tag, key) === dot ? BACKGROUND : undefined;
+    containerCell(store, boundedCrdt.bounded.tag, key);
+    return lastOwnDot(store, boundedCrdt.bounded.tag, key) === dot ? BACKGROUND : undefined;
   },
   checkAcknowledged: checkBounds,
 };
 
 export const boundedSubject: Subject<BoundedOp> = {
-  crdt: type.bounded,
+  crdt: boundedCrdt.bounded,
   draw,
   perform,
-  value: (slots, head) => ({ value: type.value(slots, head, INITIAL), live: type.bounded.isLive(slots, head) }),
+  value: (slots, head) => ({
+    value: boundedCrdt.value(slots, head, INITIAL),
+    live: boundedCrdt.bounded.isLive(slots, head),
+  }),
   model: boundedModel,
   onStore,
   reference: generationalReference(boundedModel),

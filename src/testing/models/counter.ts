@@ -35,6 +35,7 @@ const onStore: OnStore<CounterOp> = {
   deletionOps: () => [{ op: { kind: 'reset' } }],
   exists: (value) => (value as CounterValue).live,
   kinds: ['increment', 'reset'],
+  // Makes one random write, if the simulation `allows` its kind. Returns the operations to record for the model.
   performRandom({ store, random, allows, handleOnce }, key) {
     if (random.chance(20) && allows('reset')) {
       store.counter(key).reset();
@@ -48,7 +49,7 @@ const onStore: OnStore<CounterOp> = {
     else store.increment(key, n);
     return [{ op: { kind: 'increment', n } }];
   },
-  /** If the store's background work has written to this key at `dot`, it has reset the counter because it expired. */
+  /** Identifies a write that the store made by itself. For a counter, that can only be the reset after its expiry. */
   describeBackgroundOp: (store, key) => (dot) =>
     lastOwnDot(store, type.counter.tag, key) === dot ? { op: { kind: 'reset' } } : undefined,
 };
@@ -61,7 +62,10 @@ export const counterSubject: Subject<CounterOp> = {
   crdt: type.counter,
   draw: (random) => (random.chance(25) ? { kind: 'reset' } : { kind: 'increment', n: drawAmount(random) }),
   perform(slots, head, self, dot, op) {
+    // `hasDroppedSums` is set once this replica has dropped a counter's tombstone. Its sum may then restart at zero, so
+    // `increment` must keep other replicas from subtracting an old reset from the new sum.
     if (op.kind === 'increment') return type.increment(slots, head, self, dot, op.n, slots.hasDroppedSums);
+    // Undefined means that the operation changes nothing, because the state is empty.
     return head === NO_SLOT ? undefined : type.reset(slots, head, self, dot);
   },
   value: (slots, head) => ({ value: type.value(slots, head), live: type.counter.isLive(slots, head) }),

@@ -4,7 +4,7 @@
  * updates that build on it, even concurrent ones. `remainingWrites` in sketch.ts computes the surviving updates.
  */
 import * as Y from 'yjs';
-import * as type from '../../crdt/doc.js';
+import * as docCrdt from '../../crdt/doc.js';
 import type { Random } from '../random.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';
@@ -25,6 +25,7 @@ export type DocOp = Edit | { readonly kind: 'clear' };
 
 /** The document that results from these updates. */
 export function docModel(events: readonly Event<DocOp>[], order: ActorOrder): unknown {
+  // With the rule 'joined', an edit continues the run to which its author has already written, if there is one.
   const updates = remainingWrites(events, order, 'joined').map(({ op }) => op.update);
   return { ...contentOf(updates), live: updates.length > 0 };
 }
@@ -87,15 +88,16 @@ function drawEdit(random: Random): Edit {
  */
 export function performAs(clientOf: (node: string, dot: number) => number): Subject<DocOp>['perform'] {
   return (slots, head, self, dot, op) => {
-    if (op.kind === 'clear') return type.logs(slots, head).size === 0 ? undefined : type.clear(slots, head, self, dot);
+    if (op.kind === 'clear')
+      return docCrdt.logs(slots, head).size === 0 ? undefined : docCrdt.clear(slots, head, self, dot);
     const edited = emptyDoc();
-    Y.applyUpdate(edited, type.update(slots, head));
+    Y.applyUpdate(edited, docCrdt.update(slots, head));
     edited.clientID = clientOf(slots.actors.get(self).node, dot);
     edited.on('update', (update: Uint8Array) => {
       op.update = update;
     });
     edited.transact(() => edit(edited, op, dot));
-    return type.append(slots, head, self, dot, op.update);
+    return docCrdt.append(slots, head, self, dot, op.update);
   };
 }
 
@@ -133,10 +135,10 @@ const onStore: OnStore<DocOp> = {
  * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
  */
 export const docSubject: Subject<DocOp> = {
-  crdt: type.doc,
+  crdt: docCrdt.doc,
   draw: (random) => (random.chance(10) ? { kind: 'clear' } : drawEdit(random)),
   perform: performAs(clientOf),
-  value: (slots, head) => ({ ...contentOf([type.update(slots, head)]), live: type.doc.isLive(slots, head) }),
+  value: (slots, head) => ({ ...contentOf([docCrdt.update(slots, head)]), live: docCrdt.doc.isLive(slots, head) }),
   model: docModel,
   onStore,
 };

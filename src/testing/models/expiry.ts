@@ -3,6 +3,9 @@
  * changes, several times can be left: the key expires at the latest one. Without any, it never expires.
  *
  * Example: two nodes change the expiry 5 at the same time, one to 3 and the other to 4. The key expires at 4.
+ *
+ * Tests compare the real type (crdt/expiry.ts) with two oracles: `expiryModel` computes the result from the history of
+ * all operations, and `expiryReference` is a naive CRDT that simulations run alongside.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import * as type from '../../crdt/expiry.js';
@@ -22,8 +25,18 @@ export const REMOVE_EXPIRY: RecordedOp<ExpiryOp> = { op: { time: REMOVED } };
 
 /** The expected expiry: the latest time among the changes that no later change has replaced. */
 function expiryModel(events: readonly Event<ExpiryOp>[]): number {
-  return latest(unobserved(events, events).map(({ op }) => op.time));
+  // A change survives unless the author of another change had observed it.
+  const surviving = unobserved(events, events);
+  return latest(surviving.map(({ op }) => op.time));
 }
+
+/** The state is a list of times, each tagged with the id of its operation. */
+const expiryReference = observedRemoveReference<ExpiryOp, number>(
+  // An operation replaces the whole list.
+  (_entries, { time }, id) => (time === REMOVED ? [] : [{ ...id, value: time }]),
+  // Readers see the latest time in the list.
+  (entries) => latest(entries.map(({ value }) => value)),
+);
 
 /** The longest time to live that the workload sets. A simulation lasts a second or two, so keys expire during it. */
 export const LONGEST_MS = 400;
@@ -39,13 +52,17 @@ const onStore: OnStore<ExpiryOp> = {
   exists: () => false,
   expiresAt: expiryModel,
   kinds: ['expire'],
+  /** Sets a random expiry, and returns the operations to add to the history. */
   performRandom({ store, random }, key) {
-    const time = random.chance(10) ? Infinity : store.replica.expiryIndex.clock.now() + random.between(1, LONGEST_MS);
+    const neverExpires = random.chance(/* percent */ 10);
+    const time = neverExpires ? Infinity : store.replica.expiryIndex.clock.now() + random.between(1, LONGEST_MS);
+    const isApplied = store.expireAt(key, time);
     // The API takes Infinity for "never", which the state stores as the finite number NEVER.
-    return store.expireAt(key, time) ? [{ op: { time: Math.min(time, NEVER) } }] : [];
+    return isApplied ? [{ op: { time: Math.min(time, NEVER) } }] : [];
   },
   /**
-   * If the store's background work has written to the expiry at `dot`, it has removed it along with the expired key.
+   * Identifies the store's background writes, so that the history includes them. If `dot` is the store's last write to
+   * this expiry, the store has deleted the expired key and removed its expiry. Other dots do not concern this expiry.
    */
   describeBackgroundOp: (store, key) => (dot) =>
     lastOwnDot(store, type.expiry.tag, key) === dot ? REMOVE_EXPIRY : undefined,
@@ -60,15 +77,13 @@ export const expirySubject: Subject<ExpiryOp> = {
   draw: (random) => ({ time: random.pick([REMOVED, 1, 2, 3, NEVER]) }),
   perform(slots, head, self, dot, { time }) {
     if (time !== REMOVED) return type.expireAt(slots, head, self, dot, time);
+    // An empty state (NO_SLOT) has nothing to remove. Returning undefined reports that nothing has changed.
     return head === NO_SLOT ? undefined : type.clear(slots, head, self, dot);
   },
   value: (slots, head) => (head === NO_SLOT ? NEVER : type.expiry.expiry?.time(slots, head)),
   model: expiryModel,
   onStore,
-  reference: observedRemoveReference<ExpiryOp, number>(
-    (_dots, { time }, id) => (time === REMOVED ? [] : [{ ...id, value: time }]),
-    (dots) => latest(dots.map(({ value }) => value)),
-  ),
+  reference: expiryReference,
 };
 
 /** The latest of the times; NEVER if there is none, or if all are removals. */

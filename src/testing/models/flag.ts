@@ -34,6 +34,7 @@ export const flagSubject: Subject<FlagOp> = {
     return head === NO_SLOT ? undefined : type.disable(slots, head, self, dot);
   },
   value: (slots, head) => type.flag.isLive(slots, head),
+  // `unobserved(events, events)` returns the operations that no other operation has seen, and so replaced.
   model: (events) => unobserved(events, events).some(({ op }) => op.kind === 'enable'),
   onStore,
   // The reference implementation keeps a list of the surviving enables. Each operation replaces the whole list.

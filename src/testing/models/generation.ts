@@ -4,6 +4,9 @@
  *
  * Example: in generation 0, `us` and `eu` clear a key at the same time, and then add one value each. Both clears start
  * generation 1, so both values stay. A value that `ap` adds before it has seen either clear is lost.
+ *
+ * An *event* is a recorded operation. Its `context` is the version vector of its author at that time, from which
+ * `seenBy` determines the events that the author had seen.
  */
 import { type Dotted, has, type ReferenceType } from '../reference-type.js';
 import { type ActorOrder, type Event, seenBy } from './event.js';
@@ -55,7 +58,7 @@ export function byActor<O>(events: readonly Event<O>[], order: ActorOrder): Even
 
 interface State<O> {
   readonly generation: number;
-  /** The operations of this generation. */
+  /** The operations of this generation. Each is tagged with its author (`process`) and sequence number (`n`). */
   readonly done: readonly Dotted<O>[];
 }
 
@@ -75,7 +78,8 @@ export function generationalReference<O extends Op>(
         : { generation, done: [...done, { ...id, value: op }] },
     merge(one, two) {
       if (one.generation !== two.generation) return one.generation > two.generation ? one : two;
-      return { generation: one.generation, done: [...one.done, ...two.done.filter((op) => !has(one.done, op))] };
+      const onlyInTwo = two.done.filter((op) => !has(one.done, op));
+      return { generation: one.generation, done: [...one.done, ...onlyInTwo] };
     },
     shown: ({ done }, order) =>
       model(

@@ -72,6 +72,7 @@ function performRandom({ store, random, allows, unique }: Scene, key: string): r
     list.delete(chosen);
     return [{ op: REMOVAL, element: chosen }];
   }
+  // The simulator keeps lists small: `isFull` limits the number of elements, including removed ones.
   const mayInsert = !isFull(store, type.list, key);
   const prefersAssignment = dice < 50 || !mayInsert;
   if (chosen !== undefined && prefersAssignment && allows('assign')) {
@@ -93,9 +94,11 @@ function removalsOfClear(store: Engine, key: string): RecordedOp<RegisterOp>[] {
   return liveElements(store, type.list, key).map((element) => ({ op: REMOVAL, element }));
 }
 
+/** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<RegisterOp> = {
   perform(store, key, op) {
     const list = store.list(key);
+    // A register operation names no element. So a write appends an element, and a removal deletes the first one.
     if (op.kind === 'set') list.append(op.value);
     else for (const { id } of list.range(0, 1)) list.delete(id);
   },

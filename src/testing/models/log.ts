@@ -9,6 +9,8 @@
  *
  * Example: with the cap 1, `us` appends at the times 5 and 9, and `eu` at 7. The log shows the entry with the time 9.
  * If `us` then clears the log without having seen the entry of `eu`, the log shows the entry with the time 7.
+ *
+ * The file has four sections: the model, a reference CRDT, operations on a store, and operations on the bare state.
  */
 import { toMilliseconds } from '../../base/hlc.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
@@ -42,7 +44,7 @@ interface Content<V = Value> {
 }
 
 /** The time and the value of the last `cap` entries. */
-function shownEntries<V>(sorted: readonly Content<V>[], cap: number): [number, V][] {
+function shownEntries<V>(sorted: readonly Content<V>[], cap = Infinity): [number, V][] {
   return sorted.slice(Math.max(0, sorted.length - cap)).map(({ time, lift, value }) => [time - lift, value]);
 }
 
@@ -80,12 +82,13 @@ function effectiveCap(events: Events, order: ActorOrder): number {
  * it. Only the latest operations need to be checked, because `entriesAfter` includes all earlier removals.
  */
 function remaining(events: Events, order: ActorOrder): Append[] {
+  // The latest operations are those that no other operation has seen.
   const latest = unobserved(events, events);
-  return appendsIn(events).filter((append) =>
-    latest.every(
-      (event) => (event !== append && !sees(event, append)) || entriesAfter(event, events, order).includes(append),
-    ),
-  );
+  const survives = (append: Append, event: Event<LogOp>): boolean => {
+    const isKnownToEvent = event === append || sees(event, append);
+    return !isKnownToEvent || entriesAfter(event, events, order).includes(append);
+  };
+  return appendsIn(events).filter((append) => latest.every((event) => survives(append, event)));
 }
 
 /** The entries in the author's replica just before `event`. */
@@ -111,6 +114,10 @@ function inOrder(appends: readonly Append[], order: ActorOrder): Append[] {
 
 // The reference implementation: a simple state-based CRDT, with which the simulator also compares the real log.
 
+/**
+ * A `Dotted` value carries the id of its write: the author (`process`) and its sequence number (`n`). `mergeDotted`
+ * unites two lists, but drops each value that one side has seen and no longer has.
+ */
 interface LogState {
   readonly entries: readonly Dotted<Content>[];
   /** The cap of each process's last append. */
@@ -136,11 +143,10 @@ const reference: ReferenceType<LogOp, LogState> = {
     entries: mergeDotted(one.entries, two.entries, seenByOne, seenByTwo),
     caps: mergeDotted(one.caps, two.caps, seenByOne, seenByTwo),
   }),
-  shown: ({ entries, caps }, order) =>
-    shownEntries(
-      newestOf(entries, Math.min(...caps.map(({ value }) => value)), order).map(({ value }) => value),
-      Infinity,
-    ),
+  shown({ entries, caps }, order) {
+    const smallestCap = Math.min(...caps.map(({ value }) => value));
+    return shownEntries(newestOf(entries, smallestCap, order).map(({ value }) => value));
+  },
 };
 
 // Operations through the public API of a store, for simulated clusters.
@@ -173,6 +179,7 @@ function appendAtRandom({ store, random, inspector, now, unique }: Scene, key: s
   // If the log already has another cap, this checks that `wantedCap` is refused, and returns undefined.
   const declaredCap = checkedSetting(wantedCap, existingCap, append);
   append(declaredCap);
+  // The inspector reads internals that the public API hides. Without `at`, the store has used its own clock.
   const lift = inspector.lift(store, key);
   const time = (at ?? toMilliseconds(store.replica.clock.last)) + lift;
   const cap = existingCap ?? declaredCap ?? DEFAULT_LOG_CAP;
@@ -215,7 +222,7 @@ export const logSubject: Subject<LogOp> = {
     const { time, lift, value, cap } = op;
     return type.append(slots, head, self, dot, { time: time - lift, lift, value, bytes: 1, cap });
   },
-  value: (slots, head) => shownEntries(type.newest(slots, head, Infinity).flat(), Infinity),
+  value: (slots, head) => shownEntries(type.newest(slots, head, Infinity).flat()),
   model: logModel,
   onStore,
   reference,

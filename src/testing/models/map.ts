@@ -4,7 +4,8 @@
  * see the one that comes first in PRECEDENCE.
  *
  * The simulator names a cell by its type and field, such as "counter age". For an element of a set, the name has a
- * third word: "set tags red".
+ * third word: "set tags red". The test harness calls any cell below a key an *element*, so `RecordedOp.element` is
+ * such a cell name.
  */
 import * as type from '../../crdt/map.js';
 import type { MapHandle } from '../../store/handles/map.js';
@@ -36,9 +37,9 @@ const REMOVALS: Readonly<Record<string, unknown>> = {
   flag: { kind: 'disable' },
 };
 
-function parseCellName(name = ''): { readonly kind: string; readonly field: string; readonly element: string } {
-  const [kind = '', field = '', element = ''] = name.split(' ');
-  return { kind, field, element };
+function parseCellName(name = ''): { readonly fieldType: string; readonly field: string; readonly element: string } {
+  const [fieldType = '', field = '', element = ''] = name.split(' ');
+  return { fieldType, field, element };
 }
 
 /** The value of a map, from the values of its cells. */
@@ -46,18 +47,18 @@ function valueOf(cells: ReadonlyMap<string, unknown>): Record<string, unknown> {
   // Field → type → the value that the field has as this type. Removed cells are left out.
   const fields = new Map<string, Map<string, unknown>>();
   for (const [cell, value] of cells) {
-    const { kind, field, element } = parseCellName(cell);
+    const { fieldType, field, element } = parseCellName(cell);
     const types = fields.get(field) ?? new Map<string, unknown>();
     fields.set(field, types);
     // A register's value is the list of its concurrent writes, winner first. A set has a boolean cell per element.
-    if (kind === 'counter' && (value as CounterValue).live) types.set(kind, (value as CounterValue).value);
-    else if (kind === 'register' && (value as unknown[]).length > 0) types.set(kind, (value as unknown[])[0]);
-    else if (kind === 'flag' && value === true) types.set(kind, true);
-    else if (kind === 'set' && value === true)
-      types.set(kind, [...((types.get(kind) ?? []) as string[]), element].sort());
+    if (fieldType === 'counter' && (value as CounterValue).live) types.set(fieldType, (value as CounterValue).value);
+    else if (fieldType === 'register' && (value as unknown[]).length > 0) types.set(fieldType, (value as unknown[])[0]);
+    else if (fieldType === 'flag' && value === true) types.set(fieldType, true);
+    else if (fieldType === 'set' && value === true)
+      types.set(fieldType, [...((types.get(fieldType) ?? []) as string[]), element].sort());
   }
   const shown = [...fields].flatMap(([field, types]): [string, unknown][] => {
-    const first = PRECEDENCE.find((kind) => types.has(kind));
+    const first = PRECEDENCE.find((fieldType) => types.has(fieldType));
     return first === undefined ? [] : [[field, types.get(first)]];
   });
   return Object.fromEntries(shown.sort(byName));
@@ -71,6 +72,7 @@ function liveCells(store: Engine, key: string): string[] {
   const namesBelow = (parent: number): string[] =>
     [...containers.children(parent)].flatMap((cell) => {
       const name = cells.name(cell);
+      // Only a set field has children. The recursive call returns the bare names of its elements.
       if (replica.isContainer(cell)) return namesBelow(cell).map((element) => `set ${name} ${element}`);
       if (!replica.type(cell).isLive(replica.slots, cells.head(cell))) return [];
       return [parent === root ? `${replica.type(cell).name} ${name}` : name];
@@ -80,12 +82,12 @@ function liveCells(store: Engine, key: string): string[] {
 
 /** The operations that a clear will perform, in order. Call it before the clear, while the cells are still live. */
 function removalsOfClear(store: Engine, key: string): RecordedOp<unknown>[] {
-  return liveCells(store, key).map((element) => ({ element, op: REMOVALS[parseCellName(element).kind] }));
+  return liveCells(store, key).map((element) => ({ element, op: REMOVALS[parseCellName(element).fieldType] }));
 }
 
 /** The operations that deleting one field will perform. The store removes the field's types in PRECEDENCE order. */
 function removalsOfField(store: Engine, key: string, field: string): RecordedOp<unknown>[] {
-  const rankOf = ({ element }: RecordedOp<unknown>): number => PRECEDENCE.indexOf(parseCellName(element).kind);
+  const rankOf = ({ element }: RecordedOp<unknown>): number => PRECEDENCE.indexOf(parseCellName(element).fieldType);
   const removals = removalsOfClear(store, key).filter(({ element }) => parseCellName(element).field === field);
   return removals.sort((a, b) => rankOf(a) - rankOf(b));
 }
@@ -188,7 +190,7 @@ const onStore: OnStore<unknown> = {
   kinds: ['increment', 'assign', 'enable', 'disable', 'add', 'remove', 'remove field', 'clear'],
   performRandom,
   combineElements: valueOf,
-  subjectOfElement: (element) => FIELD_SUBJECTS[parseCellName(element).kind] ?? counterSubject,
+  subjectOfElement: (element) => FIELD_SUBJECTS[parseCellName(element).fieldType] ?? counterSubject,
 };
 
 /** Describes the type to the tests (subject.ts). */

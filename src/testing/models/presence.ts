@@ -7,8 +7,13 @@
  *
  * Example: the member "ann" has a session at `us` and one at `eu`. `eu` crashes and restarts, and `us` sweeps. Only the
  * session at `us` is left.
+ *
+ * A *model* is a test oracle: it computes the expected value from the history of operations (*events*). `sees(a, b)`
+ * tells whether the author of event `a` had seen event `b`. The file has three parts: the model (`presenceModel`), the
+ * adapter for the property tests (`presenceSubject`), and the adapter for the cluster simulator (`onStore`). The test
+ * harness calls an incarnation a `process`, and a member an `element`.
  */
-import * as type from '../../crdt/presence.js';
+import * as crdt from '../../crdt/presence.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
@@ -31,11 +36,11 @@ function isSweepOf({ op, actor }: Event<PresenceOp>, own: readonly Event<Presenc
   // No incarnation sweeps itself.
   if (op.kind !== 'sweep' || own[0]?.actor === actor) return false;
   const joined = own.flatMap((event) => (event.op.kind === 'join' ? [event.op.session] : []));
-  return isSwept(op.gone, joined);
+  return sweepSelects(op.gone, joined);
 }
 
 /** Whether a sweep removes an incarnation that has these sessions. */
-function isSwept(gone: readonly string[] | undefined, sessions: readonly string[]): boolean {
+function sweepSelects(gone: readonly string[] | undefined, sessions: readonly string[]): boolean {
   return gone === undefined || sessions.some((session) => gone.includes(session));
 }
 
@@ -58,6 +63,7 @@ function remainingSessions(
 ): readonly Session[] {
   const sweeps = events.filter((event) => isSweepOf(event, own));
   const last = own.at(-1) as Event<PresenceOp>;
+  // Nothing remains if a sweep has seen the incarnation's last operation.
   if (sweeps.some((sweep) => sees(sweep, last))) return [];
   let sessions: readonly Session[] = [];
   for (const [i, event] of own.entries()) {
@@ -70,10 +76,11 @@ function remainingSessions(
 }
 
 function byIncarnation(events: readonly Event<PresenceOp>[]): Map<number, Event<PresenceOp>[]> {
-  const processes = new Map<number, Event<PresenceOp>[]>();
-  for (const event of events) processes.set(event.actor, [...(processes.get(event.actor) ?? []), event]);
-  for (const own of processes.values()) own.sort((a, b) => a.dot - b.dot);
-  return processes;
+  const eventsByIncarnation = new Map<number, Event<PresenceOp>[]>();
+  for (const event of events)
+    eventsByIncarnation.set(event.actor, [...(eventsByIncarnation.get(event.actor) ?? []), event]);
+  for (const own of eventsByIncarnation.values()) own.sort((a, b) => a.dot - b.dot);
+  return eventsByIncarnation;
 }
 
 /**
@@ -101,22 +108,25 @@ function elementExists(events: readonly Event<PresenceOp>[], actorOf: (process: 
     const actor = actorOf(event.actor);
     if (event.dot > (last.get(actor)?.dot ?? 0)) last.set(actor, event);
   }
-  const processes = byIncarnation(events);
-  return [...last.values()].some(({ actor }) => remainingSessions(processes.get(actor) ?? [], events).length > 0);
+  const eventsByIncarnation = byIncarnation(events);
+  return [...last.values()].some(
+    ({ actor }) => remainingSessions(eventsByIncarnation.get(actor) ?? [], events).length > 0,
+  );
 }
 
 /** Reads the real CRDT state, a linked list with one slot per actor, into the format of `presenceModel`. */
 function visibleSessions(slots: Slots, head: number): (readonly Session[])[] {
   const found: number[] = [];
+  // The special slot CELL belongs to no actor.
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (slots.actor(slot) !== CELL && type.isVisible(slots, slot)) found.push(slot);
+    if (slots.actor(slot) !== CELL && crdt.isVisible(slots, slot)) found.push(slot);
   found.sort((a, b) => slots.actors.compare(slots.actor(a), slots.actor(b)));
   return found.map((slot) => sessionsAt(slots, slot));
 }
 
 function sessionsAt(slots: Slots, slot: number): Session[] {
   const sessions: Session[] = [];
-  let one: type.MemberSession | undefined = type.sessionsAt(slots, slot);
+  let one: crdt.MemberSession | undefined = crdt.sessionsAt(slots, slot);
   for (; one !== undefined; one = one.next) sessions.push([one.session, one.meta]);
   return sessions;
 }
@@ -141,7 +151,7 @@ const onStore: OnStore<PresenceOp> = {
   checkFinalState(store, key) {
     const { slots } = store.replica;
     // In the end, the sessions of all ended incarnations must have been swept.
-    const left = [...liveSlots(store, key)].find(({ slot }) => type.isEnded(slots, slot));
+    const left = [...liveSlots(store, key)].find(({ slot }) => crdt.isEnded(slots, slot));
     return left === undefined ? undefined : `${left.member} of ${key} is a ghost`;
   },
 };
@@ -151,7 +161,7 @@ const onStore: OnStore<PresenceOp> = {
  * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
  */
 export const presenceSubject: Subject<PresenceOp> = {
-  crdt: type.presence,
+  crdt: crdt.presence,
   draw(random) {
     if (random.chance(15)) return { kind: 'sweep' };
     if (random.chance(5)) return { kind: 'leave all' };
@@ -159,26 +169,28 @@ export const presenceSubject: Subject<PresenceOp> = {
     return random.chance(60) ? { kind: 'join', session, meta: random.below(9) } : { kind: 'leave', session };
   },
   perform(slots, head, self, dot, op) {
-    if (op.kind === 'join') return type.join(slots, head, self, dot, op.session, op.meta);
+    if (op.kind === 'join') return crdt.join(slots, head, self, dot, op.session, op.meta);
+    // An empty state has nothing to remove. Undefined tells the harness that the operation has changed nothing.
     if (head === NO_SLOT) return undefined;
-    if (op.kind === 'leave all') return type.leaveAll(slots, head, self, dot);
-    if (op.kind === 'sweep') return type.removeEnded(slots, head, self, dot, (_, slot) => slots.actor(slot) !== self);
-    return type.leave(slots, head, self, dot, op.session);
+    if (op.kind === 'leave all') return crdt.leaveAll(slots, head, self, dot);
+    if (op.kind === 'sweep') return crdt.removeEnded(slots, head, self, dot, (_, slot) => slots.actor(slot) !== self);
+    return crdt.leave(slots, head, self, dot, op.session);
   },
   value: visibleSessions,
   model: presenceModel,
   onStore,
-  // The reference implementation keeps one entry per incarnation, with all sessions of that incarnation.
+  // A second, naive CRDT for comparison. It keeps one entry per incarnation, with all sessions of that incarnation. The
+  // first callback applies an operation to the entries, and the second computes the value that readers see.
   reference: observedRemoveReference<PresenceOp, readonly Session[]>(
-    (dots, op, id) => {
-      const own = dots.find(({ process }) => process === id.process);
-      const others = dots.filter((dot) => dot !== own);
-      const kept = op.kind === 'sweep' ? others.filter(({ value }) => !isSwept(op.gone, namesOf(value))) : others;
+    (entries, op, id) => {
+      const own = entries.find(({ process }) => process === id.process);
+      const others = entries.filter((entry) => entry !== own);
+      const kept = op.kind === 'sweep' ? others.filter(({ value }) => !sweepSelects(op.gone, namesOf(value))) : others;
       const sessions = sessionsAfter(own?.value ?? [], op);
       return sessions.length === 0 ? kept : [...kept, { ...id, value: sessions }];
     },
-    (dots, order, hidden) =>
-      dots
+    (entries, order, hidden) =>
+      entries
         .filter(({ process }) => !hidden(process))
         .sort((a, b) => order(a.process, b.process))
         .map(({ value }) => value),
@@ -212,6 +224,7 @@ function readMembers(store: Engine, key: string, expectedCount: number): unknown
   return isConsistent ? all.map(({ member, meta }) => [member, meta]) : INCONSISTENT_READS;
 }
 
+/** Performs a clear (7%), leave (38%) or join (55%), if the scene allows it. Returns the operations for the model. */
 function performRandom({ store, random, elements, allows }: Scene, key: string): readonly RecordedOp<PresenceOp>[] {
   const presence = store.presence(key);
   const element = `m${random.below(elements)}`;
@@ -243,12 +256,13 @@ interface MemberSlot {
 /** The slots of all members that have sessions. */
 function* liveSlots(store: Engine, key: string): Generator<MemberSlot> {
   const { cells, containers, slots } = store.replica;
-  for (const cell of containers.children(containerCell(store, type.presence.tag, key))) {
+  for (const cell of containers.children(containerCell(store, crdt.presence.tag, key))) {
     for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot))
       if (hasSessions(slots, slot)) yield { member: cells.name(cell), cell, slot };
   }
 }
 
+/** The value of a slot refers to the actor's list of sessions, or is 0 if there are none. */
 function hasSessions(slots: Slots, slot: number): boolean {
   return slots.value(slot) !== 0;
 }

@@ -22,6 +22,7 @@ export interface QuantilesValue extends Partial<type.Summary> {
   readonly shown: readonly number[];
 }
 
+/** The value that readers must see, given the writes that no clear has removed. `order` sorts their actors. */
 function quantilesOf(
   writes: readonly Event<Extract<QuantilesOp, { kind: 'measure' }>>[],
   order: ActorOrder,
@@ -76,14 +77,17 @@ export const quantilesSubject: Subject<QuantilesOp> = {
         },
   perform(slots, head, self, dot, op) {
     if (op.kind === 'measure') return type.add(slots, head, self, dot, op.value, op.n);
+    // Clearing an empty sketch changes nothing, which is reported as undefined.
     return type.quantiles.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
   },
   value: (slots, head): QuantilesValue => ({
     ...type.summary(slots, head),
     shown: type.valuesAt(slots, head, QUANTILES) ?? [],
   }),
-  // 'own': each actor writes to its own part of the sketch. A clear removes the parts that it has seen, as a whole.
+  // The rule 'own' groups the writes by actor, because a sketch cannot remove single values. A clear that has seen the
+  // first write of a group removes the whole group, including concurrent writes.
   model: (events, order) => quantilesOf(remainingWrites(events, order, 'own'), order),
   onStore,
+  // A simple state-based CRDT with the same rule, with which the simulator also compares the real type.
   reference: sketchReference<QuantilesOp>(quantilesOf, 'own'),
 };

@@ -94,8 +94,10 @@ function winnerFirst(entries: readonly Entry[], order: ActorOrder): Entry[] {
 function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
   const sumOf = (time: number): number =>
     entries.reduce((sum, entry) => sum + (entry.time === time ? entry.sum : 0), 0);
-  return winnerFirst(entries, order)
-    .filter(({ isCopy, time }, i, all) => !isCopy || all[i - 1]?.time !== time)
+  const sorted = winnerFirst(entries, order);
+  const isCopyOfPrevious = ({ isCopy, time }: Entry, i: number): boolean => isCopy && sorted[i - 1]?.time === time;
+  return sorted
+    .filter((entry, i) => !isCopyOfPrevious(entry, i))
     .map(({ value, time }) => (typeof value === 'number' ? value + sumOf(time) : value));
 }
 
@@ -127,6 +129,7 @@ function incrementAtRandom({ store, random }: Scene, key: string): RecordedOp<Re
   return hadExpired ? [{ op: { kind: 'delete' } }, { op }] : [{ op }];
 }
 
+/** Sets a value, sometimes with an expiry. After the write, `clock.last` is the timestamp that the store gave it. */
 function setAtRandom({ store, random, allows, unique }: Scene, key: string): RegisterOp {
   const { clock, expiryIndex } = store.replica;
   const register = store.register<Value>(key);
@@ -151,6 +154,7 @@ function asEntries(dots: readonly Dotted<ReferenceEntry>[]): Entry[] {
 }
 
 const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
+  // Returns the entries after an operation. `id` names the operation's author (`process`) and sequence number.
   (dots, op, id, order) => {
     if (op.kind === 'delete') return [];
     if (op.kind === 'set') return [{ ...id, value: { time: op.time, value: op.value, isCopy: false, sum: 0 } }];
@@ -158,6 +162,7 @@ const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
     const ofOthers = dots.filter(({ process }) => process !== id.process);
     return [...ofOthers, { ...id, value: { time, value, isCopy, sum } }];
   },
+  // Returns the values that readers see.
   (dots, order) => shownValues(asEntries(dots), order),
 );
 

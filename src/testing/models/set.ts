@@ -15,7 +15,9 @@ export interface SetOp {
 }
 
 export function elementModel(events: readonly Event<SetOp>[]): boolean {
-  return unobserved(events, events).some(({ op }) => op.kind === 'add');
+  // The operations that no other operation had seen, and so has replaced.
+  const surviving = unobserved(events, events);
+  return surviving.some(({ op }) => op.kind === 'add');
 }
 
 /** How the cluster simulator writes and reads this type through the public API of a store. */
@@ -34,6 +36,7 @@ const onStore: OnStore<SetOp> = {
   combineElements: (elements) =>
     [...elements].flatMap(([element, isPresent]) => (isPresent === true ? [element] : [])).sort(),
   kinds: ['add', 'remove', 'clear'],
+  // Makes one random write, if the simulation `allows` its kind. Returns the operations to record for the model.
   performRandom({ store, random, elements, allows }, key) {
     const set = store.set(key);
     const element = `e${random.below(elements)}`;
@@ -62,6 +65,7 @@ export const setSubject: Subject<SetOp> = {
   draw: (random) => ({ kind: random.chance(60) ? 'add' : 'remove' }),
   perform(slots, head, self, dot, op) {
     if (op.kind === 'add') return type.add(slots, head, self, dot);
+    // Undefined means that the operation changes nothing, because the state is empty.
     return head === NO_SLOT ? undefined : type.remove(slots, head, self, dot);
   },
   value: (slots, head) => type.set.isLive(slots, head),

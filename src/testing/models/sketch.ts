@@ -4,7 +4,7 @@
  * that has seen the first write removes the entire run, including writes that are concurrent with the clear.
  *
  * A write continues one of the runs that exist in the replica of its author (*actor*). If there is no suitable run, it
- * starts a new run. The parameter `runs` selects the rule:
+ * starts a new run. Each data type has one of these rules:
  *
  *   own     continue the run that the author itself has started (`top`, `quantiles`)
  *   shared  continue the run of the actor that sorts first (`unique`)
@@ -12,6 +12,9 @@
  *
  * Example: `us` and `eu` clear a key at the same time, and then add one value each. Both values begin new runs, and
  * stay. A value that `ap` adds to an old run, before it has seen either clear, is lost.
+ *
+ * The file implements the rules twice: `remainingWrites` works on the history of operations (*events*), and
+ * `sketchReference` on states that are merged. `order` compares two actors, and returns 0 if they are the same.
  */
 import { type Dotted, has, mergeDotted, type OpId, type ReferenceType } from '../reference-type.js';
 import { type ActorOrder, type Event, seenBy, unobserved } from './event.js';
@@ -22,8 +25,8 @@ interface Op {
 
 type Write<O> = Exclude<O, { readonly kind: 'clear' }>;
 
-/** Whether actors write only to their own runs, or to those of all actors. */
-type Runs = 'own' | 'shared';
+/** The rule for choosing a run (see the file header). Only `remainingWrites` also supports `joined`. */
+type RunRule = 'own' | 'shared';
 
 /** Caches the first write of each write's run. */
 const FIRST_WRITES = new WeakMap<Event<Op>, Event<Op>>();
@@ -32,20 +35,23 @@ const FIRST_WRITES = new WeakMap<Event<Op>, Event<Op>>();
 export function remainingWrites<O extends Op>(
   events: readonly Event<O>[],
   order: ActorOrder,
-  runs: Runs | 'joined',
+  rule: RunRule | 'joined',
 ): Event<Write<O>>[] {
-  // Finds the run of a write, by repeating its author's choice among the runs that the author had seen.
-  const firstWriteOf = (write: Event<O>): Event<Op> => {
-    if (!FIRST_WRITES.has(write)) {
-      const seen = uncleared(seenBy(write, events));
-      const ownWrites = runs === 'joined' ? seen.filter(({ actor }) => order(actor, write.actor) === 0) : [];
-      const firstWrites = seen.filter((earlier) => firstWriteOf(earlier) === earlier);
-      const joinedRun = firstWrites.find((first) => ownWrites.some((earlier) => firstWriteOf(earlier) === first));
-      FIRST_WRITES.set(
-        write,
-        joinedRun ?? runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, runs) ?? write,
-      );
+  // Repeats the choice that the author of `write` has made. Returns the first write of the chosen run.
+  const chooseRun = (write: Event<O>): Event<Op> => {
+    // The writes and runs that the author had seen, and that had not been cleared in its replica.
+    const seen = uncleared(seenBy(write, events));
+    const firstWrites = seen.filter((earlier) => firstWriteOf(earlier) === earlier);
+    if (rule === 'joined') {
+      const ownWrites = seen.filter(({ actor }) => order(actor, write.actor) === 0);
+      const joinedRun = firstWrites.find((first) => ownWrites.some((own) => firstWriteOf(own) === first));
+      if (joinedRun !== undefined) return joinedRun;
     }
+    // If there is no run to continue, the write starts a new run.
+    return runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, rule) ?? write;
+  };
+  const firstWriteOf = (write: Event<O>): Event<Op> => {
+    if (!FIRST_WRITES.has(write)) FIRST_WRITES.set(write, chooseRun(write));
     return FIRST_WRITES.get(write) as Event<Op>;
   };
   // A write survives if no clear has seen either the write itself or the first write of its run.
@@ -67,12 +73,13 @@ function runToContinue<T>(
   actorOf: (write: T) => number,
   author: number,
   order: ActorOrder,
-  runs: Runs | 'joined',
+  rule: RunRule | 'joined',
 ): T | undefined {
-  if (runs === 'own') return firstWrites.find((write) => order(actorOf(write), author) === 0);
+  if (rule === 'own') return firstWrites.find((write) => order(actorOf(write), author) === 0);
   return firstWrites.toSorted((a, b) => order(actorOf(a), actorOf(b)))[0];
 }
 
+/** A `Dotted` value carries the id of its write: the author (`process`) and its sequence number (`n`). */
 interface State<O> {
   /** The first write of each surviving run. */
   readonly firstWrites: readonly Dotted<O>[];
@@ -86,7 +93,7 @@ interface State<O> {
  */
 export function sketchReference<O extends Op>(
   valueOf: (writes: readonly Event<Write<O>>[], order: ActorOrder) => unknown,
-  runs: Runs,
+  rule: RunRule,
 ): ReferenceType<O, State<O>> {
   const nothing = { firstWrites: [], writes: [] };
   return {
@@ -94,7 +101,7 @@ export function sketchReference<O extends Op>(
     perform({ firstWrites, writes }, op, id, order) {
       if (op.kind === 'clear') return nothing;
       const write = { ...id, value: op };
-      const run = runToContinue(firstWrites, ({ process }) => process, id.process, order, runs);
+      const run = runToContinue(firstWrites, ({ process }) => process, id.process, order, rule);
       return {
         firstWrites: run === undefined ? [...firstWrites, write] : firstWrites,
         writes: [...writes, { ...write, run: run ?? id }],
@@ -108,6 +115,7 @@ export function sketchReference<O extends Op>(
     },
     shown: ({ writes }, order) =>
       valueOf(
+        // Convert the writes to events. The state keeps no causal history, so each `context` is empty.
         writes.map(({ process, n, value }) => ({ actor: process, dot: n, context: [], op: value as Write<O> })),
         order,
       ),

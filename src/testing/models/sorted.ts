@@ -21,6 +21,7 @@ export type SortedOp =
 /** The member's score; undefined if it does not exist. */
 export function memberModel(events: readonly Event<SortedOp>[], order: ActorOrder): number | undefined {
   const cancelling = events.filter(({ op }) => op.kind !== 'increment');
+  // `unobserved` keeps the events that no author of a cancelling event had seen.
   const surviving = unobserved(events, cancelling).filter(({ op }) => op.kind !== 'remove');
   if (surviving.length === 0) return undefined;
   const sets = surviving.flatMap(({ actor, op }) => (op.kind === 'set' ? [{ actor, ...op }] : []));
@@ -38,6 +39,7 @@ const onStore: OnStore<SortedOp> = {
     else if (op.kind === 'increment') sorted.increment('m', op.n);
     else sorted.delete('m');
   },
+  // Returns all [member, score] pairs, after checking that the different read methods agree with each other.
   value(store, key) {
     const sorted = store.sorted(key);
     const all = sorted.range(0, Number.MAX_SAFE_INTEGER);
@@ -70,6 +72,7 @@ export const sortedSubject: Subject<SortedOp> = {
     return { kind: 'remove' };
   },
   perform(slots, head, self, dot, op) {
+    // As in the real handle, `hasDroppedSums` tells `add` that a tombstone of this member may have been dropped.
     if (op.kind === 'increment') return type.add(slots, head, self, dot, op.n, slots.hasDroppedSums);
     if (op.kind === 'set') return type.assign(slots, head, self, dot, op.time, op.score);
     return head === NO_SLOT ? undefined : type.remove(slots, head, self, dot);
@@ -77,17 +80,18 @@ export const sortedSubject: Subject<SortedOp> = {
   value: (slots, head) => (type.sorted.isLive(slots, head) ? type.score(slots, head) : undefined),
   model: memberModel,
   onStore,
-  // The reference implementation keeps a list of the surviving operations. `set` and `remove` replace the whole list.
+  // A second, simple implementation, with which the simulator compares replicas. Its state is the list of surviving
+  // operations. The first callback applies an operation to that list, and the second computes the score from it.
   reference: observedRemoveReference<SortedOp, SortedOp>(
-    (dots, op, id) => {
-      if (op.kind === 'increment') return [...dots, { ...id, value: op }];
+    (survivors, op, id) => {
+      if (op.kind === 'increment') return [...survivors, { ...id, value: op }];
       return op.kind === 'set' ? [{ ...id, value: op }] : [];
     },
-    (dots, order) => {
-      if (dots.length === 0) return undefined;
-      const sets = dots.flatMap(({ process, value }) => (value.kind === 'set' ? [{ process, ...value }] : []));
+    (survivors, order) => {
+      if (survivors.length === 0) return undefined;
+      const sets = survivors.flatMap(({ process, value }) => (value.kind === 'set' ? [{ process, ...value }] : []));
       const winner = sets.sort((a, b) => b.time - a.time || order(b.process, a.process))[0];
-      const added = dots.reduce((sum, { value }) => sum + (value.kind === 'increment' ? value.n : 0), 0);
+      const added = survivors.reduce((sum, { value }) => sum + (value.kind === 'increment' ? value.n : 0), 0);
       return (winner?.score ?? 0) + added;
     },
   ),

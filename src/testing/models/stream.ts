@@ -20,6 +20,9 @@ import { INCONSISTENT_READS, isFull, liveElements } from './containers.js';
 import { elementSubject, REMOVAL, shownElements } from './list.js';
 import type { RegisterOp } from './register.js';
 
+const CONSUMER = 'c';
+const ENTRIES_PER_READ = 1;
+
 /** The value that is compared between the model and the store. Metadata cells are only counted. */
 interface StreamValue {
   readonly entries: readonly (readonly [id: string, value: Value | undefined])[];
@@ -28,6 +31,7 @@ interface StreamValue {
 
 /** The value according to the model. @param cells the concurrent values of each cell, by its name */
 function expectedValue(cells: ReadonlyMap<string, unknown>): StreamValue {
+  // The cells that are not removed, each with its winning value.
   const live = shownElements(cells);
   const entries = live.filter(([name]) => !name.startsWith(METADATA_PREFIX));
   return {
@@ -63,7 +67,7 @@ function changeAtRandom({ store, random, allows, unique }: Scene, key: string): 
   // The remaining methods add cells, so skip them once the stream has reached the simulator's size limit.
   if (isFull(store, type.stream, key)) return;
   if (dice < 45 && allows('group')) group.startAfter(ids.length > 0 ? random.pick(ids) : undefined);
-  else if (dice < 65 && group.exists() && allows('read')) finish(group.readInSteps('c', 1));
+  else if (dice < 65 && group.exists() && allows('read')) finish(group.readInSteps(CONSUMER, ENTRIES_PER_READ));
   else if (allows('append')) stream.append(unique());
 }
 
@@ -82,6 +86,7 @@ function changesAfter(store: Engine, key: string, dotBefore: number): CellChange
   const changes = [...containers.children(containerCell(store, type.stream.tag, key))].flatMap((cell) => {
     const slot = slots.find(cells.head(cell), self);
     if (slot === NO_SLOT || slots.dot(slot) <= dotBefore) return [];
+    // The slot of a register refers to the written value, and holds 0 after a removal.
     const isRemoval = slots.value(slot) === 0;
     return [{ element: cells.name(cell), slot, dot: slots.dot(slot), isRemoval }];
   });
@@ -108,6 +113,10 @@ function performRandom(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
   });
 }
 
+/**
+ * How the simulator uses a stream through the public API. It compares `value`, read from the store, with
+ * `combineElements`, computed from the models of the cells. `deletionOps` predicts the operations of deleting the key.
+ */
 const onStore: OnStore<RegisterOp> = {
   perform(store, key, op) {
     const stream = store.stream(key);

@@ -5,6 +5,8 @@
  * as its possible error. The lists of all actors are then added up.
  *
  * Example: a list for two items has ann 5 and bob 2. Counting cy once replaces bob by cy 3, with an error of 2.
+ *
+ * `unlistedMax` is then 2: an item that is not in the list, like bob, was counted at most twice.
  */
 import { MAX_TOP_ITEMS } from '../../base/limits.js';
 import type { Estimate } from '../../crdt/space-saving.js';
@@ -55,10 +57,13 @@ function estimateOf(item: string, lists: readonly List[]): Estimate {
   return { item, count, error };
 }
 
+/**
+ * The expected value: replays each actor's writes into a list, and adds the lists up. The highest count comes first.
+ */
 function topOf(writes: readonly Event<Extract<TopOp, { kind: 'count' }>>[], order: ActorOrder): TopValue {
-  const counts = byActor(writes, order);
-  const lists = counts.map((own) => own.reduce((list, { op }) => listAfter(list, op), EMPTY_LIST));
-  const total = counts.flat().reduce((sum, { op }) => sum + op.n, 0);
+  const writesByActor = byActor(writes, order);
+  const lists = writesByActor.map((own) => own.reduce((list, { op }) => listAfter(list, op), EMPTY_LIST));
+  const total = writesByActor.flat().reduce((sum, { op }) => sum + op.n, 0);
   const names = new Set(lists.flatMap(({ items }) => items.map(({ item }) => item)));
   const items = [...names].map((item) => estimateOf(item, lists));
   return { total, items: items.sort((a, b) => b.count - a.count || a.error - b.error || (a.item < b.item ? -1 : 1)) };
@@ -82,6 +87,7 @@ const onStore: OnStore<TopOp> = {
  */
 export const topSubject: Subject<TopOp> = {
   crdt: type.top,
+  // `chance` takes a percentage. There are more names than any list can hold, so evictions are frequent.
   draw: (random) =>
     random.chance(12)
       ? { kind: 'clear' }
@@ -93,11 +99,14 @@ export const topSubject: Subject<TopOp> = {
         },
   perform(slots, head, self, dot, op) {
     if (op.kind === 'count') return type.add(slots, head, self, dot, op.item, op.n, op.capacity);
+    // Clearing an empty state changes nothing, which `perform` reports as undefined.
     return type.top.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
   },
   value: (slots, head) => ({ total: type.total(slots, head), items: type.largest(slots, head, MAX_TOP_ITEMS) }),
-  // 'own': each actor writes to its own list. A clear removes the lists that it has seen, as a whole.
+  // `remainingWrites` drops the cleared writes. With 'own', each actor writes to its own list, and a clear removes the
+  // lists that it has seen, as a whole.
   model: (events, order) => topOf(remainingWrites(events, order, 'own'), order),
   onStore,
+  // The simple implementation with which the cluster simulator compares real replicas.
   reference: sketchReference<TopOp>(topOf, 'own'),
 };

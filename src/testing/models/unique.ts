@@ -12,6 +12,7 @@ import { remainingWrites, sketchReference } from './sketch.js';
 
 export type UniqueOp =
   | {
+      /** Adds elements. */
       readonly kind: 'note';
       /** The operation adds `count` elements, numbered consecutively from `first` (see `elementNamed`). */
       readonly first: number;
@@ -40,8 +41,9 @@ function estimateOf(writes: readonly Event<Extract<UniqueOp, { kind: 'note' }>>[
 }
 
 /**
- * Draws how many elements an operation adds: usually 1 to 3. 2,600 switch the sketch to its dense representation. 600
- * overflow its list of 512 recent changes, so that it must send its whole state instead of a delta.
+ * Draws how many elements an operation adds: usually 1 to 3. Two rare sizes exercise special cases. 2,600 elements
+ * switch the sketch to its dense representation. 600 elements overflow its list of 512 recent changes, so that it must
+ * send its whole state instead of a delta.
  */
 function drawCount(random: Random): number {
   if (random.chance(2)) return 2600;
@@ -87,11 +89,13 @@ export const uniqueSubject: Subject<UniqueOp> = {
   perform(slots, head, self, dot, op) {
     if (op.kind === 'clear') return type.unique.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
     const elements = Array.from({ length: op.count }, (_, i) => elementNamed(op.first + i));
+    // Undefined reports a no-op to the harness.
     if (!elements.some((element) => type.wouldRaiseRegister(slots, head, element))) return undefined;
     return elements.reduce((newHead, element) => type.add(slots, newHead, self, dot, element), head);
   },
   value: (slots, head) => type.count(slots, head),
-  // 'shared': actors write to a common part of the sketch. A clear removes the parts that it has seen, as a whole.
+  // A sketch cannot remove single writes, so a clear removes whole groups of writes, even with concurrent additions to
+  // them (sketch.ts). 'shared' means that several actors add to the same group.
   model: (events, order) => estimateOf(remainingWrites(events, order, 'shared')),
   onStore,
   reference: sketchReference<UniqueOp>(estimateOf, 'shared'),

@@ -7,6 +7,9 @@
  *
  * Example: an actor adds 5 and then 3 to a bucket, while another one clears the window and has seen only the 5. The
  * last add was not seen, so the bucket shows 8.
+ *
+ * An *event* is an operation with its author (`actor`), its sequence number (`dot`), and the version vector of the
+ * operations that its author had seen (`context`).
  */
 import { NO_SLOT } from '../../crdt/slots.js';
 import * as type from '../../crdt/window.js';
@@ -51,7 +54,7 @@ function removesBefore(op: WindowOp, isOwn: boolean): number {
   return isOwn ? op.limits.own : op.limits.others;
 }
 
-/** Whether one of the events has seen a sum and removed its bucket. */
+/** Whether an event has removed the sum: the bucket is before the event's cutoff, and the event had seen the sum. */
 function isRemoved({ actor, start, dot }: ActorSum, events: readonly Event<WindowOp>[], order: ActorOrder): boolean {
   // Compare actors with `order`, not `===`: a node that continues its actor after a restart has a new `event.actor`.
   return events.some(
@@ -125,7 +128,8 @@ function newestSums(sums: readonly ActorSum[]): ActorSum[] {
 
 const reference: ReferenceType<WindowOp, WindowState> = {
   nothing: { sums: [], removals: [] },
-  perform(state, op, { process: author, n }, order) {
+  perform(state, op, { process: author, n: newDot }, order) {
+    // The author has seen exactly the sums in its state, so record a removal for each of them.
     const newRemovals = state.sums.map(({ actor, dot }) => ({
       actor,
       dot,
@@ -136,7 +140,7 @@ const reference: ReferenceType<WindowOp, WindowState> = {
     const previous = state.sums.find(({ actor, start }) => actor === author && start === op.start);
     const sum = op.n + (previous !== undefined && isKept(previous, removals) ? previous.sum : 0);
     const others = state.sums.filter((other) => other !== previous);
-    return { sums: [...others, { actor: author, start: op.start, dot: n, sum }], removals };
+    return { sums: [...others, { actor: author, start: op.start, dot: newDot, sum }], removals };
   },
   merge: (one, two) => ({
     sums: newestSums([...one.sums, ...two.sums]),
@@ -157,7 +161,9 @@ const onStore: OnStore<WindowOp> = {
   },
   deletionOps: () => [{ op: { kind: 'clear' } }],
   exists: (buckets) => (buckets as unknown[]).length > 0,
+  // The names by which a simulation can switch operations off. 'sum' stands for the adds.
   kinds: ['sum', 'clear'],
+  // `inspector` reads internals of the store, such as its clock, which are needed to record the operation.
   performRandom({ store, random, inspector, now, allows }, key) {
     if (random.chance(10) && allows('clear')) {
       store.window(key).clear();
@@ -168,12 +174,13 @@ const onStore: OnStore<WindowOp> = {
     // Limit the time by the store's own clock, which may be wrong: the store refuses times far in its future.
     const at = Math.min(now + random.between(-80, 20), inspector.wall(store) + 20);
     const keep = random.chance(85) ? 60 : random.pick([30, 90]);
-    const existing = inspector.keep(store, key);
+    const existingKeep = inspector.keep(store, key);
     const start = Math.floor(at / BUCKET_MS) * BUCKET_MS;
     const limits = inspector.expiryLimits(store, key, start);
     const add = (declared: number | undefined): void => store.window(key, windowOptions(declared)).add(n, at);
-    // If the window already has another retention, this checks that `keep` is refused, and returns undefined.
-    const declared = checkedSetting(keep, existing, add);
+    // Normally `declared` is `keep`. If the window already has another retention, `checkedSetting` verifies that
+    // `add(keep)` is refused, and returns undefined, so that the real add uses the window's retention.
+    const declared = checkedSetting(keep, existingKeep, add);
     add(declared);
     return [{ op: { kind: 'add', start, n, keep: declared, limits } }];
   },

@@ -1,10 +1,18 @@
 /**
- * Deliberate bugs of registers, expiries, set elements, flags and presence members, which the property tests in laws.ts
- * must detect. `withMergeBug` corrupts the result of a merge, `withEncodingBug` corrupts a state before it is encoded, and `broken`
- * overrides functions of the type.
+ * Mutation testing: deliberate bugs of registers, expiries, set elements, flags and presence members. The property
+ * tests in laws.ts must detect each of them.
  *
- * The state of these types has one *slot* per actor (author), with the sequence number (*dot*) and the value of the
- * actor's last operation.
+ * A *subject* is a data type under test. A mutant overrides the subject's `value` (a read) or `perform` (a write, which
+ * returns the new head, or undefined if nothing changed), or uses one of these helpers:
+ *
+ * - `withMergeBug(subject, (sides) => (merged) => head)`: the outer function runs before the real merge. The inner
+ *   function runs afterwards, and corrupts the result.
+ * - `withEncodingBug` corrupts a copy of the state before it is sent. `top` is the sender's version vector. For a
+ *   delta, `since` is the version vector of the writes that the receiver already has.
+ * - `broken` replaces functions of the CRDT.
+ *
+ * A state is a linked list that begins at `head`. It has one *slot* per actor (author), with the sequence number
+ * (*dot*) and the value of the actor's last operation. `overwrite` replaces all values of a state with a single write.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { writeActor } from '../../crdt/chain-codec.js';
@@ -110,6 +118,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'flag: ignores full frames': {
     bug: 'a full frame that omits the flag leaves it enabled',
+    // A full frame contains all data of its sender. `forget` should remove a state that such a frame omits.
     subject: broken(flag, () => ({ forget: (_slots, head) => head })),
   },
   'flag: forwards only visible changes': {
@@ -169,6 +178,7 @@ export const DOT_MUTANTS: Readonly<Record<string, Mutant>> = {
         );
         const sessions = foreignSlot === undefined ? undefined : sessionsAt(slots, foreignSlot);
         const after = presence.perform(slots, head, self, dot, op);
+        // A sweep is the operation that removes the sessions of ended processes.
         if (sessions === undefined || after === undefined || (op as { readonly kind: string }).kind !== 'sweep')
           return after;
         slots.setValue(slots.find(after, self), slots.objects.add(sessions));

@@ -1,7 +1,14 @@
 /**
- * Deliberate bugs of sketches, docs and bounded counters, which the property tests in laws.ts must detect. `withMergeBug`
- * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `withEncodingBug` corrupts
- * a state before it is encoded, and `broken` overrides functions of the type.
+ * Mutation testing: deliberate bugs in data types, each of which the property tests in laws.ts must detect. A mutant
+ * wraps a *subject*, the test adapter of a real type, with one of these helpers:
+ *
+ *   `withMergeBug`      its callback runs before a merge, with the local state (`slots`, `head`) and the received one
+ *                       (`otherSlots`, `otherHead`). It returns a second callback, which corrupts the merged state
+ *   `withEncodingBug`   corrupts a state before it is encoded
+ *   `broken`            overrides functions of the type
+ *
+ * This file covers docs (Yjs), bounded counters, and three sketches: `unique` (HyperLogLog `Registers`), `quantiles`
+ * (DDSketch `Buckets`) and `top` (a Space-Saving `Table`).
  *
  * These types are deleted as a whole. Most of them store the data of each actor (author) separately: as a *part* of a
  * sketch, a *log* of a doc, or a *row* of a bounded counter. The deletion of a bounded counter begins a new
@@ -26,6 +33,11 @@ import { broken, type Merging, withMergeBug, type Mutant, NOTHING, withEncodingB
 
 const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 
+/** `withLowestBucketsJoined` leaves a sketch with fewer non-empty buckets intact. */
+const MIN_BUCKETS_TO_JOIN = 4;
+/** The Yjs client id that all nodes share in the mutant "one Yjs client". */
+const SHARED_CLIENT_ID = 1;
+
 /** A part of the type `unique` (a HyperLogLog), reduced to the field that the bugs modify. */
 interface UniquePart {
   readonly registers: Registers;
@@ -35,7 +47,7 @@ interface UniquePart {
  * Returns a sketch type with a faulty merge. After the real merge, `spoil` corrupts each part that both sides had.
  * @param copy saves a local part before the merge, which may change it in place
  */
-function changingParts<P>(
+function withSpoiledCommonParts<P>(
   subject: Subject<unknown>,
   spoil: (merged: P, mine: P, theirs: P) => void,
   copy = (part: P): P => (part as { copy(): P }).copy(),
@@ -54,7 +66,7 @@ function changingParts<P>(
 }
 
 /** Replaces each actor's part after a merge. */
-function replacingParts<P>(subject: Subject<unknown>, change: (part: P) => P): Mutant['subject'] {
+function withAllPartsReplaced<P>(subject: Subject<unknown>, change: (part: P) => P): Mutant['subject'] {
   return withMergeBug(subject, ({ slots }) => (merged) => {
     const parts = partsOf<P>(slots, merged) as Map<number, P>;
     for (const [actor, part] of parts) parts.set(actor, change(part));
@@ -64,15 +76,16 @@ function replacingParts<P>(subject: Subject<unknown>, change: (part: P) => P): M
 
 /** Combines the two lowest buckets, as some implementations do to save memory. */
 function withLowestBucketsJoined(sketch: Buckets): Buckets {
-  if (sketch.used < 4) return sketch;
+  if (sketch.used < MIN_BUCKETS_TO_JOIN) return sketch;
   const fewer = new Buckets();
   Object.assign(fewer, { dot: sketch.dot, sum: sketch.sum, min: sketch.min, max: sketch.max });
+  // `raise(key, count, dot)` fills a bucket. Bucket 1 takes over the count of bucket 0, and the others are copied.
   fewer.raise(sketch.key(1), sketch.count(0) + sketch.count(1), sketch.dot);
   for (let i = 2; i < sketch.used; i++) fewer.raise(sketch.key(i), sketch.count(i), sketch.dotOf(i));
   return fewer;
 }
 
-/** Removes the item with the lowest count. */
+/** Returns a copy of the table that lacks only the item with the lowest count. */
 function withoutRarestItem(table: Table): Table {
   const [, ...kept] = [...table.values()].sort((a, b) => a.count - b.count || (a.item < b.item ? -1 : 1));
   const shorter = new Table();
@@ -94,13 +107,13 @@ function boundedStates({
 }
 
 /** Returns a bounded counter with a faulty merge: `change` computes the row of each actor that both sides have. */
-function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'] {
+function withFaultyRowMerge(change: (mine: Row, theirs: Row) => Row): Mutant['subject'] {
   return withMergeBug(bounded, (sides) => {
-    const states = boundedStates(sides);
+    const [myState, theirState] = boundedStates(sides) ?? [];
     return (merged) => {
       const rows = cellObject<BoundedState>(sides.slots, merged)?.rows;
-      for (const [actor, row] of states?.[0].rows ?? []) {
-        const theirs = states?.[1].rows.get(actor);
+      for (const [actor, row] of myState?.rows ?? []) {
+        const theirs = theirState?.rows.get(actor);
         if (theirs !== undefined && rows?.has(actor) === true) rows.set(actor, change(row, theirs));
       }
       return merged;
@@ -111,7 +124,7 @@ function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'
 export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'unique: additive merge': {
     bug: 'a merge adds the ranks of a register instead of taking the larger one',
-    subject: changingParts<UniquePart>(
+    subject: withSpoiledCommonParts<UniquePart>(
       unique,
       (merged, mine, theirs) =>
         theirs.registers.forEach((entry) => {
@@ -135,7 +148,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'quantiles: additive merge': {
     bug: 'a merge adds the counts of a bucket instead of taking the later one, so repeated frames count twice',
-    subject: changingParts<Buckets>(quantiles, (merged, mine, theirs) => {
+    subject: withSpoiledCommonParts<Buckets>(quantiles, (merged, mine, theirs) => {
       for (let i = 0; i < theirs.used; i++) {
         for (let j = 0; j < mine.used; j++)
           if (mine.key(j) === theirs.key(i)) merged.raise(mine.key(j), mine.count(j) + theirs.count(i), merged.dot);
@@ -144,7 +157,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'quantiles: merges collapse buckets': {
     bug: 'a merge joins the two lowest buckets',
-    subject: replacingParts(quantiles, withLowestBucketsJoined),
+    subject: withAllPartsReplaced(quantiles, withLowestBucketsJoined),
   },
   'quantiles: sum in the order of arrival': {
     bug: 'the sums of the actors are added in the order in which this replica learnt of them, so rounding differs',
@@ -160,7 +173,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'top: additive merge': {
     bug: 'a merge adds the counts of an item instead of taking the later one, so repeated frames count twice',
-    subject: changingParts<Table>(top, (merged, mine, theirs) => {
+    subject: withSpoiledCommonParts<Table>(top, (merged, mine, theirs) => {
       for (const item of theirs.values()) {
         const known = mine.get(item.item);
         if (known !== undefined) merged.mergeItem({ ...item, count: item.count + known.count, heapIndex: 0 });
@@ -169,7 +182,7 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'top: merges drop items': {
     bug: 'a merge drops the item with the lowest count, although other replicas keep it',
-    subject: replacingParts(top, withoutRarestItem),
+    subject: withAllPartsReplaced(top, withoutRarestItem),
   },
   'top: dropped parts return': {
     bug: 'a replica that has dropped the ghost of a sketch accepts the deleted parts again',
@@ -186,11 +199,12 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'doc: one Yjs client': {
     bug: 'all nodes edit as the same Yjs client, so their operations have the same names',
-    subject: { ...doc, perform: performAs(() => 1) },
+    subject: { ...doc, perform: performAs(() => SHARED_CLIENT_ID) },
   },
   'doc: only the last update': {
     bug: 'a delta contains only the newest update, although the receiver lacks others',
     subject: withEncodingBug(doc, ({ slots, head, since }) => {
+      // `since` is set only for a delta. Whole states stay correct.
       const logs = since === undefined ? undefined : cellObject<DocState>(slots, head);
       for (const log of logs?.values() ?? []) log.splice(0, log.length - 1);
     }),
@@ -211,11 +225,11 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'bounded: the larger row': {
     bug: "of two versions of an actor's row, a merge keeps the one with the larger sum instead of the later one",
-    subject: changingRows((mine, theirs) => (mine.net > theirs.net ? mine : theirs)),
+    subject: withFaultyRowMerge((mine, theirs) => (mine.net > theirs.net ? mine : theirs)),
   },
   'bounded: additive merge': {
     bug: "a merge adds the sums of an actor's row instead of taking the later one",
-    subject: changingRows((mine, theirs) => ({ ...theirs, net: mine.net + theirs.net })),
+    subject: withFaultyRowMerge((mine, theirs) => ({ ...theirs, net: mine.net + theirs.net })),
   },
   'bounded: the loosest bounds': {
     bug: 'of several declared bounds, a merge keeps the loosest',

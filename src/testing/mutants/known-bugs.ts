@@ -43,6 +43,7 @@ export function detectByLaws(subject: Subject<unknown>): Detection | undefined {
       checkLaws(subject, Random.seeded(runs), { steps: STEPS_PER_LAW_RUN });
     } catch (error) {
       if (!(error instanceof LawBroken)) throw error;
+      // The message begins with the name of the law.
       return { check: error.message.split(': ')[0] as string, runs };
     }
   }
@@ -54,11 +55,14 @@ export function detectByLaws(subject: Subject<unknown>): Detection | undefined {
  * simulation crashes, or if the failing seed also fails without the bug, because the failure then proves nothing.
  */
 export function detectInWorlds(breakage: Break): Detection | undefined {
-  const { from = 1 } = breakage;
+  // A rare bug can name its first seed, close to a seed that is known to fail.
+  const { from: firstSeed = 1 } = breakage;
   for (let runs = 1; runs <= MAX_WORLDS; runs++) {
-    const seed = from + runs - 1;
+    const seed = firstSeed + runs - 1;
+    // `lines: 0` turns the transcript off.
     const failure = runSeed(seed, newStatistics(), { breakage, lines: 0 });
     if (failure === undefined) continue;
+    // A failure without a check is a crash of the simulation.
     if (failure.check === undefined) throw new Error(failure.message);
     const unrelated = runSeed(seed, newStatistics(), { breakage: withoutBug(breakage), lines: 0 });
     if (unrelated !== undefined) throw new Error(`seed ${seed} also fails without the bug: ${unrelated.message}`);

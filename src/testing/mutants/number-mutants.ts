@@ -1,11 +1,18 @@
 /**
- * Deliberate bugs of counters, gauges and the scores of sorted sets, which the property tests in laws.ts must detect.
- * `withMergeBug` takes a callback that runs before a merge, and returns a second callback that corrupts the result.
- * `withEncodingBug` corrupts a state before it is encoded, and `broken` overrides functions of the type.
+ * Mutation tests for counters, gauges and the scores of sorted sets. Each *mutant* is a copy of a data type (`subject`)
+ * with one deliberate bug, which the property tests in laws.ts must detect. Three helpers insert the bugs:
  *
- * The state of these types has one *slot* per actor (author), with the sum of that actor's increments. An actor can
- * also have a *base slot*, stored under its number plus the flag bit BASE. In a counter, the base slot has the part of
- * the sum that a reset has observed. In a sorted set, it refers to the pair (score, time) that the actor has set.
+ *   `withMergeBug`      runs a callback before each merge. It returns a second callback, which corrupts the result
+ *   `withEncodingBug`   corrupts a state before it is encoded
+ *   `broken`            overrides functions of the type
+ *
+ * A state is a linked list in `slots`. It begins at `head`, or at `merged` after a merge. Each actor (author) can have:
+ *
+ *   a *sum slot*    with the sum of its increments
+ *   a *base slot*   stored under its number plus the flag bit BASE. In a counter, it has the part of the sum that a
+ *                   reset has observed. In a sorted set, it refers to the pair (score, time) that the actor has set
+ *
+ * Example: an actor adds 5, the counter is reset, and the actor adds 1. Sum 6 minus base 5 gives the value 1.
  */
 import { BASE, NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { CounterOp } from '../models/counter.js';
@@ -20,6 +27,10 @@ const { counter, gauge, sorted } = SUBJECTS;
 const NO_SCORE = -1;
 /** The number that each replica uses for its own actor. */
 const OWN_ACTOR = 0;
+
+function isBaseSlot(slots: Slots, slot: number): boolean {
+  return slots.actor(slot) >= BASE;
+}
 
 /** For each actor with a slot on both sides of a merge: the local value and the received value. */
 function valuesOnBothSides({
@@ -42,11 +53,12 @@ function tenth(n: number): number {
 }
 
 /** The correct value of a counter of floating-point tenths: the sums of the actors are added in a fixed order. */
-function floatModel(events: readonly Event<unknown>[], order: ActorOrder): number {
-  const made = events as readonly Event<CounterOp>[];
-  const resets = made.filter(({ op }) => op.kind === 'reset');
+function floatCounterModel(events: readonly Event<unknown>[], order: ActorOrder): number {
+  const counterEvents = events as readonly Event<CounterOp>[];
+  const resets = counterEvents.filter(({ op }) => op.kind === 'reset');
   const sums = new Map<number, number>();
-  for (const { actor, op } of unobserved(made, resets))
+  // Only the increments that no reset has observed still count.
+  for (const { actor, op } of unobserved(counterEvents, resets))
     if (op.kind === 'increment') sums.set(actor, (sums.get(actor) ?? 0) + op.n);
   return [...sums].sort(([a], [b]) => order(a, b)).reduce((sum, [, n]) => sum + tenth(n), 0);
 }
@@ -68,14 +80,14 @@ function additive(subject: Subject<unknown>): Subject<unknown> {
 /** The base slots that have a score, with the winner first: sorted by descending time, then by descending actor. */
 function scoreSlots(slots: Slots, head: number): number[] {
   const time = (slot: number): number => slots.pairs.second(slots.value(slot));
-  const bases = slotsOf(slots, head).filter((slot) => slots.actor(slot) >= BASE && time(slot) !== NO_SCORE);
+  const bases = slotsOf(slots, head).filter((slot) => isBaseSlot(slots, slot) && time(slot) !== NO_SCORE);
   return bases.sort(
     (a, b) => time(b) - time(a) || slots.actors.compare(slots.actor(b) & ~BASE, slots.actor(a) & ~BASE),
   );
 }
 
 /** The correct score after increments by tenths: the sums of the actors are added in a fixed order. */
-function tenthsModel(events: readonly Event<unknown>[], order: ActorOrder): number | undefined {
+function floatScoreModel(events: readonly Event<unknown>[], order: ActorOrder): number | undefined {
   const added = byActor(events as readonly Event<{ readonly n: number }>[], order);
   const sums = added.map((own) => own.reduce((sum, { op }) => sum + op.n, 0));
   return sums.length === 0 ? undefined : sums.reduce((sum, own) => sum + own, 0);
@@ -90,11 +102,11 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'a merge adds the sum of another actor to the own one, so concurrent resets and increments of that actor are lost',
     subject: withMergeBug(counter, ({ slots }) => (merged) => {
       const own = slots.find(merged, OWN_ACTOR);
+      if (own === NO_SLOT) return merged;
       let head = merged;
-      for (const slot of own === NO_SLOT ? [] : slotsOf(slots, merged)) {
+      for (const slot of slotsOf(slots, merged)) {
         // Fold in only the sums of other actors that have no base slot.
-        if (slot === own || slots.actor(slot) >= BASE || slots.find(head, slots.actor(slot) | BASE) !== NO_SLOT)
-          continue;
+        if (slot === own || isBaseSlot(slots, slot) || slots.find(head, slots.actor(slot) | BASE) !== NO_SLOT) continue;
         slots.setValue(own, slots.value(own) + slots.value(slot));
         head = slots.remove(head, slot);
       }
@@ -103,16 +115,17 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'counter: resets without bases': {
     bug: 'the encoding omits the sums that a reset observed',
-    subject: withEncodingBug(counter, ({ slots, head }) => dropping(slots, head, (slot) => slots.actor(slot) >= BASE)),
+    subject: withEncodingBug(counter, ({ slots, head }) => dropping(slots, head, (slot) => isBaseSlot(slots, slot))),
   },
   'counter: the reset wins': {
     bug: 'a reset also removes concurrent increments',
     subject: withMergeBug(counter, ({ slots }) => (merged) => {
-      for (const base of slotsOf(slots, merged).filter((slot) => slots.actor(slot) >= BASE)) {
-        const own = slots.find(merged, slots.actor(base) - BASE);
-        if (own === NO_SLOT) continue;
-        slots.setDot(base, slots.dot(own));
-        slots.setValue(base, slots.value(own));
+      for (const base of slotsOf(slots, merged).filter((slot) => isBaseSlot(slots, slot))) {
+        const sumSlot = slots.find(merged, slots.actor(base) - BASE);
+        if (sumSlot === NO_SLOT) continue;
+        // Raise the base to the whole sum, as if the reset had observed every increment.
+        slots.setDot(base, slots.dot(sumSlot));
+        slots.setValue(base, slots.value(sumSlot));
       }
       return merged;
     }),
@@ -120,6 +133,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
   'counter: empty deltas': {
     bug: 'deltas contain nothing',
     subject: broken(counter, (type) => ({
+      // `since` is given for a delta. Encode the empty state (NO_SLOT) in that case.
       write: (slots, head, w, top, since) => type.write(slots, since === undefined ? head : NO_SLOT, w, top, since),
     })),
   },
@@ -130,13 +144,13 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
       value(slots, head) {
         let sum = 0;
         for (const slot of slotsOf(slots, head)) {
-          if (slots.actor(slot) >= BASE) continue;
+          if (isBaseSlot(slots, slot)) continue;
           const base = slots.find(head, slots.actor(slot) | BASE);
           sum += tenth(slots.value(slot) - (base === NO_SLOT ? 0 : slots.value(base)));
         }
         return sum;
       },
-      model: floatModel,
+      model: floatCounterModel,
     },
   },
   'gauge: the larger share': {
@@ -162,7 +176,8 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'the encoded dots are too small by one',
     subject: broken(gauge, (type) => ({
       write(slots, head, w, top, since) {
-        // Dots (sequence numbers) are encoded as distances below `top`, so a higher `top` makes them decode too low.
+        // Dots (sequence numbers) are encoded as distances below the sender's version vector `top`. Encoding against a
+        // higher vector makes them decode too low.
         const higher = top.clone();
         for (const slot of slotsOf(slots, head)) higher.set(slots.actor(slot), top.get(slots.actor(slot)) + 1);
         type.write(slots, head, w, higher, since);
@@ -184,7 +199,7 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'setting a score also removes concurrent increments',
     subject: withMergeBug(sorted, ({ slots }) => (merged) => {
       if (scoreSlots(slots, merged).length === 0) return merged;
-      for (const slot of slotsOf(slots, merged).filter((one) => slots.actor(one) < BASE)) slots.setValue(slot, 0);
+      for (const slot of slotsOf(slots, merged).filter((one) => !isBaseSlot(slots, one))) slots.setValue(slot, 0);
       return merged;
     }),
   },
@@ -194,10 +209,10 @@ export const NUMBER_MUTANTS: Readonly<Record<string, Mutant>> = {
       ...sorted,
       draw: (random) => ({ kind: 'increment', n: random.pick([0.1, 0.2, 0.3, 0.7]) }),
       value(slots, head) {
-        const added = slotsOf(slots, head).filter((slot) => slots.actor(slot) < BASE);
+        const added = slotsOf(slots, head).filter((slot) => !isBaseSlot(slots, slot));
         return added.length === 0 ? undefined : added.reduce((sum, slot) => sum + slots.value(slot), 0);
       },
-      model: tenthsModel,
+      model: floatScoreModel,
     },
   },
 };

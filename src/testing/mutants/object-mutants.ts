@@ -1,13 +1,17 @@
 /**
- * Deliberate bugs of capped logs and windowed counters, which the property tests in laws.ts must detect. `withMergeBug`
- * takes a callback that runs before a merge, and returns a second callback that corrupts the result. `withEncodingBug` corrupts
- * a state before it is encoded, and `broken` overrides functions of the type.
+ * Mutation tests for capped logs and windowed counters. Each *mutant* is a copy of a data type (`subject`) with one
+ * deliberate bug, which the property tests in laws.ts must detect. Three helpers insert the bugs:
  *
- * The state of these types is a JavaScript object, which `cellObject` returns. The bugs modify these fields of a log:
+ *   `withMergeBug`      runs a callback before each merge. It returns a second callback, which corrupts the result
+ *   `withEncodingBug`   corrupts a state before it is encoded
+ *   `broken`            overrides functions of the type
+ *
+ * A state is addressed by its storage (`slots`) and its position there (`head`, or `merged` for the result of a merge).
+ * For these types it is a JavaScript object, which `cellObject` returns. The bugs modify these fields of a log:
  *
  *   caps   the maximum number of entries that each actor (author) has declared
- *   trims  records of removals: each removes the entries before `below` that the version vector `dots` covers
- *   lift   an offset for the times of new entries, which sorts them after entries from a clock that was ahead
+ *   trims  records of removals: each removes the entries older than `below` that its author had seen (`dots`)
+ *   lift   an offset added to the times of new entries, so that they sort after entries from a fast clock
  */
 import { cellObject, objectInCell } from '../../crdt/cell-object.js';
 import { Entries } from '../../crdt/log-entries.js';
@@ -69,10 +73,11 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: the largest cap': {
     bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
     subject: withMergeBug(log, (sides) => {
-      const before = bothStates<LogState>(sides)?.[0].caps.slice();
+      const [mine] = bothStates<LogState>(sides) ?? [];
+      const capsBefore = mine?.caps.slice();
       return (merged) => {
         const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
-        before?.forEach((cap, actor) => (caps[actor] = Math.max(cap, caps[actor] ?? 0)));
+        capsBefore?.forEach((cap, actor) => (caps[actor] = Math.max(cap, caps[actor] ?? 0)));
         return merged;
       };
     }),
@@ -91,6 +96,8 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: dropped clears are lost': {
     bug: 'a replica keeps the entries that the other side has cleared, if that side has dropped the ghost',
     subject: broken(log, (type) => ({
+      // Once the tombstone is dropped, only the sender's version vector reveals the clear. Ignore that vector: pass the
+      // empty vector NOTHING to `merge`, and disable `forget`, which handles a cell that the sender no longer has.
       merge: (slots, head, localContext, otherSlots, otherHead) =>
         type.merge(slots, head, localContext, otherSlots, otherHead, NOTHING),
       forget: (_slots, head) => head,
@@ -112,6 +119,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'log: shared copies': {
     bug: 'a copy shares its entries with the original, so a transaction that throws leaves changes',
+    // `objectInCell` builds `clone` from a function that copies the state. This function returns the original.
     subject: broken(log, () => ({ clone: objectInCell((state) => state).clone })),
   },
   'window: additive merge': {
@@ -139,12 +147,11 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: ignores removals': {
     bug: 'a merge does not adopt which buckets the other side has cleared or expired',
     subject: withMergeBug(window, (sides) => {
-      const before = new Map(
-        [...(bothStates<WindowState>(sides)?.[0].contributions ?? [])].map(([actor, { drops }]) => [actor, drops]),
-      );
+      const [mine] = bothStates<WindowState>(sides) ?? [];
+      const dropsBefore = new Map([...(mine?.contributions ?? [])].map(([actor, { drops }]) => [actor, drops]));
       return (merged) => {
         const contributions = cellObject<WindowState>(sides.slots, merged)?.contributions ?? [];
-        for (const [actor, contribution] of contributions) contribution.drops = before.get(actor) ?? [];
+        for (const [actor, contribution] of contributions) contribution.drops = dropsBefore.get(actor) ?? [];
         return merged;
       };
     }),
@@ -152,8 +159,11 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: expiry by time alone': {
     bug: 'an expiry removes all adds before a time, including those that its node had not seen',
     subject: withEncodingBug(window, ({ slots, head, top }) => {
-      for (const [actor, part] of cellObject<WindowState>(slots, head)?.contributions ?? [])
-        part.drops = (part.drops as { readonly below: number }[]).map(({ below }) => ({ below, dot: top.get(actor) }));
+      for (const [actor, contribution] of cellObject<WindowState>(slots, head)?.contributions ?? [])
+        contribution.drops = (contribution.drops as { readonly below: number }[]).map(({ below }) => ({
+          below,
+          dot: top.get(actor),
+        }));
     }),
   },
   'window: the longest retention': {
@@ -161,11 +171,12 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: withMergeBug(window, (sides) => {
       const retentionsOf = (actor: number): number[] =>
         (bothStates<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
-      const actors = [...(bothStates<WindowState>(sides)?.[0].contributions.keys() ?? [])];
+      const [mine] = bothStates<WindowState>(sides) ?? [];
+      const actors = [...(mine?.contributions.keys() ?? [])];
       const longest = new Map(actors.map((actor) => [actor, Math.max(...retentionsOf(actor))]));
       return (merged) => {
-        for (const [actor, part] of cellObject<WindowState>(sides.slots, merged)?.contributions ?? [])
-          part.keep = longest.get(actor) ?? part.keep;
+        for (const [actor, contribution] of cellObject<WindowState>(sides.slots, merged)?.contributions ?? [])
+          contribution.keep = longest.get(actor) ?? contribution.keep;
         return merged;
       };
     }),

@@ -1,7 +1,10 @@
 /**
- * The child process of outage.ts. It runs all regions of several independent clusters, so that one SIGKILL ends them at
- * the same moment. Each region has a data folder of its own. The process reports to its parent the data that each
- * region has read from its disk, and then each write that a disk has confirmed.
+ * The child process of the durability test (outage.ts), which checks that no write is lost once a disk has confirmed
+ * it. The parent repeatedly starts this process and kills it. The process runs all regions of several independent
+ * clusters, so that one SIGKILL ends them at the same moment. Each region has a data folder of its own.
+ *
+ * The process reports to its parent the data that each region has recovered, and then each write that a disk has
+ * confirmed.
  */
 import path from 'node:path';
 import type { createNode as CreateNode } from '../../node/create-node.js';
@@ -73,12 +76,16 @@ async function runCluster(cluster: string, run: string, isLast: boolean): Promis
   }
   await Promise.all(nodes.map((node) => node.ready()));
   for (const node of nodes) {
+    // Wait until this region has all writes of the other regions.
     await node.fresh();
     report({ kind: 'final', region: node.region, orders: ordersOf(node) });
   }
   await Promise.all(nodes.map((node) => node.close()));
 }
 
+/**
+ * The arguments are the label of the run, its purpose (`last` for the final check), and the folders of the clusters.
+ */
 async function main(): Promise<void> {
   const [run = '', purpose, ...clusters] = process.argv.slice(2);
   await Promise.all(clusters.map((cluster) => runCluster(cluster, run, purpose === 'last')));

@@ -1,7 +1,8 @@
 /**
  * A durability test: repeatedly kills all regions of a cluster at the same moment, while they write. After each
  * restart, every region must have recovered all writes that its own disk had confirmed. At the end, every region must
- * have the confirmed writes of all regions. Each write adds a unique string, an *order*, to a set.
+ * have the confirmed writes of all regions. Each write adds a unique string, an *order*, to a set. A region writes a
+ * *group* of one to three orders, and then waits until its disk confirms them.
  *
  * Starting a process takes longer than starting its regions, so one child process (outage-regions.ts) runs five
  * independent clusters, and each SIGKILL counts as five outages. The seed decides when the kill comes: after a number
@@ -18,6 +19,8 @@ const PROGRAM = fileURLToPath(new URL('../../../dist/testing/real/outage-regions
 const CLUSTERS = 5;
 /** Maximum number of confirmed groups of writes before a kill. */
 const MAX_GROUPS = 100;
+/** The percentage of kills that hit the child while it starts. */
+const STARTUP_KILL_PERCENT = 10;
 
 export interface OutageOptions {
   /** An empty folder. */
@@ -71,7 +74,7 @@ export async function causeOutages({ folder, kills, seed, killed }: OutageOption
   const ledgers = new Map(Array.from({ length: CLUSTERS }, (_, i) => [join(folder, `${i}`), new Ledger()]));
   const confirmed = (): number => [...ledgers.values()].reduce((sum, { size }) => sum + size, 0);
   for (let done = 0; done < kills;) {
-    const groups = random.chance(10) ? 0 : random.between(1, MAX_GROUPS);
+    const groups = random.chance(STARTUP_KILL_PERCENT) ? 0 : random.between(1, MAX_GROUPS);
     await runChild(ledgers, `${done}`, groups);
     done += CLUSTERS;
     killed?.(done, confirmed());
@@ -82,6 +85,7 @@ export async function causeOutages({ folder, kills, seed, killed }: OutageOption
 
 /**
  * Runs one child process, and checks its reports against `ledgers`, which has a ledger for each cluster folder.
+ * @param run a label that the child puts into its orders, to keep them unique across restarts
  * @param groups the number of confirmed groups of writes after which the child is killed. 0 kills it during startup.
  * Infinity selects the last run, in which the child only reports its final data and exits.
  */

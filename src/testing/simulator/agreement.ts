@@ -37,6 +37,7 @@ export function checkTimely(process: Process, { processes }: History, plan: Plan
   if (plan.faults.size > 0) return undefined;
   const seen = process.seen() ?? [];
   for (const [id, { node, incarnation, transactionEnds }] of processes.entries()) {
+    // `transactionEnds` maps the last dot of each transaction to its commit time `at`.
     for (const [dot, { at }] of transactionEnds) {
       if (dot > (seen[id] ?? 0) && now - at > MAX_DELIVERY_MS)
         return `P8: ${process.title} lacks a write of ${node}@${incarnation} from ${now - at} ms ago, without any fault`;
@@ -49,9 +50,12 @@ export function checkTimely(process: Process, { processes }: History, plan: Plan
 export function checkShadow(process: Process, history: History, plan: Plan): string | undefined {
   const { release, shadow, store, title } = process;
   const seen = process.seen() ?? [];
+  // The shadow merges recorded states of shadows until it has exactly the writes in `seen`. If no combination gives
+  // these writes, the real replica has reached a state that should be impossible.
   if (!shadow.follow(seen))
     return `reference: ${title} covers ${text(seen)}, which no exchange of complete states can produce`;
-  // Gauges and presences hide the entries of incarnations that the replica considers down or ended.
+  // Gauges and presences hide the entries of incarnations that the replica considers down or ended. The shadow must
+  // hide the same entries. `release` is the adapter for the version of Merganser that the process runs.
   const hidden = (id: number): boolean => {
     const { node, incarnation } = history.processes[id] as ProcessRecord;
     return release.hidden(store, node, incarnation);
@@ -141,8 +145,8 @@ function checkGauges(
     // A restarted node can continue to write under its earlier identity (actor). The actor's share then belongs to the
     // newest of the incarnations that have used the actor (its issuers).
     const incarnation = process.issuersOf(actor).at(-1)?.incarnation;
-    const current = processes.find(({ name }) => name === node)?.store.replica.incarnation;
-    const hasEnded = current !== incarnation;
+    const runningIncarnation = processes.find(({ name }) => name === node)?.store.replica.incarnation;
+    const hasEnded = runningIncarnation !== incarnation;
     if (actors.isHidden(actor) !== hasEnded) {
       return `gauge: ${process.title} ${hasEnded ? 'counts' : 'omits'} the share of ${node}@${incarnation}`;
     }

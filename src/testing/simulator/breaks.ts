@@ -4,7 +4,12 @@
  * contains no switches for them. In an entry, `introduce` patches a process, `bias` selects the kind of simulated
  * cluster that exposes the bug, and `from` is the first seed to try.
  *
- * A *frame* is a batch of replicated changes, a *dot* identifies one write, and a *ghost* is a tombstone.
+ * An entry with `sameIncarnation` needs no patch: the simulator itself restarts nodes under their old identity.
+ *
+ * A *frame* is a batch of replicated changes, a *dot* identifies one write, and a *ghost* is a tombstone. The *ghost
+ * floor* is a version vector that covers all dropped ghosts. A *full frame* has all cells of its sender, and so removes
+ * the cells that it omits. In `merge`, each side has a state (`slots`, `head`) and a *context*, the version vector of
+ * the writes that it has seen.
  */
 import { Writer } from '../../base/bytes.js';
 import { rowsOf } from '../../crdt/bounded.js';
@@ -245,7 +250,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
           if (known === undefined || known === row) continue;
           // The merge has replaced this actor's row. Add rights that the old row had given away a second time.
           for (const side of SIDES)
-            for (const [to, n] of known[side].given) rows.set(actor, withGift(row, side, to, n, n));
+            for (const [to, n] of known[side].given) rows.set(actor, withGift(row, side, to, n, /* ownRights */ n));
         }
         return merged;
       },

@@ -15,8 +15,9 @@
  * Further checks are named by a word, such as `reference` and `gauge` (agreement.ts), `fresh` and `lost`
  * (client-guarantees.ts), `since` (readers.ts), `watch` (process.ts), and `rollback` (workload.ts).
  *
- * Comparing a replica with the history takes most of the time of a simulation, so a replica is compared only if its
- * data or the time may have changed the result.
+ * A *process* is one run of a simulated node, the *history* records all operations, and the *plan* has the settings of
+ * the simulation. Comparing a replica with the history takes most of the time of a simulation, so a replica is compared
+ * only if its data or the time may have changed the result.
  */
 import { checkDigests, checkShadow, checkTimely } from './agreement.js';
 import type { ClientGuarantees } from './client-guarantees.js';
@@ -44,13 +45,13 @@ export class Checks {
       if (!process.changed) continue;
       process.changed = false;
       const problem =
-        this.#checkData(process) ??
-        checkCovered(process, this.#history, this.#plan) ??
-        checkAcknowledged(process, processes) ??
-        this.#readers.check(process, this.#plan) ??
-        checkTimely(process, this.#history, this.#plan, now) ??
+        this.#checkData(process) ?? // P1, P2, P3, P6
+        checkCovered(process, this.#history, this.#plan) ?? // P10: regions with the last write
+        checkAcknowledged(process, processes) ?? // P10: acknowledgements of peers
+        this.#readers.check(process, this.#plan) ?? // cursors of logs
+        checkTimely(process, this.#history, this.#plan, now) ?? // P8
         this.#guarantees.check(process) ??
-        checkDigests(process, processes);
+        checkDigests(process, processes); // P5
       if (problem !== undefined) return problem;
     }
     return undefined;

@@ -9,9 +9,9 @@
  * `Process.seen` returns a version vector as an array: the last *dot* (sequence number of a write) of each
  * *incarnation* (run of a node), indexed by the incarnation's `id` in the history.
  *
- * Worlds in which a node runs twice (`twin`) are excluded, because its earlier process can pass writes to nodes that
- * do not know the later one. The check for lost writes also excludes worlds that lose messages on open connections,
- * where the known version vector of a member can be incomplete.
+ * Both checks are skipped in simulations where two processes run under one node name (the fault `twin`), because the
+ * earlier process can pass writes to nodes that do not know the later one. The check `lost` is also skipped if open
+ * connections lose messages, because a node's knowledge of a member's version vector can then be incomplete.
  */
 import type { Barrier } from '../../sync/replication/barrier.js';
 import type { History, ProcessRecord } from './history.js';
@@ -27,12 +27,12 @@ interface FreshRead {
 export class ClientGuarantees {
   readonly #history: History;
   /** The fresh read in progress at each process. */
-  readonly #barriers = new Map<Process, FreshRead>();
+  readonly #freshReads = new Map<Process, FreshRead>();
   readonly #hasTwins: boolean;
   readonly #losesMessages: boolean;
   readonly #plan: Plan;
   /** By the `id` of an ended incarnation: the dot after which some node has reported its writes as lost. */
-  readonly #lastKept: number[] = [];
+  readonly #reportedLostAfter: number[] = [];
   /** The `id` of each incarnation with lost writes that a restore has brought back. Exempt from the check `lost`. */
   readonly #restored = new Set<number>();
 
@@ -46,13 +46,14 @@ export class ClientGuarantees {
 
   /** Starts a barrier at `process`, unless one is in progress. `check` verifies the barrier once it has ended. */
   begin(process: Process, others: readonly Process[]): void {
-    if (this.#hasTwins || this.#barriers.has(process)) return;
+    if (this.#hasTwins || this.#freshReads.has(process)) return;
 
+    // Only the names of the peers are needed, so the time that is passed to `peers` does not matter.
     const members = new Set(process.replicator.peers(0).map(({ node }) => node));
     const seenBefore = others
       .filter(({ alive, name }) => alive && members.has(name))
       .map((other) => ({ other, had: other.seen() ?? [] }));
-    this.#barriers.set(process, { barrier: process.replicator.barriers.begin(), others: seenBefore });
+    this.#freshReads.set(process, { barrier: process.replicator.barriers.begin(), others: seenBefore });
   }
 
   /**
@@ -74,17 +75,18 @@ export class ClientGuarantees {
   }
 
   #checkFresh(process: Process): string | undefined {
-    const fresh = this.#barriers.get(process);
+    const fresh = this.#freshReads.get(process);
     const { vv } = process.store.replica;
     if (fresh === undefined || !fresh.barrier.isOver(vv)) return undefined;
-    this.#barriers.delete(process);
+    this.#freshReads.delete(process);
     process.replicator.barriers.end(fresh.barrier);
     // A barrier makes no promise about the regions that it reports as missing.
     const missing = new Set(fresh.barrier.missing(vv));
     const seen = process.seen() ?? [];
     for (const { other, had } of fresh.others) {
       const region = this.#plan.regions[other.index] as string;
-      // If `other` has ended, some of its writes may be lost. Do not demand writes with dots that were reused since.
+      // If `other` has ended, some of its writes may be lost. Demand only the writes up to `lastKeptDot`, because a
+      // restarted node has reused the dots above it.
       const required = other.alive ? had : had.map((dot, id) => Math.min(dot, this.#history.lastKeptDot(id)));
       const isStale = !missing.has(region) && required.some((dot, id) => dot > (seen[id] ?? 0));
       if (isStale) return `fresh: ${process.title} reads what ${region} had as if it were not there`;
@@ -100,17 +102,17 @@ export class ClientGuarantees {
     const seen = process.seen() ?? [];
     for (let id = 0; id < this.#history.processes.length; id++) {
       const { node, incarnation } = this.#history.processes[id] as ProcessRecord;
-      const lastKept = this.#lastKept[id];
+      const lostAfter = this.#reportedLostAfter[id];
       const seenDot = seen[id] ?? 0;
-      const seesLostWrite = lastKept !== undefined && seenDot > lastKept;
+      const seesLostWrite = lostAfter !== undefined && seenDot > lostAfter;
       // The author still has its writes, and a snapshot may bring them back.
       const maySeeThem = process.id === id || this.#restored.has(id);
       if (seesLostWrite && !maySeeThem) {
-        return `lost: ${process.title} sees ${node}@${incarnation}:${seenDot}; writes after ${lastKept} were reported lost`;
+        return `lost: ${process.title} sees ${node}@${incarnation}:${seenDot}; writes after ${lostAfter} were reported lost`;
       }
       // `isFinal`: the incarnation has ended, and this node reports each of its writes that has not arrived as lost.
       if (process.store.replica.cluster.isFinal(node, incarnation))
-        this.#lastKept[id] = Math.min(lastKept ?? seenDot, seenDot);
+        this.#reportedLostAfter[id] = Math.min(lostAfter ?? seenDot, seenDot);
     }
     return undefined;
   }

@@ -6,14 +6,14 @@
  */
 import { MerganserError } from '../../base/error.js';
 import type { Compression } from '../../sync/wire/compressed-message.js';
-import { unpack } from '../../sync/wire/compressed-message.js';
+import { unpack as unpackIfCompressed } from '../../sync/wire/compressed-message.js';
 import { DIGEST, HEARTBEAT } from '../../sync/wire/message.js';
 
 const GROUP_BYTES = 8;
 
 export const CODEC: Compression = {
-  // Returning undefined leaves a message uncompressed. HEARTBEAT and DIGEST messages must stay uncompressed, because
-  // the simulator recognises them by their first byte.
+  // `packer` creates the compressor of a link, which returns undefined to leave a message uncompressed. HEARTBEAT and
+  // DIGEST messages must stay uncompressed, because the simulator recognises them by their first byte.
   packer: () => (message) => (message[0] === HEARTBEAT || message[0] === DIGEST ? undefined : withoutZeros(message)),
   unpack(packed, length) {
     const message = new Uint8Array(length);
@@ -40,5 +40,5 @@ function withoutZeros(message: Uint8Array): Uint8Array {
 
 /** Returns the uncompressed bytes of a message, whether it was sent compressed or not. */
 export function plain(bytes: Uint8Array): Uint8Array {
-  return unpack(bytes, CODEC);
+  return unpackIfCompressed(bytes, CODEC);
 }

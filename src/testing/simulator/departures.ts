@@ -63,9 +63,11 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
  * Whether a process is locked out of the cluster until an operator restarts it (docs/cluster.md, "Ended members").
  *
  * Nodes eventually delete the rows of departed members, and keep only a cutoff time, `forgotten`. They refuse any
- * process that has no row and started at or before the cutoff (`incarnation` is the start time). This can hit a running
- * process that the others have never known, so that its member table is not `complete`, or a process that they evicted
- * while it was isolated.
+ * process that has no row and started at or before the cutoff (`incarnation` is the start time). This can leave a
+ * running process `rejected` by all nodes in two cases:
+ *
+ *   - The others have never known the process. Its own member table is then not `complete`.
+ *   - The others evicted the process while it was isolated.
  */
 export function needsRestartToJoin(
   { rejected, wasEvicted, name, replicator }: Process,

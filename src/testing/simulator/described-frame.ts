@@ -1,7 +1,7 @@
 /**
  * Formats a frame (a batch of replicated changes) for the transcript of a simulation. The text lists the writes that
- * the frame covers, and the key and dots of each cell. A *dot* identifies a write: `n1@100:7` is write 7 of node `n1`
- * in its incarnation 100.
+ * the frame covers, and the key and dots of each cell (a key, or one of its elements). A *dot* identifies a write:
+ * `n1@100:7` is write 7 of node `n1` in its incarnation 100.
  *
  * A frame refers to cells and actors (authors of writes) by numbers that are local to the sender. It must therefore be
  * formatted at the moment of sending, and `replica` is always the sender's replica.
@@ -36,7 +36,7 @@ export function describeFrame(r: Reader, replica: Replica): string {
  * set if the frame has all cells of the sender, rather than only the changed ones.
  */
 export function readFrameStart(r: Reader): { readonly place: string; readonly isFull: boolean } {
-  r.uint(); // the partition
+  r.uint(); // the partition, always 0
   const place = `epoch ${r.uint()} seq ${r.uint()}`;
   r.uint(); // the clock
   return { place, isFull: (r.byte() & 1) === 1 };
@@ -53,7 +53,8 @@ function describeRanges(r: Reader, replica: Replica): string[] {
     // Skip `top`, which is encoded relative to the previous frame, and take it from the sender's version vector.
     r.uint();
     const top = replica.vv.get(actor);
-    const base = top - r.uint();
+    const dotsInRange = r.uint();
+    const base = top - dotsInRange;
     ranges.push(
       base === top ? `${nameOfActor(replica, actor)}:${top} expected` : `${nameOfActor(replica, actor)}:${base}–${top}`,
     );
@@ -94,6 +95,7 @@ function readCellDefinition(r: Reader): number {
  */
 function describeState(r: Reader, replica: Replica, type: Crdt): string {
   const slots = new Slots(replica.actors);
+  // Decode into scratch slots. The actor numbers on the wire need no translation, because `replica` is the sender.
   const head = type.read(slots, r, { top: replica.vv, actor: (wire) => wire });
   const dots: string[] = [];
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {

@@ -7,6 +7,8 @@
  *
  * Example: a node restarts with a folder that lacks the last two records. It must receive the writes in them from the
  * other nodes.
+ *
+ * Journal readers and writers come from `process.release`, the version of the code that the process runs.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { JournalWriter } from '../../sync/journal/journal-writer.js';
@@ -37,15 +39,15 @@ const NO_REMOVALS = new VersionVector();
 export class Disks {
   readonly #random: Random;
   /** The replication options of the simulation, which include the size limits for journal messages. */
-  readonly #times: Plan['times'];
+  readonly #replicationOptions: Plan['times'];
   /** The data folders, by node name. */
   readonly #folders = new Map<string, Folder>();
   /** The last backup that `copy` took of each folder, by node name. */
-  readonly #copies = new Map<string, File[]>();
+  readonly #backups = new Map<string, File[]>();
 
   constructor(random: Random, { times }: Plan) {
     this.#random = random;
-    this.#times = times;
+    this.#replicationOptions = times;
   }
 
   /** Recovers a new process from its node's folder, and opens a new journal file. Returns whether there was data. */
@@ -53,6 +55,7 @@ export class Disks {
     const { name, store } = process;
     const { replica } = store;
     const before = this.#folders.get(name);
+    // The journal makes the process's actor known outside the process, so the replica must not change its actor.
     replica.isActorOnDisk = true;
     // An evicted (`fenced`) node starts again without its data.
     const isUsable = before !== undefined && !before.owner.fenced;
@@ -63,8 +66,9 @@ export class Disks {
     if (isUsable)
       process.replicator.membership.savedMembers.load(before.owner.replicator.membership.savedMembers.tableToSave);
     const hasData = replica.vv.dots.some((n) => n > 0);
-    const writer = this.#open(process, hasData ? replica.vv : undefined);
+    const writer = this.#openWriter(process, hasData ? replica.vv : undefined);
     this.#folders.set(name, { files: hasData ? [...files] : [], current: [], writer, owner: process });
+    // Update the simulator's own record of the data that this process has.
     process.noteRestoredData();
     return hasData;
   }
@@ -81,7 +85,7 @@ export class Disks {
       folder.files = readableFiles(folder);
       folder.current = [];
       folder.writer.close();
-      folder.writer = this.#open(process);
+      folder.writer = this.#openWriter(process);
     }
     for (let left = this.#random.below(6); left > 0; left--) this.#append(folder, now);
     return folder.writer.isCheckpointDone ? folder.writer.top : NO_REMOVALS;
@@ -90,7 +94,7 @@ export class Disks {
   /** Takes a backup of a node's folder, which `age` may restore. Returns false if the node has no folder. */
   copy(node: string): boolean {
     const folder = this.#folders.get(node);
-    if (folder !== undefined) this.#copies.set(node, readableFiles(folder));
+    if (folder !== undefined) this.#backups.set(node, readableFiles(folder));
     return folder !== undefined;
   }
 
@@ -98,7 +102,7 @@ export class Disks {
   age(node: string): void {
     const folder = this.#folders.get(node);
     if (folder === undefined) return;
-    const copy = this.#random.chance(50) ? this.#copies.get(node) : undefined;
+    const copy = this.#random.chance(50) ? this.#backups.get(node) : undefined;
     folder.old = copy ?? this.#withTornTail(readableFiles(folder));
   }
 
@@ -118,12 +122,12 @@ export class Disks {
   forget(node: string): void {
     this.#folders.get(node)?.writer.close();
     this.#folders.delete(node);
-    this.#copies.delete(node);
+    this.#backups.delete(node);
   }
 
   /** Opens the writer for a new file. With `base`, it writes only later changes; without, it begins a checkpoint. */
-  #open({ release, store }: Process, base?: VersionVector): JournalWriter {
-    const { sliceCells, fragmentBytes } = this.#times;
+  #openWriter({ release, store }: Process, base?: VersionVector): JournalWriter {
+    const { sliceCells, fragmentBytes } = this.#replicationOptions;
     return release.journalWriter(store, { ...(base && { base }), sliceCells, chunkBytes: fragmentBytes });
   }
 

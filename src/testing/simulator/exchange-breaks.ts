@@ -1,7 +1,7 @@
 /**
  * Known bugs of the replication protocol, which the simulator reintroduces to prove that its checks find them. In an
  * entry, `introduce` patches a process, `bias` selects the kind of simulated cluster that exposes the bug, and `from`
- * is the first seed to try. Bugs of merging are in breaks.ts.
+ * is the first seed to try. `hole` numbers the mistake in docs/replication.md. Bugs of merging are in breaks.ts.
  *
  * A *frame* is a batch of changes that brings its receiver from the version vector `base` to `top`. It is *parked* in a
  * queue per peer until the receiver has the writes up to `base`. `selectJoint` returns how many frames of each queue
@@ -104,7 +104,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     introduce: changingMessages((bytes) => {
       if (bytes[0] !== WANT) return bytes;
       const r = new Reader(bytes);
-      r.byte();
+      r.byte(); // Skip the type of the message.
       // A WANT message requests a peer to hold back all changes (`hold`) or some (`lazy`). Clear both requests.
       return writeWant({ ...readWant(r), hold: false, lazy: new Set() });
     }),
@@ -115,6 +115,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     bias: SLOW_LINKS,
     introduce(process) {
       process.replicator.receiver.applier.selectJoint = (queues) => queues.map(() => 0);
+      // Also drop each NACK, with which a receiver would refuse a frame that was parked for too long.
       changingMessages((bytes) => (bytes[0] === NACK ? undefined : bytes))(process);
     },
   },

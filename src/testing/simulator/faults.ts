@@ -1,6 +1,10 @@
 /**
  * Injects faults into a simulated cluster (a *world*). Each function chooses a target at random and applies one fault;
  * the plan determines which faults occur.
+ *
+ * A simulated connection has two *ends*, one per process. An end has the messages in transit to it (`incoming`), and
+ * the messages already delivered (`arrived`). The first byte of a message is its kind, after `plain` has decompressed
+ * it. Times are virtual milliseconds, and `random.chance` takes a percentage.
  */
 import { CHUNK, COMMIT, FRAME, HELLO, PROOF } from '../../sync/wire/message.js';
 import type { Random } from '../random.js';
@@ -79,7 +83,7 @@ export function applyFault(fault: Fault, world: World): boolean {
     case 'stop':
       return world.stop(random.below(world.nodes));
     case 'twin':
-      return world.twin(random.below(world.nodes), random.chance(50) ? random.between(100, 1500) : 0);
+      return world.twin(random.below(world.nodes), /* aloneMs */ random.chance(50) ? random.between(100, 1500) : 0);
     case 'leave':
       return world.leave(random.below(world.nodes), world.now + random.between(50, 1000));
     case 'evict':
@@ -96,6 +100,7 @@ export function applyFault(fault: Fault, world: World): boolean {
       return loseFrames(world);
     case 'clock jump':
     case 'clock refused':
+      // The two faults differ only in the plan: with `clock refused`, peers do not tolerate a skew of an hour.
       world.jumpClock(random.below(world.nodes), random.pick([-HOUR, HOUR, 0]));
       return true;
     case 'rollback':
@@ -209,6 +214,7 @@ function breakConnection({ network, random }: World): boolean {
   if (network.connections.length === 0) return false;
   for (const end of random.pick(network.connections).ends) {
     end.incoming.length = random.between(0, end.incoming.length);
+    // The process receives the remaining messages, and then sees the connection close.
     beginEnd(end);
   }
   return true;

@@ -2,8 +2,9 @@
  * The complete record of all operations, outside of the system under test: the transactions of each process, and the
  * operations on each cell with the version vectors of their authors. All checks compare the replicas with it.
  *
- * Example: a node increments a counter when it has seen seven writes of another node. The history contains the
- * increment together with these seven writes, so that the models know what its author had seen.
+ * Example: a node increments a counter when it has seen seven writes of another node. The history records the increment
+ * with a version vector that covers these seven writes. From such records, the *models* (reference implementations of
+ * the data types) compute the value that a replica must show.
  *
  * A *dot* is the sequence number of an operation, and an *actor* is the identity under which a node issues dots. A
  * restarted node either creates a new actor, or *reuses* its earlier actor and continues that sequence of dots.
@@ -26,7 +27,8 @@ interface Commit {
 const BEFORE_FIRST_WRITE: Commit = { at: 0, context: [] };
 
 /**
- * One incarnation: a run of a node from its start to its end. Its index in `History.processes` is its number (`id`).
+ * One process, also called an incarnation: a run of a node from its start to its end. Its index in `History.processes`
+ * is its number (`id`).
  */
 export interface ProcessRecord {
   readonly node: string;
@@ -55,7 +57,9 @@ export interface Operation {
   readonly key: string;
   readonly element?: string;
   readonly dot: number;
+  /** The author's version vector, as in `Commit`. */
   readonly context: readonly number[];
+  /** The operation in the form that the model of `type` expects. */
   readonly op: unknown;
 }
 
@@ -71,7 +75,7 @@ export class History {
 
   /** Records the start of an incarnation. Returns its `id`. */
   begin(node: string, incarnation: number): number {
-    // Only a reintroduced bug starts the same incarnation twice.
+    // The same incarnation starts twice only if the simulator has injected a known bug on purpose.
     const known = this.find(node, incarnation);
     if (known !== undefined) return known;
     const id = this.processes.length;
@@ -99,13 +103,14 @@ export class History {
    * Attributes the dots 1 to `n` of an actor to the incarnations that issued them, its *issuers*. Returns a map from
    * each issuer's `id` to its last dot, or undefined if `known` names an incarnation that never existed.
    *
-   * Example: incarnation 0 wrote the dots 1 to 5, and incarnation 3 reused its actor. For `n` = 8, the result is { 0 →
-   * 5, 3 → 8 }.
+   * Example: incarnation 0 wrote the dots 1 to 5, and incarnation 3 reused its actor. For `n` = 8, the result is
+   * { 0 → 5, 3 → 8 }.
    * @param known the issuers that a replica remembers, oldest first; the history supplies any older issuers
    */
   issuersUpTo(actor: number, known: Issuers, n: number): Map<number, number> | undefined {
     const { node } = this.processes[actor] as ProcessRecord;
     const { incarnation: oldestKnown = 0, since: knownSince = 0 } = known[0] ?? {};
+    // The issuers that precede the oldest issuer that the replica remembers.
     const forgotten = this.processes.filter(
       (process) => process.actor === actor && process.incarnation < oldestKnown && process.since < knownSince,
     );
@@ -138,7 +143,8 @@ export class History {
   }
 
   /**
-   * Records a transaction. Returns a failure message unless it used exactly one dot per operation (check P6).
+   * Records a transaction. Returns a failure message unless it used exactly one dot per operation. That is part of the
+   * simulator's property P6: a dot identifies one operation.
    * @param dot the last dot of the process after the transaction
    */
   commit(id: number, operations: readonly Operation[], dot: number, at: number): string | undefined {

@@ -8,6 +8,9 @@
  *
  * Example: the messages 1, 2 and 3 are in transit, and a fault drops the second one. The receiver gets 1 and 3, and a
  * moment later the connection breaks.
+ *
+ * The network is passive. In each step, the simulation calls `breakDamaged`, then `take` for messages that are `due`,
+ * and finally `sweep`. Nodes are identified by their numbers (`Process.index`).
  */
 import type { Process } from './process.js';
 
@@ -25,7 +28,13 @@ export interface ConnectionEnd {
   readonly connection: Connection;
   /** The messages in transit to this end, oldest first. */
   readonly incoming: Message[];
-  /** `ending` after the other side has closed: the messages in transit still arrive. */
+  /**
+   * The state of this end:
+   *
+   *   open     new messages are queued in `incoming`
+   *   ending   the other end has closed, or the connection broke. Only the messages already in `incoming` arrive
+   *   closed   the process has closed this end, or has been notified of the close. Nothing arrives
+   */
   state: 'open' | 'ending' | 'closed';
   /** Delivered messages, newest last; a fault can deliver them again. */
   readonly arrived: Uint8Array[];
@@ -73,6 +82,7 @@ export class Network {
   }
 
   connect(dialler: Process, answerer: Process): Connection {
+    // The connection and its ends refer to each other, so `ends` is filled afterwards.
     const ends: ConnectionEnd[] = [];
     const connection: Connection = {
       dialled: [dialler.index, answerer.index],
@@ -154,6 +164,7 @@ export class Network {
   breakAll(process: Process, chooseCount: (most: number) => number): void {
     const own = this.connections.filter(({ ends }) => ends.some((end) => end.process === process));
     for (const end of own.flatMap(({ ends }) => ends)) {
+      // Truncate the queue, so that the newest messages are lost.
       end.incoming.length = chooseCount(end.incoming.length);
       beginEnd(end);
     }

@@ -2,6 +2,8 @@
  * Checks one replica against the *history*, the simulator's record of all operations. A *dot* is the sequence number of
  * an operation. The *model* of a data type computes the correct value from a list of operations.
  *
+ * A failure message begins with the violated property. checks.ts lists all ten properties; this file checks five:
+ *
  *   P1   the replica shows the model's result for exactly the transactions that its version vector covers
  *   P2   the version vector never ends within a transaction
  *   P3   the version vector never covers a transaction without all writes that its author had seen
@@ -10,6 +12,10 @@
  *
  * Example: the version vector of a replica covers three operations on a counter: two increments by 1 and 2, and a reset
  * that had seen only the first one. The replica must show 2.
+ *
+ * A *process* is one incarnation (run) of a simulated node, and `process.release` is the version of the code that it
+ * runs. Each data type has two test adapters: `subjectOf(type)` has its model, and `onStoreOf(type)` describes how its
+ * keys appear in a store.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import type { TypeName } from '../../crdt/crdt.js';
@@ -24,7 +30,7 @@ import { NAMES, type Process } from './process.js';
 
 /**
  * Checks P1, P2, P3 and P6, and returns a failure message or undefined. Also records the replica's version vector in
- * `history.everCovered`, which `checkCovered` reads.
+ * `history.everCovered`, from which `checkCovered` learns which writes each node has ever had.
  */
 export function checkReplica(process: Process, history: History, plan: Plan): string | undefined {
   // The last visible dot of each incarnation, by its number in the history.
@@ -32,6 +38,7 @@ export function checkReplica(process: Process, history: History, plan: Plan): st
   if (seen === undefined) return `P6: ${process.title} covers dots of an incarnation that never existed`;
   for (let id = 0; id < seen.length; id++) {
     const { node, incarnation, transactionEnds } = history.processes[id] as ProcessRecord;
+    // `transactionEnds` maps the last dot of each transaction to its commit. `context` is the author's version vector.
     const newest = transactionEnds.get(seen[id] as number);
     if (newest === undefined) {
       return `P2: ${process.title} covers ${node}@${incarnation} up to ${seen[id]}, which is the middle of a transaction`;
@@ -107,9 +114,10 @@ class ReplicaCheck {
     }
   }
 
+  /** Returns a message for the first mismatch, or undefined. */
   run(plan: Plan): string | undefined {
     const { store, title } = this.#process;
-    // `#hasExpired` sets the flag again if any key has an expiry.
+    // Recomputed below. While this flag is set, the simulator checks the replica even if no write has changed it.
     this.#process.hasExpiringKeys = false;
     // Access every key first, which hides it if it has expired. Otherwise `store.keys()` could still list it.
     for (const { name } of plan.keys) store.type(name);
@@ -117,10 +125,13 @@ class ReplicaCheck {
     const live = new Map<string, ExpectedKey[]>();
     for (const { type, name } of plan.keys) {
       const shown = this.#process.shownValue(type, name);
-      const { expected, exists } = this.#modelOfKey(type, name);
+      const { expected, exists } = this.#expectedKey(type, name);
       if (!deepEqual(shown, expected))
         return `P1: ${title} shows ${type} ${name} = ${text(shown)}; the model has ${text(expected)}`;
-      if (exists && !this.#hasExpired(plan, type, name))
+      if (!exists) continue;
+      const expiresAt = this.#expectedExpiry(type, name);
+      if (expiresAt !== NEVER) this.#process.hasExpiringKeys = true;
+      if (!this.#hasExpired(plan, type, name, expiresAt))
         live.set(name, [...(live.get(name) ?? []), { type, expected }]);
     }
     let problem = this.#checkListing(live);
@@ -155,58 +166,61 @@ class ReplicaCheck {
     return `P1: a reader at ${title} sees ${type} ${name} = ${text(shown)}, not ${text(expected)} (${store.dot})`;
   }
 
-  /** Whether the key has expired by the replica's clock. Sets `Process.hasExpiringKeys` if the key has an expiry. */
-  #hasExpired({ faults }: Plan, type: TypeName, name: string): boolean {
-    const { store } = this.#process;
+  /** The time at which the key expires according to the model, or NEVER. */
+  #expectedExpiry(type: TypeName, name: string): number {
     // A register contains its expiry. Other types have a cell of the type `expiry` under the same name.
     const source = onStoreOf(type).expiresAt === undefined ? 'expiry' : type;
-    const events = this.#cells.get(`${source} ${name}`)?.flatMap((cell) => this.#visible(cell)) ?? [];
-    const until = onStoreOf(source).expiresAt?.(events) ?? NEVER;
-    if (until === NEVER) return false;
-    this.#process.hasExpiringKeys = true;
+    const events = this.#cells.get(`${source} ${name}`)?.flatMap((cell) => this.#visibleEvents(cell)) ?? [];
+    return onStoreOf(source).expiresAt?.(events) ?? NEVER;
+  }
+
+  /** Whether the key has expired by the replica's clock. */
+  #hasExpired({ faults }: Plan, type: TypeName, name: string, expiresAt: number): boolean {
+    const { store } = this.#process;
+    if (expiresAt === NEVER) return false;
     // After its clock jumps back, a replica needs a moment to show expired keys again. The clock then does not predict
     // whether a key is visible, so accept the replica's own answer in simulations with clock faults.
     if (faults.has('clock jump') || faults.has('clock refused'))
       return !this.#process.release.isLive(store, type, name);
-    return until <= store.replica.expiryIndex.clock.now();
+    return expiresAt <= store.replica.expiryIndex.clock.now();
   }
 
   /** The value of a key according to the model, and whether the key exists. */
-  #modelOfKey(type: TypeName, name: string): { readonly expected: unknown; readonly exists: boolean } {
+  #expectedKey(type: TypeName, name: string): { readonly expected: unknown; readonly exists: boolean } {
     const cells = this.#cells.get(`${type} ${name}`) ?? [];
     const { combineElements, exists, elementExists } = onStoreOf(type);
-    const events = cells.flatMap((cell) => this.#visible(cell));
+    const events = cells.flatMap((cell) => this.#visibleEvents(cell));
     // Only containers, such as sets, have `combineElements`. Their model is applied to each element separately.
     const expected =
       combineElements === undefined
-        ? this.#model(subjectOf(type), events)
-        : combineElements(new Map(cells.map((cell) => [cell.element as string, this.#modelOfElement(type, cell)])));
+        ? this.#runModel(subjectOf(type), events)
+        : combineElements(new Map(cells.map((cell) => [cell.element as string, this.#expectedElement(type, cell)])));
     // The events name incarnations, but a restarted node can continue its earlier actor, and then overwrites that
     // actor's entries. So decide by actor, not by incarnation, whether the key exists.
     const actorOf = (id: number): number => (this.#history.processes[id] as ProcessRecord).actor;
     if (elementExists !== undefined)
-      return { expected, exists: cells.some((cell) => elementExists(this.#visible(cell), actorOf)) };
+      return { expected, exists: cells.some((cell) => elementExists(this.#visibleEvents(cell), actorOf)) };
     const byActor = events.map((event) => ({ ...event, actor: actorOf(event.actor) }));
     return { expected, exists: exists(expected, byActor) };
   }
 
-  #modelOfElement(type: TypeName, cell: CellHistory): unknown {
-    return this.#model(subjectOfElement(type, cell.element as string), this.#visible(cell));
+  #expectedElement(type: TypeName, cell: CellHistory): unknown {
+    return this.#runModel(subjectOfElement(type, cell.element as string), this.#visibleEvents(cell));
   }
 
-  #model(subject: Subject<unknown>, events: readonly Event<unknown>[]): unknown {
-    return subject.model(events, this.#history.order, this.#hidden);
+  #runModel(subject: Subject<unknown>, events: readonly Event<unknown>[]): unknown {
+    return subject.model(events, this.#history.order, this.#isHidden);
   }
 
   /** Whether the replica hides an incarnation's gauge shares and presences, because it considers it down or ended. */
-  readonly #hidden = (id: number): boolean => {
+  readonly #isHidden = (id: number): boolean => {
     const { release, store } = this.#process;
     const { node, incarnation } = this.#history.processes[id] as ProcessRecord;
     return release.hidden(store, node, incarnation);
   };
 
   /** The operations on a cell that the replica has received. */
-  #visible(cell: CellHistory): Event<unknown>[] {
+  #visibleEvents(cell: CellHistory): Event<unknown>[] {
     return cell.events.filter(({ actor, dot }) => dot <= (this.#seen[actor] ?? 0));
   }
 }

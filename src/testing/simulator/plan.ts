@@ -102,16 +102,26 @@ export interface Plan {
 /** The timeouts and size limits of replication. Passed unchanged to each node as part of its `ReplicatorOptions`. */
 export interface Times {
   readonly heartbeatMs: number;
+  /** A link without messages is closed after this time. */
   readonly silenceMs: number;
+  /** A member without a link counts as down after this time. */
   readonly downAfterMs: number;
+  /** If a peer has not acknowledged a change after this time, other nodes send it too. */
   readonly lateAfterMs: number;
+  /** How long a frame (a batch of changes) may wait for the changes on which it depends. */
   readonly parkMs: number;
+  /** The maximum number of unacknowledged frames per peer. */
   readonly maxInFlight: number;
+  /** The maximum number of tombstones that are kept for members without a link. */
   readonly maxGhosts: number;
+  /** The interval at which replicas are compared. */
   readonly scrubMs: number;
+  /** Longer messages are split into fragments. */
   readonly fragmentBytes: number;
+  /** A frame with more cells is sent in chunks, as a bulk transfer. `lightCells` small cells count as one. */
   readonly sliceCells: number;
   readonly lightCells: number;
+  /** How long an interrupted bulk transfer can be resumed. */
   readonly keepMs: number;
   readonly maxSkewMs: number;
 }
@@ -160,6 +170,7 @@ export function drawPlan(random: Random, known: readonly TypeName[], lightCells:
   const regionCount = random.chance(75) ? nodes : random.between(2, nodes);
   const keys = drawKeys(random, isSmall, bias?.types ?? known);
   const kinds = new Set([...keys.flatMap(({ type }) => onStoreOf(type).kinds), 'delete', 'transaction']);
+  // Omit each kind of operation with a probability of 20 %. A biased world omits only the kinds in `bias.without`.
   const omitted = [...kinds].filter(() => random.chance(bias === undefined ? 20 : 0));
   return {
     nodes,

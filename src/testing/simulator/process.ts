@@ -5,6 +5,9 @@
  * A process writes under an identity, its *actor*, and numbers its writes with *dots*. It may reuse the actor of an
  * earlier incarnation. Replicas count dots per actor, but the *history* (the simulator's record of all operations)
  * counts them per incarnation. `seen` and `idOf` translate from the replica's numbering to that of the history.
+ *
+ * Example: process 0 writes the dots 1 to 7, and crashes. Process 3 reuses its actor, and writes 8 and 9. A replica has
+ * the single entry 9 for that actor, which `seen` splits into 7 for process 0, and 9 for process 3.
  */
 import type { Issuers } from '../../base/issuers.js';
 import type { TypeName } from '../../crdt/crdt.js';
@@ -34,8 +37,10 @@ export interface WallClock {
 export interface ProcessOptions {
   readonly index: number;
   readonly incarnation: number;
+  /** The settings of the simulation: its nodes, keys, faults and timeouts. */
   readonly plan: Plan;
   readonly clock: WallClock;
+  /** The virtual time in milliseconds. */
   readonly now: () => number;
   readonly history: History;
   readonly release: Release;
@@ -120,7 +125,7 @@ export class Process {
   /** By watched key: the last value, and whether the watcher was notified since. */
   readonly watched: Map<string, { value: string; notified: boolean }> = new Map();
   /** Whether the process runs the older release, in a simulated rolling upgrade. */
-  readonly #isPrevious: boolean;
+  readonly #runsPreviousRelease: boolean;
   readonly #history: History;
   /** The cached results of `idOf`, by actor number. */
   #ids: number[] = [];
@@ -134,7 +139,7 @@ export class Process {
     this.isFirst = () => isFirst(this);
     this.index = index;
     this.release = release;
-    this.#isPrevious = release !== CURRENT;
+    this.#runsPreviousRelease = release !== CURRENT;
     this.shadow = shadow;
     this.name = NAMES[index] as string;
     this.#history = history;
@@ -158,12 +163,15 @@ export class Process {
       ...plan.times,
       compression: plan.isCompressed ? CODEC : undefined,
       memory: { share: 0, isFull: false, hasRoomFor: () => !this.#lacksMemory(plan, now()) },
+      // The backoff after a frame was refused for lack of memory.
       postponeMs: lateAfterMs,
+      // A frame that forwards more than this many unreported writes of a node needs that node's confirmation.
       maxAhead: 3,
       newcomerMs: checksNewcomers ? 10 * lateAfterMs : 0,
       // In clusters with an even number of nodes, members that have left or were evicted are forgotten at once.
       ...(plan.nodes % 2 === 0 && { keptMembers: 0 }),
     });
+    // Begin to divide the rights (escrow) of bounded counters among the nodes, before the first counter exists.
     if (release === CURRENT && plan.keys.some(({ type }) => type === 'bounded'))
       this.store.rights.assignInitialRights();
     this.#startedAt = now();
@@ -179,6 +187,7 @@ export class Process {
   /** Records an event that the replicator reports. */
   noteEvent(event: PeerEvent, node: string): void {
     if (event === 'fenced') this.fenced = true;
+    // The process continues under a higher incarnation number.
     if (event === 'renumbered') this.#history.renumber(this.id, this.store.replica.incarnation);
     if (event === 'rejected') this.rejected = true;
     if (event === 'accepted') this.rejected = false;
@@ -215,18 +224,18 @@ export class Process {
   /** Detects that the replica has switched to an earlier actor, and updates the history. Returns true only once. */
   noteReuse(): boolean {
     const { self, vv } = this.store.replica;
-    const actor = this.idOf(self);
+    const creator = this.idOf(self);
     // `self` is the actor under which the replica writes. Actor 0 is the actor that this process created at its start.
     const hasOwnActor = self === 0;
-    const isRecorded = this.#history.processes[this.id]?.actor === actor;
-    if (hasOwnActor || actor === undefined || isRecorded) return false;
-    this.#history.noteReuse(this.id, actor, vv.get(self));
+    const isRecorded = this.#history.processes[this.id]?.actor === creator;
+    if (hasOwnActor || creator === undefined || isRecorded) return false;
+    this.#history.noteReuse(this.id, creator, vv.get(self));
     return true;
   }
 
   /** The name of the process in messages, such as `n1@100`. */
   get title(): string {
-    return `${this.name}@${this.store.replica.incarnation}${this.#isPrevious ? ' (previous)' : ''}`;
+    return `${this.name}@${this.store.replica.incarnation}${this.#runsPreviousRelease ? ' (previous)' : ''}`;
   }
 
   /** Returns the value of the key with this type and name, even if a type conflict hides the key from readers. */
@@ -306,6 +315,7 @@ export class Process {
    */
   describeData(): string {
     const { release, store, digest } = this;
+    // For each process: whether this replica considers it down, and so hides its shares of gauges and presences.
     const hidden = this.#history.processes.map(({ node, incarnation }) => release.hidden(store, node, incarnation));
     return JSON.stringify([digest, store.replica.ghosts.count, this.seen(), hidden]);
   }
@@ -322,6 +332,7 @@ export class Process {
       if (n === 0) continue;
       const creator = this.idOf(actor);
       if (creator === undefined) return undefined;
+      // Split the actor's dots 1 to `n` among the incarnations that issued them.
       const issuers = this.#history.issuersUpTo(creator, this.issuersOf(actor), n);
       if (issuers === undefined) return undefined;
       for (const [id, last] of issuers) seen[id] = last;

@@ -3,12 +3,18 @@
  * processes with its cursor. No reader may receive an entry twice. A stationary reader must also receive every entry
  * that its process shows, however late the entry arrived. The moving reader may miss entries, because a process that it
  * visits may have truncated them already.
+ *
+ * `log.since(cursor)` returns the entries that are new for the cursor, and the next cursor. A process is one run of a
+ * simulated node.
  */
 import type { Plan } from './plan.js';
 import type { Process } from './process.js';
 
 /** The state of a reader, by log name: its cursor, and the values that it has received. Logged values are unique. */
 type Reader = Map<string, { cursor: string | undefined; readonly entries: Set<unknown> }>;
+
+/** How many of a log's newest entries the stationary reader is checked against. */
+const CHECKED_ENTRIES = 1000;
 
 export class Readers {
   readonly #stationary = new WeakMap<Process, Reader>();
@@ -23,7 +29,7 @@ export class Readers {
       const problem = readNewEntries(process, name, stationary) ?? readNewEntries(process, name, this.#moving);
       if (problem !== undefined) return problem;
       const received = stationary.get(name)?.entries;
-      const shown = process.store.log(name).last(1000);
+      const shown = process.store.log(name).last(CHECKED_ENTRIES);
       const missed = shown.find(({ value }) => received?.has(value) !== true);
       if (missed !== undefined)
         return `since: the reader at ${process.title} never received ${String(missed.value)} of ${name}`;

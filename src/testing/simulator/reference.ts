@@ -18,7 +18,7 @@ import type { Operation } from './history.js';
 
 /** The state of a key or of an element. */
 interface Cell {
-  /** The reference implementation of the cell's data type. */
+  /** The reference implementation of the cell's data type. Its `nothing` is the state before any operation. */
   readonly reference: ReferenceType<unknown>;
   readonly state: unknown;
   readonly element: string | undefined;
@@ -28,7 +28,7 @@ interface Cell {
 interface State {
   /** The version vector: for each process, the sequence number of its last write that the state includes. */
   readonly seen: Seen;
-  /** By type and name of the key (`idOf`), then by element: "" for types without elements. */
+  /** By type and name of the key (`keyIdOf`), then by element: "" for types without elements. */
   readonly keys: ReadonlyMap<string, ReadonlyMap<string, Cell>>;
 }
 
@@ -36,7 +36,7 @@ interface State {
 export class Reference {
   readonly #order: ActorOrder;
   /** All recorded shadow states, newest last. */
-  readonly #states: State[] = [];
+  readonly #history: State[] = [];
 
   constructor(order: ActorOrder) {
     this.#order = order;
@@ -44,7 +44,7 @@ export class Reference {
 
   /** Creates the empty shadow for a new process. */
   begin(): Shadow {
-    return new Shadow(this.#order, this.#states);
+    return new Shadow(this.#order, this.#history);
   }
 }
 
@@ -52,12 +52,12 @@ export class Reference {
 export class Shadow {
   readonly #order: ActorOrder;
   /** Every state that any shadow has had, newest last. All shadows share this list, and `follow` merges from it. */
-  readonly #states: State[];
+  readonly #history: State[];
   #state: State = { seen: [], keys: new Map() };
 
   constructor(order: ActorOrder, states: State[]) {
     this.#order = order;
-    this.#states = states;
+    this.#history = states;
   }
 
   /**
@@ -69,13 +69,14 @@ export class Shadow {
     const seen = this.#state.seen.slice();
     for (const { type, key, element, op, dot } of operations) {
       seen[id] = dot;
+      // Look the implementation up by element, because the fields of one map can have different types.
       const { reference } = subjectOfElement(type, element ?? '');
       if (reference === undefined) continue;
-      const cells = new Map(keys.get(idOf(type, key)));
+      const cells = new Map(keys.get(keyIdOf(type, key)));
       const state = cells.get(element ?? '')?.state ?? reference.nothing;
       const after = reference.perform(state, op, { process: id, n: dot }, this.#order);
       cells.set(element ?? '', { reference, state: after, element });
-      keys.set(idOf(type, key), cells);
+      keys.set(keyIdOf(type, key), cells);
     }
     this.#advanceTo({ seen, keys });
   }
@@ -86,8 +87,8 @@ export class Shadow {
    */
   follow(seen: Seen): boolean {
     let state = this.#state;
-    for (let i = this.#states.length - 1; i >= 0 && !covers(state.seen, seen); i--) {
-      const other = this.#states[i] as State;
+    for (let i = this.#history.length - 1; i >= 0 && !covers(state.seen, seen); i--) {
+      const other = this.#history[i] as State;
       const isWithinTarget = covers(seen, other.seen);
       const addsWrites = !covers(state.seen, other.seen);
       if (isWithinTarget && addsWrites) state = merge(state, other, this.#order);
@@ -104,11 +105,12 @@ export class Shadow {
 
   /**
    * Returns the value that the real replica must show for a key.
-   * @param hidden whether the real replica hides the gauge shares and presences of a process, as down or ended
+   * @param hidden whether the real replica considers a process down or ended, and so hides its gauges and presences
    */
   shown(type: TypeName, key: string, hidden: (id: number) => boolean): unknown {
     const show = ({ reference, state }: Cell): unknown => reference.shown(state, this.#order, hidden);
-    const cells = this.#state.keys.get(idOf(type, key)) ?? new Map<string, Cell>();
+    const cells = this.#state.keys.get(keyIdOf(type, key)) ?? new Map<string, Cell>();
+    // A container, such as a set, combines the values of its elements. Any other type has one cell, under ''.
     const { combineElements } = onStoreOf(type);
     if (combineElements !== undefined)
       return combineElements(new Map([...cells].map(([element, cell]) => [element, show(cell)])));
@@ -120,11 +122,11 @@ export class Shadow {
 
   #advanceTo(state: State): void {
     this.#state = state;
-    this.#states.push(state);
+    this.#history.push(state);
   }
 }
 
-function idOf(type: string, key: string): string {
+function keyIdOf(type: string, key: string): string {
   return `${type} ${key}`;
 }
 

@@ -39,7 +39,7 @@ export interface Release extends Inspector {
   issuers(store: Engine, actor: number): Issuers;
   /** Runs the store's background work. */
   runBackgroundWork(store: Engine, now: number): void;
-  /** Whether the store hides an incarnation's gauge shares and presences, because it considers it down or ended. */
+  /** Whether the store considers this incarnation down or ended, and therefore hides its gauge shares and presences. */
   hidden(store: Engine, node: string, incarnation: number): boolean;
   /** The number of received cells that await their merge. Large frames (batches of changes) are merged gradually. */
   unmergedCells(store: Engine): number;
@@ -48,16 +48,16 @@ export interface Release extends Inspector {
 }
 
 /**
- * Chooses the release that a starting node runs. It changes in 60 % of the restarts, as in an upgrade or a rollback.
- * @param previous the other release of this simulation, if it has one
- * @param before the release that the node ran last; undefined at its first start
+ * Chooses the release that a starting node runs. In 60 % of the restarts, the node is upgraded or rolled back.
+ * @param older the older release, if this simulation mixes two releases
+ * @param lastRun the release that the node ran last; undefined at its first start
  */
-export function releaseFor(random: Random, previous: Release | undefined, before: Release | undefined): Release {
-  if (previous === undefined) return CURRENT;
-  if (before === undefined) return random.pick([previous, CURRENT]);
+export function releaseFor(random: Random, older: Release | undefined, lastRun: Release | undefined): Release {
+  if (older === undefined) return CURRENT;
+  if (lastRun === undefined) return random.pick([older, CURRENT]);
   const isChanged = random.chance(60);
-  if (!isChanged) return before;
-  return before === CURRENT ? previous : CURRENT;
+  if (!isChanged) return lastRun;
+  return lastRun === CURRENT ? older : CURRENT;
 }
 
 export const CURRENT: Release = {
@@ -67,6 +67,8 @@ export const CURRENT: Release = {
   journalReader: (store) => new JournalReader(store.replica),
   types: TYPE_NAMES,
   shown(store, type, name) {
+    // A subject is the test adapter of a data type; its `value` reads the state of one cell. Only the subjects of
+    // containers have `combineElements`.
     const subject = subjectOf(type);
     const { cells, containers, slots } = store.replica;
     if (subject.onStore?.combineElements === undefined) return subject.value(slots, headOf(store, type, name));
@@ -86,7 +88,12 @@ export const CURRENT: Release = {
     const cell = cellOf(store, type, name);
     return cell !== NO_CELL && (store.replica.cells.flags(cell) & LIVE) !== 0;
   },
-  // The methods of `Inspector`, which read internals of logs and windows for the models of these types.
+  // The methods of `Inspector`, which the models of logs and windowed counters need:
+  //   cap            the declared maximum length of a log
+  //   keep           the declared retention time of a window
+  //   lift           by how much the last append to a log was moved, to come after newer entries
+  //   expiryLimits   the buckets that an addition to a window would drop now
+  //   wall           the time of the store's clock
   cap: (store, name) => logs.capOf(store.replica.slots, headOf(store, 'log', name)),
   keep: (store, name) => windows.keepOf(store.replica.slots, headOf(store, 'window', name)),
   lift: (store, name) => logs.liftAt(store.replica.slots, headOf(store, 'log', name), Number.POSITIVE_INFINITY),
@@ -107,6 +114,7 @@ export const CURRENT: Release = {
   unmergedCells: (store) => store.replica.unmergedCells,
   runDeferredWork(store, replicator, cells, now) {
     store.replica.runDeferredWork(cells);
+    // Each `advance` continues the outgoing transfers a little. `cells` also serves as the limit for the further calls.
     replicator.advance(now);
     for (let left = cells; left > 0 && replicator.canAdvance; left--) replicator.advance(now);
   },
@@ -114,7 +122,11 @@ export const CURRENT: Release = {
 
 /** Returns the cell (storage record) of a top-level key, or NO_CELL. */
 function cellOf({ replica: { cells } }: Engine, type: TypeName, name: string): number {
-  return cells.find(typeOfName(type)?.tag ?? 0, cells.encode(name, 0), 0);
+  const tag = typeOfName(type)?.tag ?? 0;
+  const parent = NO_CELL;
+  // `encode` leaves the name in an internal buffer, from which `find` reads it.
+  const nameLength = cells.encode(name, parent);
+  return cells.find(tag, nameLength, parent);
 }
 
 /** Merges pending changes into a key, and returns the first slot of its state; NO_SLOT if the key has no cell. */
@@ -125,8 +137,9 @@ function headOf(store: Engine, type: TypeName, name: string): number {
 }
 
 /**
- * Returns the name that an element has in the history. Examples: `red` in a set; `counter age` for a field of a map;
- * `set tags red` for an element of the set in the field `tags`.
+ * Returns the name under which the simulation records the operations on an element. Examples: `red` in a set; `counter
+ * age` for a field of a map; `set tags red` for an element of the set in the field `tags`.
+ * @param type the type of the top-level key
  */
 function elementOf(store: Engine, type: TypeName, cell: number): string {
   const { cells } = store.replica;

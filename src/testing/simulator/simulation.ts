@@ -9,6 +9,15 @@
  *   shadow      a simple replica beside each real one (reference.ts)
  *   break       a known bug that a world reintroduces (break.ts); it can demand a kind of world, its `bias`
  *   P1 to P10   the checked properties, with which failure messages begin (listed in checks.ts)
+ *
+ * `run` goes through these phases, each a series of calls of `#step`:
+ *
+ *   linking   only in a fault-free mesh: the nodes connect, without writes
+ *   writing   `plan.steps` steps with random writes and faults. The *plan* is the world's configuration (plan.ts)
+ *   healing   no writes and no faults, until the world is silent. Then the replicas are compared
+ *
+ * All choices come from one seeded `random`, so adding or reordering a draw changes the world of every seed.
+ * `random.chance(n)` is true in n % of the calls.
  */
 import type { TypeName } from '../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
@@ -71,6 +80,10 @@ const LINKING_STEPS = 30;
  * The gap between the incarnation numbers of consecutive processes. It leaves room for a process to renumber itself.
  */
 const INCARNATION_STEP = 100;
+/** Before healing, each step advances the virtual time by less than this. */
+const MAX_STEP_MS = 20;
+/** In a congested world, the percentage of connection ends for which each step turns backpressure on or off. */
+const CONGESTION_PERCENT = 5;
 
 export class Simulation implements World {
   readonly plan: Plan;
@@ -146,19 +159,22 @@ export class Simulation implements World {
     this.#failIf(this.transfers.check(this.plan, this.statistics));
   }
 
-  // The operations with which faults act on the world. `World` in faults.ts explains them.
+  // The operations with which faults act on the world. Those that return a boolean report whether the fault was
+  // possible: for example, a process that is down cannot crash.
 
   crash(node: number, ending: Ending = 'noticed'): boolean {
     const process = this.#processes[node] as Process;
     if (!process.alive) return false;
-    this.#stopProcess(process, ending);
+    this.#killProcess(process, ending);
     return true;
   }
 
+  /** Saves the node's state. Its next `startsToSkip` restarts are empty, and the following one restores the state. */
   takeSnapshot(node: number, startsToSkip: number): boolean {
     return this.#staleSnapshots.take(this.#processes[node] as Process, startsToSkip, this.now);
   }
 
+  /** Takes a backup of the node's data folder, with which the node may restart after `crashWithOldDisk`. */
   copyDisk(node: number): boolean {
     return this.#disks?.copy(NAMES[node] as string) === true;
   }
@@ -169,15 +185,17 @@ export class Simulation implements World {
     return wasAlive;
   }
 
+  /** Shuts the process down gracefully. */
   stop(node: number): boolean {
     const process = this.#processes[node] as Process;
     if (!process.isRunning(this.now)) return false;
     process.replicator.stop(this.now);
     this.#handleOutputs(process);
-    this.#stopProcess(process);
+    this.#killProcess(process);
     return true;
   }
 
+  /** Starts a second process of a running node. The first process has no links for `aloneMs`. */
   twin(node: number, aloneMs: number): boolean {
     const process = this.#processes[node] as Process;
     // Do not duplicate a process that is still joining: it could mistake itself for the newer of the two processes.
@@ -208,7 +226,7 @@ export class Simulation implements World {
 
   jumpClock(node: number, offset: number): void {
     (this.#clocks[node] as WallClock).offset = offset;
-    this.#note(() => `the clock of ${this.#processes[node]?.name} is off by ${offset} ms`);
+    this.#trace(() => `the clock of ${this.#processes[node]?.name} is off by ${offset} ms`);
   }
 
   setWritable(end: ConnectionEnd, isWritable: boolean): void {
@@ -216,10 +234,10 @@ export class Simulation implements World {
   }
 
   /** Kills a process and schedules the restart of its node. Some of the messages that it has sent may still arrive. */
-  #stopProcess(process: Process, ending: Ending = 'noticed'): void {
+  #killProcess(process: Process, ending: Ending = 'noticed'): void {
     process.alive = false;
     this.#restartsAt[process.index] = this.now + this.random.between(5, 600);
-    this.#note(() => `${process.title} ends`);
+    this.#trace(() => `${process.title} ends`);
     this.network.abandon(process, ending, (most) => this.random.between(0, most));
   }
 
@@ -230,11 +248,11 @@ export class Simulation implements World {
   /** Starts a new process of a node: empty, with a stale snapshot, or with the data of its disk. */
   #start(node: number): void {
     const clock = this.#clocks[node] as WallClock;
-    const incarnation =
-      this.#options.breakage?.sameIncarnation === true ? 1 : (this.#lastIncarnation += INCARNATION_STEP);
+    const incarnation = this.#nextIncarnation();
     const { plan, history } = this;
     const release = releaseFor(this.random, this.#options.previous, this.#processes[node]?.release);
     const shadow = this.#reference.begin();
+    // A joining process serves only after it has joined the cluster, and can then reuse its node's earlier actor.
     const joining = this.random.chance(plan.joinPercent) || this.#disks !== undefined;
     const now = (): number => this.now;
     // The simulated operator bootstraps the cluster once, at the first process that lists all nodes as members.
@@ -245,17 +263,25 @@ export class Simulation implements World {
     const options = { index: node, incarnation, plan, clock, now, history, release, shadow, joining, isFirst };
     const process = new Process({ ...options, hasSnapshot: this.#staleSnapshots.isDue(NAMES[node] as string) });
     this.#options.breakage?.introduce(process);
+    // Count the changes that the process receives, for check P9.
     this.transfers.meter(process);
     if (this.plan.isWatched) process.watch(this.plan);
     this.#processes[node] = process;
     this.#quietSteps = 0;
     const data = this.#restoreData(process);
     if (data !== undefined) this.#guarantees.noteRestore(process, this.#allProcesses());
-    this.#note(() => `${process.title} starts${data === undefined ? '' : ` with ${data}`}`);
-    // Replication does not support restoring a lost increment after the tombstone of the counter's reset was dropped.
-    // Restart the node empty in that case.
+    this.#trace(() => `${process.title} starts${data === undefined ? '' : ` with ${data}`}`);
+    // Replication does not support this case: a crash loses an increment, the counter is reset, the tombstone of the
+    // reset is dropped, and then a restore brings the increment back. Restart the node empty instead.
     if (data !== undefined && hasIncrementBeforeForgottenReset(process, this.#allProcesses(), history))
-      this.#stopAndDiscardData(process);
+      this.#killAndDiscardData(process);
+  }
+
+  #nextIncarnation(): number {
+    // One of the known bugs gives all processes the same number.
+    if (this.#options.breakage?.sameIncarnation === true) return 1;
+    this.#lastIncarnation += INCARNATION_STEP;
+    return this.#lastIncarnation;
   }
 
   /** Gives a new process the data of a snapshot or a disk. Returns a description; undefined if it starts empty. */
@@ -269,7 +295,7 @@ export class Simulation implements World {
   /** Advances the virtual time: injects faults, restarts nodes, runs each process, delivers messages, and checks. */
   #step(): void {
     const { random, plan } = this;
-    this.now += this.#isHealing ? HEALING_STEP_MS : random.below(20);
+    this.now += this.#isHealing ? HEALING_STEP_MS : random.below(MAX_STEP_MS);
     this.statistics.steps++;
     this.#quietSteps++;
     if (!this.#isHealing) this.#applyFaults();
@@ -291,15 +317,15 @@ export class Simulation implements World {
    */
   #stepProcess(process: Process): void {
     const { random, plan } = this;
-    if (process.diverged) return this.#stopAndDiscardData(process);
+    if (process.diverged) return this.#killAndDiscardData(process);
     if (process.duplicate || (this.#isHealing && needsRestartToJoin(process, this.#processes)))
-      return this.#stopProcess(process);
+      return this.#killProcess(process);
     if (process.isJoining) process.serveIfReady(this.now);
     if (process.fenced || isReadyToLeave(process, this.now)) {
       // An evicted (fenced) process ends without announcing it.
       if (!process.fenced) finishLeaving(process, this.now);
       this.#handleOutputs(process);
-      return this.#stopProcess(process);
+      return this.#killProcess(process);
     }
     if (this.#mayWrite && random.chance(plan.writePercent) && process.takesWrites(random)) this.#write(process);
     if (this.#isHealing || random.chance(70)) this.#tick(process);
@@ -309,21 +335,23 @@ export class Simulation implements World {
    * Restarts a node without its data, as an operator must if the node has *diverged*: it has old writes with sequence
    * numbers that a later process has reused. Fails if no fault of the plan can explain the divergence.
    */
-  #stopAndDiscardData(process: Process): void {
+  #killAndDiscardData(process: Process): void {
     if (!DIVERGING.some((fault) => this.plan.faults.has(fault)))
       this.#fail(`H7: ${process.title} has diverged writes, though no process outlived its node`);
     this.statistics.emptyRestarts++;
     this.#staleSnapshots.forget(process.name);
     this.#disks?.forget(process.name);
-    this.#stopProcess(process);
+    this.#killProcess(process);
   }
 
   #applyFaults(): void {
-    if (this.plan.isCongested) congest(this, 5);
+    if (this.plan.isCongested) congest(this, CONGESTION_PERCENT);
     for (const fault of this.plan.faults) {
-      if (!this.random.chance(this.plan.faultPercent) || !applyFault(fault, this)) continue;
+      if (!this.random.chance(this.plan.faultPercent)) continue;
+      const wasPossible = applyFault(fault, this);
+      if (!wasPossible) continue;
       countFault(this.statistics, fault);
-      this.#note(() => `fault: ${fault}`);
+      this.#trace(() => `fault: ${fault}`);
     }
   }
 
@@ -372,7 +400,7 @@ export class Simulation implements World {
   /** Repeats the operations of a turn in the shadow, and records them for the checks. */
   #finishTurn(process: Process, turn: Turn): void {
     if (turn.operations.length > 0) process.shadow.perform(process.id, turn.operations);
-    for (const line of turn.lines) this.#note(() => `${process.title} ${line}`);
+    for (const line of turn.lines) this.#trace(() => `${process.title} ${line}`);
     process.noteChange();
     process.vv = process.store.replica.vv.clone();
     this.#failIf(turn.problem);
@@ -386,12 +414,14 @@ export class Simulation implements World {
     if (!this.#isHealing && this.random.chance(10)) this.#guarantees.begin(process, this.#allProcesses());
     if (process.hasBackgroundWork) this.#runBackgroundWork(process);
     this.#withoutDataChange(process, () => process.replicator.tick(this.now));
-    if (process.noteReuse()) {
+    // True once, when the process has switched to the actor (the identity for writes) of an earlier process.
+    const hasReusedActor = process.noteReuse();
+    if (hasReusedActor) {
       this.statistics.reusedActors++;
-      this.#note(() => `${process.title} continues an actor after ${process.store.dot}`);
+      this.#trace(() => `${process.title} continues an actor after ${process.store.dot}`);
     }
     this.#handleOutputs(process);
-    if (this.#isHealing || this.random.chance(50)) this.#advance(process);
+    if (this.#isHealing || this.random.chance(50)) this.#continueLargeFrames(process);
     process.store.notifyWatchers();
     this.#failIf(process.checkWatchers());
     const removalsOnDisk = this.#disks?.write(process, this.now);
@@ -400,11 +430,17 @@ export class Simulation implements World {
   }
 
   /** Continues to merge and send large frames. This can unblock waiting frames, and so raise the version vector. */
-  #advance(process: Process): void {
+  #continueLargeFrames(process: Process): void {
     const cells = this.random.between(1, this.#isHealing ? 100 : 20);
     process.release.runDeferredWork(process.store, process.replicator, cells, this.now);
-    if (!process.noteVersionVector()) this.#fail(`P4: the version vector of ${process.title} decreased`);
+    this.#recordVersionVector(process);
     this.#handleOutputs(process);
+  }
+
+  /** Copies the version vector to `process.vv` after a possible merge, and checks that it has not decreased. */
+  #recordVersionVector(process: Process): void {
+    const isMonotonic = process.noteVersionVector();
+    if (!isMonotonic) this.#fail(`P4: the version vector of ${process.title} decreased`);
   }
 
   /** Checks that `run` does not change the version vector. */
@@ -433,12 +469,13 @@ export class Simulation implements World {
 
   #handleEvent(process: Process, { event, node, message }: OutputOf<'event'>): void {
     process.noteEvent(event, node);
-    this.#note(() => `${process.title} reports ${event}: ${message}`);
+    this.#trace(() => `${process.title} reports ${event}: ${message}`);
+    // `different`: the background comparison of two replicas has found a mismatch.
     if (event === 'different') this.#fail(`P5: ${process.title} reports: ${message}`);
   }
 
   #closeLink(process: Process, { link, code, message }: OutputOf<'close'>): void {
-    this.#note(() => `${process.title} closes ${link}: ${code}`);
+    this.#trace(() => `${process.title} closes ${link}: ${code}`);
     if (!EXPECTED_CODES.has(code)) this.#fail(`closing: ${process.title} refuses a peer: ${code} ${message}`);
     const end = this.network.end(process, link);
     if (end !== undefined) this.network.close(end);
@@ -452,8 +489,9 @@ export class Simulation implements World {
     const to = this.network.other(end);
     const sent = (): string => this.transcript.describeOutgoing(output.bytes, process.store.replica);
     if (output.bytes[0] !== HEARTBEAT)
-      this.#note(() => `${process.title} → ${to.process.title} [${end.link}] ${sent()}`);
-    this.network.send(end, output.bytes, this.now + this.random.between(1, this.#isHealing ? 5 : 40));
+      this.#trace(() => `${process.title} → ${to.process.title} [${end.link}] ${sent()}`);
+    const latencyMs = this.random.between(1, this.#isHealing ? 5 : 40);
+    this.network.send(end, output.bytes, this.now + latencyMs);
   }
 
   /** Forwards an operator's eviction order to a peer. Real nodes use the peer's admin API for that, not the link. */
@@ -494,17 +532,17 @@ export class Simulation implements World {
       return;
     }
     this.statistics.messages++;
-    if (bytes[0] !== HEARTBEAT) this.#note(() => `${process.title} ← [${link}] ${describeMessage(bytes)}`);
+    if (bytes[0] !== HEARTBEAT) this.#trace(() => `${process.title} ← [${link}] ${describeMessage(bytes)}`);
     process.replicator.receive(link, bytes, this.now);
-    if (!process.noteVersionVector()) this.#fail(`P4: the version vector of ${process.title} decreased`);
+    this.#recordVersionVector(process);
     this.#handleOutputs(process);
   }
 
   /** Ends all faults, and lets every node restart at once. */
   #heal(): void {
     this.#isHealing = true;
-    for (const twin of this.#twins) if (twin.alive) this.#stopProcess(twin);
-    this.#note(() => `everything heals`);
+    for (const twin of this.#twins) if (twin.alive) this.#killProcess(twin);
+    this.#trace(() => `everything heals`);
     this.network.healAll();
     for (const clock of this.#clocks) clock.offset = 0;
     for (const process of this.#processes) process.pausedUntil = 0;
@@ -514,7 +552,7 @@ export class Simulation implements World {
   }
 
   /** Adds a line to the transcript, prefixed with the virtual time. */
-  #note(line: () => string): void {
+  #trace(line: () => string): void {
     this.transcript.note(() => `${String(this.now).padStart(6)} ${line()}`);
   }
 

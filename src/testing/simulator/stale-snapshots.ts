@@ -20,9 +20,9 @@ interface StaleSnapshot {
    * conclude that every member has all of its data.
    */
   readonly members: readonly MemberRow[];
-  /** The last write of each process that the data includes, by the number of the process in the history. */
+  /** The version vector of the data, as `Process.seen` returns it: the last dot of each process, by `Process.id`. */
   readonly seen: readonly number[];
-  /** The number of empty restarts before the snapshot is restored. Meanwhile, the cluster runs without its writes. */
+  /** How many more times the node starts without data before a start restores the snapshot. */
   startsToSkip: number;
 }
 
@@ -43,7 +43,8 @@ export class StaleSnapshots {
     const hasWritten = store.dot > 0;
     if (!alive || !hasWritten) return false;
     store.replica.finishMerging();
-    // Without a limit for slices, the first message of a journal contains all data.
+    // `release` is the version of the code that the process runs. With unlimited `sliceCells`, its journal writer puts
+    // all data into the first message.
     const writer = release.journalWriter(store, { sliceCells: Number.POSITIVE_INFINITY });
     const bytes = writer.next(now) as Uint8Array;
     writer.close();
@@ -80,6 +81,7 @@ export class StaleSnapshots {
     const reader = process.release.journalReader(process.store);
     reader.read(snapshot.bytes);
     reader.close();
+    // Update the simulator's own record of the writes that the process has.
     process.noteRestoredData();
     // The process serves its old data at once, before it has met another node.
     process.replicator.membership.announceServing(now);
@@ -109,14 +111,12 @@ export function hasIncrementBeforeForgottenReset(
   const anyCovers = (vectors: number[][], { actor, dot }: Event<unknown>): boolean =>
     vectors.some((vector) => dot <= (vector[actor] ?? 0));
   const isIncrement = ({ op }: Event<unknown>): boolean => (op as { kind?: string } | null)?.kind === 'increment';
+  const isIncrementOnlyInRestored = (event: Event<unknown>): boolean =>
+    isIncrement(event) && anyCovers([restoredVector], event) && !anyCovers(otherVectors, event);
+  const isMissedAndForgottenReset = (event: Event<unknown>): boolean =>
+    !isIncrement(event) && !anyCovers([restoredVector], event) && anyCovers(ghostFloors, event);
   return [...history.cells.values()].some(
-    ({ events }) =>
-      events.some(
-        (event) => isIncrement(event) && anyCovers([restoredVector], event) && !anyCovers(otherVectors, event),
-      ) &&
-      events.some(
-        (event) => !isIncrement(event) && !anyCovers([restoredVector], event) && anyCovers(ghostFloors, event),
-      ),
+    ({ events }) => events.some(isIncrementOnlyInRestored) && events.some(isMissedAndForgottenReset),
   );
 }
 

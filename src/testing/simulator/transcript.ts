@@ -14,6 +14,9 @@ import { describeFrame, readFrameStart } from './described-frame.js';
 import { readTable } from '../../sync/membership/table-message.js';
 import { readDefinitions } from '../../sync/wire/actor-numbers.js';
 
+/** The second byte of a BARRIER message that is a request. */
+const BARRIER_REQUEST = 0;
+
 export class Transcript {
   readonly #lines: string[] = [];
   readonly #maxLines: number;
@@ -40,6 +43,7 @@ export class Transcript {
    */
   describeOutgoing(wireBytes: Uint8Array, replica: Replica): string {
     const bytes = plain(wireBytes);
+    // `plain` has decompressed the message. `whole` is undefined while fragments are still missing.
     const whole = bytes[0] === wire.FRAGMENT ? this.#addFragment(bytes) : bytes;
     const line = describeMessage(bytes);
     if (whole?.[0] !== wire.FRAME) return line;
@@ -109,12 +113,13 @@ export function describeMessage(wireBytes: Uint8Array): string {
       return hold ? 'WANT nothing' : `WANT all${lazy.size === 0 ? '' : ` but ${[...lazy].join(' ')}`}`;
     }
     case wire.BARRIER:
-      return `BARRIER ${r.byte() === 0 ? 'request' : 'answer'} ${r.uint()}`;
+      return `BARRIER ${r.byte() === BARRIER_REQUEST ? 'request' : 'answer'} ${r.uint()}`;
     case wire.FRAGMENT: {
       const fragment = readFragment(r);
       return `FRAGMENT ${fragment.index} of epoch ${fragment.epoch} seq ${fragment.messageId}`;
     }
     case wire.TABLE: {
+      // A row has `reuses` if its process continues to write as the actor of an earlier run.
       const rows = readTable(r).rows.map(
         ({ node, incarnation, version, state, reuses }) =>
           `${node}@${incarnation} ${state} ${version}${reuses ? ` after ${reuses.actorIncarnation}:${reuses.since}` : ''}`,

@@ -1,7 +1,7 @@
 /**
- * Measures how often a change is transferred. Every cell in a frame either contains something that the receiver lacked,
- * or was sent in vain. In a fault-free mesh each change should reach each node about once. If every node forwarded
- * everything, it would be transferred 1.6 times in a mesh of three nodes, and 6 times in one of eight.
+ * Checks the simulator's property P9: in a fault-free mesh, each change reaches each node about once. A transferred
+ * change is *needed* if the receiver lacked it, and redundant otherwise. For comparison: if every node forwarded
+ * everything, each change would arrive 1.6 times in a mesh of three nodes, and 6 times in a mesh of eight.
  */
 import { counter } from '../../crdt/counter.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
@@ -59,17 +59,18 @@ export class Transfers {
   #count(slots: Slots, head: number, tag: number, vv: VersionVector): void {
     /** For each slot, whether the receiver lacked it. */
     const areNew: boolean[] = [];
-    let isWhole = tag !== counter.tag;
+    let isWholeState = tag !== counter.tag;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
       const actor = slots.actor(slot);
       // Skip auxiliary slots, which have a pseudo actor number of CELL or above.
       if (actor < CELL) areNew.push(slots.dot(slot) > vv.get(actor));
-      isWhole ||= actor === CELL;
+      // The decoder adds a CELL slot to a counter that was sent as its whole state rather than as a delta.
+      isWholeState ||= actor === CELL;
     }
-    // A counter is sent as a delta, with only the slots that the sender considers new, so each slot counts as a change.
-    // Other states include old slots by design, so the whole cell counts as one change, needed if any slot is new.
-    const parts = isWhole ? [areNew.includes(true)] : areNew;
-    this.#transferred += parts.length;
-    this.#needed += parts.filter(Boolean).length;
+    // A counter delta has only the slots that the sender considers new, so each slot counts as a change. A whole state
+    // includes old slots by design, so it counts as one change, which is needed if any slot is new.
+    const changes = isWholeState ? [areNew.includes(true)] : areNew;
+    this.#transferred += changes.length;
+    this.#needed += changes.filter(Boolean).length;
   }
 }

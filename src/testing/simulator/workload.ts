@@ -1,10 +1,15 @@
 /**
  * Generates the random client writes of a simulation: single writes, batches, and transactions, some of which throw.
  * All writes use the public API. Each is recorded in the *history*, together with its author's version vector, so that
- * the checks can compute the correct values. `subjectOf` and `onStoreOf` supply the code for each data type.
+ * the checks can compute the correct values.
+ *
+ * Each data type supplies its own test code: `subjectOf(type)` draws random operations, and `onStoreOf(type)` performs
+ * them on a store. A `Process` is a simulated node, and its `release` is the version of the code that it runs. The
+ * `Plan` lists the keys, faults and omitted operations of this simulation. `random.chance` takes a percentage.
  */
 import type { TypeName } from '../../crdt/crdt.js';
 import { register } from '../../crdt/register.js';
+import { NO_PARENT } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { INITIAL_RIGHTS } from '../../store/escrow/ownership-register.js';
 import * as expiries from '../../crdt/expiry.js';
@@ -70,7 +75,8 @@ export class Turn {
   /** Runs and records the store's background work. Each dot belongs to one change of a key. */
   runBackgroundWork(history: History): void {
     const { store, release } = this.#process;
-    // Before the work runs, get a function for each key that can tell afterwards which operation a dot performed on it.
+    // Each `operationAt` must be created before the work. Afterwards it returns the operation that a dot has performed
+    // on its key, or undefined if the dot belongs to another key.
     const keys = this.#plan.keys.flatMap((key) => {
       const operationAt = onStoreOf(key.type).describeBackgroundOp?.(store, key.name);
       return operationAt === undefined ? [] : [{ key, operationAt }];
@@ -83,8 +89,7 @@ export class Turn {
         return operation === undefined ? [] : [{ key, operation }];
       });
       if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
-      else if (dot === lastAssignment(store))
-        this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
+      else if (dot === lastRightsDot(store)) this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
         this.problem ??= `dots: the background work used ${store.dot - before} dots, of which ${dot} belongs to no key`;
     }
@@ -121,7 +126,7 @@ export class Turn {
   }
 
   #performOperations(count: number): void {
-    for (let i = 0; i < count; i++) this.#performOperation();
+    for (let i = 0; i < count; i++) this.#writeOrDeleteRandomKey();
   }
 
   /** Whether the plan allows this kind of operation. */
@@ -129,19 +134,19 @@ export class Turn {
     return !this.#plan.without.has(operation);
   }
 
-  #performOperation(): void {
+  #writeOrDeleteRandomKey(): void {
     const key = this.#random.pick(this.#plan.keys);
     const { store } = this.#process;
     // If the name already exists with another type, the store must refuse the write. An expiry fits every type.
-    const winner = store.type(key.name);
-    const mustBeRefused = winner !== undefined && winner !== key.type && key.type !== 'expiry';
+    const visibleType = store.type(key.name);
+    const mustBeRefused = visibleType !== undefined && visibleType !== key.type && key.type !== 'expiry';
     if (this.#random.chance(8) && this.#allows('delete')) {
-      this.#delete(key, winner);
+      this.#deleteAndRecord(key, visibleType);
       return;
     }
     const before = store.dot;
     try {
-      this.#performRandom(key);
+      this.#writeAndRecord(key);
     } catch (error) {
       if (errorCode(error) === undefined) throw error;
       if (errorCode(error) !== 'TYPE_CONFLICT' || !mustBeRefused)
@@ -149,38 +154,40 @@ export class Turn {
       return;
     }
     if (mustBeRefused && store.dot !== before)
-      this.problem ??= `type: ${key.name} is a ${winner} and was written as a ${key.type}`;
+      this.problem ??= `type: ${key.name} is a ${visibleType} and was written as a ${key.type}`;
   }
 
-  /** Deletes a key and records the removals. @param winner the type that readers see; undefined for an absent key */
-  #delete(key: Key, winner: TypeName | undefined): void {
+  /** @param visibleType the type that readers see under the key's name; undefined for an absent key */
+  #deleteAndRecord(key: Key, visibleType: TypeName | undefined): void {
     const { store } = this.#process;
     // Even deleting an absent key can use a dot: a refused operation on a bounded counter may have stored its bounds
     // without creating the key, and the deletion clears them. So treat an absent key as a bounded counter.
-    const type = winner ?? 'bounded';
+    const type = visibleType ?? 'bounded';
+    // Predict the operations of the deletion while the content still exists.
     const removed = onStoreOf(type).deletionOps(store, key.name);
-    const dot = store.dot;
+    const dotBefore = store.dot;
     const existed = store.delete(key.name);
-    if (existed !== (winner !== undefined)) this.problem ??= `delete: returned ${existed} for ${key.name}, a ${winner}`;
+    if (existed !== (visibleType !== undefined))
+      this.problem ??= `delete: returned ${existed} for ${key.name}, a ${visibleType}`;
     // If the deletion used one dot more than `removed` explains, the key had an expiry, which the store removes last.
-    const hadExpiry = store.dot - dot === removed.length + 1 && winner !== 'expiry';
+    const hadExpiry = store.dot - dotBefore === removed.length + 1 && visibleType !== 'expiry';
     const lastRemovalDot = hadExpiry ? store.dot - 1 : store.dot;
-    this.#recordOperations({ type, name: key.name }, removed, dot, lastRemovalDot);
+    this.#recordDotRange({ type, name: key.name }, removed, dotBefore, lastRemovalDot);
     if (hadExpiry) this.#recordOperation({ type: 'expiry', name: key.name }, REMOVE_EXPIRY, store.dot);
   }
 
-  #performRandom(key: Key): void {
+  #writeAndRecord(key: Key): void {
     const { store } = this.#process;
     const possibleRemovals = this.#removalsOfExpired(key);
-    const dot = store.dot;
+    const dotBefore = store.dot;
     const operations = performRandom(subjectOf(key.type), this.#sceneOf(key), key.name);
     // Extra dots mean that the key had expired. Before the write, the store then removed the expiry and the old
     // content.
-    const removed = store.dot - dot > operations.length ? possibleRemovals : [];
+    const removed = store.dot - dotBefore > operations.length ? possibleRemovals : [];
     removed.forEach((operation, i) =>
-      this.#recordOperation({ type: i === 0 ? 'expiry' : key.type, name: key.name }, operation, dot + 1 + i),
+      this.#recordOperation({ type: i === 0 ? 'expiry' : key.type, name: key.name }, operation, dotBefore + 1 + i),
     );
-    this.#recordOperations(key, operations, dot + removed.length, store.dot);
+    this.#recordDotRange(key, operations, dotBefore + removed.length, store.dot);
   }
 
   /**
@@ -189,8 +196,10 @@ export class Turn {
   #removalsOfExpired({ type, name }: Key): readonly RecordedOp<unknown>[] {
     const { store } = this.#process;
     const { cells, slots } = store.replica;
-    const headOf = (tag: number): number => cells.head(cells.find(tag, cells.encode(name, 0), 0));
-    if (store.type(name) !== undefined || !expiries.isSet(slots, headOf(expiries.expiry.tag))) return [];
+    // The public API hides an expired key, so read the raw CRDT state that the name has for a type (`tag`).
+    const headOf = (tag: number): number => cells.head(cells.find(tag, cells.encode(name, NO_PARENT), NO_PARENT));
+    const isExpired = store.type(name) === undefined && expiries.isSet(slots, headOf(expiries.expiry.tag));
+    if (!isExpired) return [];
     const { crdt } = subjectOf(type);
     const hasContent = type !== 'expiry' && crdt.isLive(slots, headOf(crdt.tag));
     return [REMOVE_EXPIRY, ...(hasContent ? onStoreOf(type).deletionOps(store, name) : [])];
@@ -211,13 +220,13 @@ export class Turn {
     };
   }
 
-  /** Records `operations` under the dots `dot + 1` to `lastDot`. Records nothing for a no-op, which uses no dots. */
-  #recordOperations(key: Key, operations: readonly RecordedOp<unknown>[], dot: number, lastDot: number): void {
-    const usedDots = lastDot - dot;
+  /** Records `operations` under the dots after `dotBefore`, up to `lastDot`. A no-op uses no dots, and is skipped. */
+  #recordDotRange(key: Key, operations: readonly RecordedOp<unknown>[], dotBefore: number, lastDot: number): void {
+    const usedDots = lastDot - dotBefore;
     if (usedDots === 0) return;
     if (usedDots !== operations.length)
       this.problem ??= `dots: ${key.name} used ${usedDots} for ${operations.length} operations`;
-    operations.forEach((operation, i) => this.#recordOperation(key, operation, dot + 1 + i));
+    operations.forEach((operation, i) => this.#recordOperation(key, operation, dotBefore + 1 + i));
   }
 
   #recordOperation(key: Key, { op, element }: RecordedOp<unknown>, dot: number): void {
@@ -231,11 +240,11 @@ export class Turn {
 }
 
 /** The dot of this node's last write to the hidden register that divides the rights of new bounded counters. */
-function lastAssignment(store: Engine): number {
+function lastRightsDot(store: Engine): number {
   return lastOwnDot(store, register.tag, INITIAL_RIGHTS);
 }
 
-/** Performs one random operation on a key. */
+/** Performs one random write on a key, and returns the operations to record. A type may bring its own generator. */
 function performRandom<Op>(subject: Subject<Op>, scene: Scene, key: string): readonly RecordedOp<Op>[] {
   const { onStore } = subject;
   if (onStore === undefined) return [];
