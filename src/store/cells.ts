@@ -519,8 +519,9 @@ export class Cells {
     return this.#end;
   }
 
+  /** The number of cells that exist. A dropped cell is either in the free list or in a released segment. */
   get count(): number {
-    return this.#end - 1 - this.#free.count;
+    return this.#end - 1 - this.#free.count - this.#free.releasedCount;
   }
 
   flags(cell: number): number {

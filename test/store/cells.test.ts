@@ -45,11 +45,12 @@ describe('cells', () => {
     for (const cell of dropped) cells.drop(cell);
     expect(before - cells.recordBytes).toBe(4 << 20);
     expect(made.filter((cell) => cells.exists(cell))).toEqual([40_000]);
+    expect(cells.count).toBe(1);
 
     const again = dropped.map((_, i) => make(cells, `new ${i}`));
     expect(new Set(again).size).toBe(dropped.length);
     expect(again.every((cell, i) => find(cells, `new ${i}`) === cell)).toBe(true);
-    expect(cells).toMatchObject({ end: 100_001, recordBytes: before, reusableBytes: 0 });
+    expect(cells).toMatchObject({ count: 100_000, end: 100_001, recordBytes: before, reusableBytes: 0 });
     expect(cells.name(40_000)).toBe('old 39999');
   });
 
