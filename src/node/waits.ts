@@ -60,7 +60,7 @@ export interface Verification {
   readonly share: number;
   /** The first hundred cells that differ, or did before the repair, as far as their names are known. */
   readonly differing: readonly ReadableName[];
-  /** The total number of differing cells, including those that `differing` omits. */
+  /** The number of differing cells, including those that `differing` omits. A low estimate if many cells differ. */
   readonly count: number;
   /** Number of cells that the repair changed here. */
   readonly repaired: number;
@@ -82,6 +82,7 @@ const UNFINISHED: ComparisonResult = {
   reason: 'the comparison has not finished',
   share: 0,
   differing: [],
+  differingCount: 0,
   repaired: 0,
 };
 /** Number of missing writes that an error names. */
@@ -329,11 +330,11 @@ function stoppingError(): MerganserError {
 function resolveAnyway(): void {}
 
 function verificationOf({ member: { node, region }, outcome }: RequestedComparison): Verification {
-  const { compared, reason, share, differing, repaired } = outcome ?? UNFINISHED;
+  const { compared, reason, share, differing, differingCount, repaired } = outcome ?? UNFINISHED;
   const result = differing.length > 0 ? 'DIFFERENT' : 'equal';
   const state = compared ? result : 'not comparable yet';
   const names = differing.slice(0, MAX_NAMES).map((name) => readableNameOf(name, readable));
-  return { node, region, state, reason, share, differing: names, count: differing.length, repaired };
+  return { node, region, state, reason, share, differing: names, count: differingCount, repaired };
 }
 
 /** Describes missing writes for an error, like `eu@1700000000000 up to 42`. */

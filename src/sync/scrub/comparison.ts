@@ -59,11 +59,13 @@ export interface ComparisonResult {
   /** The fraction of the buckets that were compared. The others were being written. */
   readonly share: number;
   readonly differing: readonly CellPath[];
+  /** The number of differing cells. If many differ, this is a low estimate, and `differing` names only some. */
+  readonly differingCount: number;
   /** Number of cells repaired on this side. */
   readonly repaired: number;
 }
 
-type Findings = Pick<ComparisonResult, 'compared' | 'reason' | 'differing'>;
+type Findings = Pick<ComparisonResult, 'compared' | 'reason' | 'differing' | 'differingCount'>;
 
 /** The message that starts a comparison. */
 export type Ask = DigestMessage & { readonly kind: 'ask' };
@@ -155,7 +157,7 @@ export abstract class Comparison {
 
   /** Ends the comparison on this side, without a result. */
   abortLocally(reason: string): void {
-    if (this.outcome === undefined) this.finish({ compared: false, reason, differing: [] });
+    if (this.outcome === undefined) this.finish({ compared: false, reason, differing: [], differingCount: 0 });
   }
 
   /**
@@ -171,9 +173,9 @@ export abstract class Comparison {
   }
 
   /** Sets the `outcome`. */
-  protected finish({ compared, reason, differing }: Findings): void {
+  protected finish({ compared, reason, differing, differingCount }: Findings): void {
     const share = this.walk === undefined ? 0 : 1 - this.walk.excludedShare;
-    this.outcome = { compared, reason, share, differing, repaired: this.#repaired };
+    this.outcome = { compared, reason, share, differing, differingCount, repaired: this.#repaired };
   }
 
   // Repairs.

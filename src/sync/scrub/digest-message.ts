@@ -20,7 +20,7 @@
 import type { ActorTable } from '../../base/actor.js';
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
+import { MAX_ELEMENT_BYTES, MAX_RESERVED_KEY_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
 import { printable } from '../../base/printable.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Digest } from '../../store/digest.js';
@@ -89,7 +89,7 @@ export type DigestMessage = { readonly id: number } & (
       readonly kind: 'end';
       /** False if the comparison has failed. */
       readonly compared: boolean;
-      /** A lower bound of the number of differing cells. `paths` names the first of these cells. */
+      /** A low estimate of the number of differing cells. `paths` names the first of these cells. */
       readonly differing: number;
       readonly paths: readonly CellPath[];
     }
@@ -287,7 +287,7 @@ function readPath(r: Reader, depthLeft: number = MAX_DEPTH): CellPath {
   if (parentKind > BY_PATH || (parentKind !== NO_PARENT && depthLeft === 0))
     throwMalformed('a cell that is nested too deeply');
   let parent: CellPath | undefined;
-  if (parentKind === SAME_TYPE) parent = { tag, parent: undefined, key: r.bytes(MAX_KEY_BYTES) };
+  if (parentKind === SAME_TYPE) parent = { tag, parent: undefined, key: r.bytes(MAX_RESERVED_KEY_BYTES) };
   else if (parentKind === BY_PATH) parent = readPath(r, depthLeft - 1);
   return { tag, parent, key: r.bytes(MAX_ELEMENT_BYTES) };
 }

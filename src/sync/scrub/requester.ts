@@ -217,11 +217,12 @@ export class Requester extends Comparison {
 
   #endBothSides({ compared, reason }: Pick<ComparisonResult, 'compared' | 'reason'>): void {
     const paths = (this.#differences ?? []).map(({ path }) => path);
-    // `paths` covers at most MAX_LISTED_BUCKETS buckets. Every differing bucket has at least one differing cell, so the
-    // number of these buckets is a lower bound too.
-    const differing = Math.max(paths.length, this.#differingBuckets.length);
+    // `paths` covers at most MAX_LISTED_BUCKETS buckets, so count one cell for each further differing bucket. If the
+    // listed buckets differed only by concurrent changes, no difference is confirmed, and the others do not count.
+    const unlistedBuckets = Math.max(0, this.#differingBuckets.length - MAX_LISTED_BUCKETS);
+    const differing = paths.length === 0 ? 0 : paths.length + unlistedBuckets;
     this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
-    this.finish({ compared, reason, differing: paths });
+    this.finish({ compared, reason, differing: paths, differingCount: differing });
   }
 }
 

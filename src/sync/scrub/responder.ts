@@ -66,7 +66,12 @@ export class Responder extends Comparison {
       case 'repair':
         return this.#exchangeStates(message.cell);
       case 'end':
-        return this.finish({ compared: message.compared, reason: '', differing: message.paths });
+        return this.finish({
+          compared: message.compared,
+          reason: '',
+          differing: message.paths,
+          differingCount: message.differing,
+        });
       default:
         throw wrongSide(message.kind);
     }
@@ -116,6 +121,6 @@ export class Responder extends Comparison {
   /** Sends LATER, the message with which a responder declines or aborts a comparison. */
   protected abortBothSides(reason: string): void {
     this.send({ kind: 'later', id: this.id, reason });
-    this.finish({ compared: false, reason, differing: [] });
+    this.finish({ compared: false, reason, differing: [], differingCount: 0 });
   }
 }

@@ -204,7 +204,14 @@ export class Scrub {
     if (request !== undefined) {
       const link = this.#links.to(request.member);
       if (link !== undefined) return this.#start(link, request, now);
-      request.outcome = { compared: false, reason: 'there is no connection', share: 0, differing: [], repaired: 0 };
+      request.outcome = {
+        compared: false,
+        reason: 'there is no connection',
+        share: 0,
+        differing: [],
+        differingCount: 0,
+        repaired: 0,
+      };
       return;
     }
     let next: { readonly link: Link; readonly due: number } | undefined;
@@ -265,9 +272,9 @@ export class Scrub {
   /** Keeps the result for `status`, and reports differences and repairs. */
   #recordVerdict(member: Member, outcome: ComparisonResult, now: number): void {
     const differing = outcome.differing.slice(0, KEPT_NAMES).map((name: CellPath) => readableNameOf(name, readable));
-    const more = outcome.differing.length > KEPT_NAMES;
+    const more = outcome.differingCount > differing.length;
     this.#verdicts.set(member, { at: now, share: outcome.share, differing, more });
-    const names = listNames(differing, outcome.differing.length);
+    const names = listNames(differing, outcome.differingCount);
     if (differing.length > 0)
       this.#links.report('different', member.node, `${member.node} has different data: ${names}`);
     if (outcome.repaired > 0)

@@ -1,5 +1,6 @@
 /** Damages the memory of one replica. Comparisons must find, name and repair the damage without harm to other writes. */
 import { describe, expect, it, vi } from 'vitest';
+import { MAX_RESERVED_KEY_BYTES } from '../../../src/base/limits.js';
 import { Entries } from '../../../src/crdt/log-entries.js';
 import type { LogState } from '../../../src/crdt/log-state.js';
 import * as Y from 'yjs';
@@ -154,6 +155,25 @@ describe('a comparison', () => {
       });
     }
   }
+
+  it('names an element of a reserved key of the greatest length', () => {
+    const { lab, a, b, bad } = world();
+    const name = 'k'.repeat(MAX_RESERVED_KEY_BYTES - 1);
+    a.store.reservedPresence(name).join('x', 'here');
+    lab.run(100);
+    bad.setValue(bad.cell('presence', `\0${name}`, 'x'), 'a', 0);
+    expect(compare(lab, a, false)).toMatchObject({ compared: true, differing: 1 });
+    expect([a.closed, b.closed]).toEqual([[], []]);
+  });
+
+  it.each([100, 400])('reports on both sides that it names only some of %i differing cells', (count) => {
+    const { lab, a, b, bad } = world();
+    for (let i = 0; i < count; i++) a.store.increment(`many${i}`, 1);
+    lab.run(100);
+    for (let i = 0; i < count; i++) bad.setValue(bad.cell('counter', `many${i}`), 'a', 99);
+    compare(lab, a, false);
+    expect([a, b].map((node) => node.replicator.peers(lab.now)[0]?.agreement.more)).toEqual([true, true]);
+  });
 
   it('names elements and types', () => {
     const { lab, a, bad } = world();
