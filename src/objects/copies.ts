@@ -72,7 +72,7 @@ export class Copies {
   readonly #ownerCount: number;
   readonly #received: (sliceName: string, bytes: Buffer) => Promise<void>;
   /** The reads from other nodes that are in flight, by slice name. Concurrent readers of a slice share one read. */
-  readonly #reads = new Map<string, Promise<Buffer | undefined>>();
+  readonly #reads = new Map<string, { readonly search: Search; readonly result: Promise<Buffer | undefined> }>();
   readonly #closed = new AbortController();
 
   /** @param received called with each slice that another node has sent, before readers receive it */
@@ -204,12 +204,15 @@ export class Copies {
    * because other readers may share it.
    */
   read(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
-    let read = this.#reads.get(sliceName);
-    if (read === undefined) {
-      read = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#reads.delete(sliceName));
-      this.#reads.set(sliceName, read);
+    const inFlight = this.#reads.get(sliceName);
+    if (inFlight === undefined) {
+      const result = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#reads.delete(sliceName));
+      this.#reads.set(sliceName, { search, result });
+      return result;
     }
-    return read;
+    if (inFlight.search === search || inFlight.search === 'all nodes') return inFlight.result;
+    // The read in flight tries only the owners. If they lack the slice, this reader must still try the other nodes.
+    return inFlight.result.then((bytes) => bytes ?? this.read(blob, sliceName, search));
   }
 
   /** Tries one node after the other, until one returns the slice with a valid checksum (`unseal`). */

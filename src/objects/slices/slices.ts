@@ -183,10 +183,14 @@ export class Slices {
 
   /** Adds a slice to memory, and evicts others if room is short. Returns false if there is no room even then. */
   #putInMemory(name: string, bytes: Buffer, retention: Retention): boolean {
-    // `isCrowded`: the number of evictable slices has reached `maxCached`.
-    while (this.#memory.bytes + bytes.length > this.#memoryBytes || this.#memory.isCrowded) {
-      const evicted = this.#memory.evict();
-      if (evicted === undefined) return false;
+    // A slice can be written twice, for example when another node retries. Replacing it needs no further room.
+    const isReplacement = this.#memory.peek(name)?.length === bytes.length;
+    if (!isReplacement) {
+      // `isCrowded`: the number of evictable slices has reached `maxCached`.
+      while (this.#memory.bytes + bytes.length > this.#memoryBytes || this.#memory.isCrowded) {
+        const evicted = this.#memory.evict();
+        if (evicted === undefined) return false;
+      }
     }
     this.#memory.add(name, { content: bytes, bytes: bytes.length, isKept: retention !== 'cached' });
     return true;
