@@ -3,7 +3,7 @@
  * crash without their data. The clients lose answers, and continue in another region. At the end all regions must show
  * exactly what the clients have counted, and nothing may be left of the ended sessions.
  */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ClientSession, type SessionConnection } from '../../src/node/clients/session.js';
 import { ClientSessions } from '../../src/node/clients/sessions.js';
 import { InternalErrors } from '../../src/node/internal-errors.js';
@@ -249,6 +249,9 @@ class World {
 
 /** Returns the failure of the first failing world. */
 function run(worlds: readonly number[]): string | undefined {
+  // Sessions are closed in time slices. Stop their clock, so that a seed has the same result on a busy machine.
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => clock.mockRestore());
   for (const seed of worlds) {
     try {
       new World(Random.seeded(seed)).run();

@@ -111,6 +111,8 @@ export class SessionClosing {
       this.#queue.shift();
       if (outcome === 'done') this.#onRemoved(first.session);
       else this.#queue.push({ ...first, steps: undefined, isPostponed: true });
+      // A short transfer never yields, so `#transferSumsAndDelete` does not check the time. Thousands can be queued.
+      if (this.#queue.length > 0 && performance.now() >= end) return this.#runAfter(SLICE_PAUSE_MS);
     }
   }
 

@@ -18,6 +18,8 @@ import type { Timers } from '../timers.js';
 const SLICE_QUOTA = 1000;
 /** A large share is removed in parts. Each part counts as this many small shares towards SLICE_QUOTA. */
 const PART_COST = 250;
+/** A failed removal counts as this many small shares, because it also creates an error and writes to the log. */
+const FAILURE_COST = 10;
 /** Time between two slices. */
 const SLICE_INTERVAL_MS = 5;
 /** The pause after a failed removal. */
@@ -75,6 +77,7 @@ export class ShareRemoval {
       this.#quotaLeft -= share.isEmpty ? 1 : PART_COST;
       if (!share.isEmpty) this.#waiting.push([key, share]);
     } catch (error) {
+      this.#quotaLeft -= FAILURE_COST;
       const { code } = this.#internalErrors.report(error);
       this.#log.warn({ key, code }, 'cannot remove the share of an ended session yet');
       this.#retryLater(key, share);

@@ -1,0 +1,36 @@
+/** Tests that the cleanup after many ended sessions is spread over several turns of the event loop. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { SessionClosing } from '../../../src/node/clients/session-closing.js';
+import { ShareRemoval } from '../../../src/node/clients/share-removal.js';
+import { ManualTimers } from '../manual-timers.js';
+
+it('failed removals of shares use up a time slice', () => {
+  const timers = new ManualTimers();
+  const removal = new ShareRemoval(timers, { warn: vi.fn() } as never, { report: () => ({}) } as never);
+  const end = vi.fn(() => {
+    throw new Error('the key has another type');
+  });
+  for (let i = 0; i < 150; i++) removal.remove(`key ${i}`, { isEmpty: false, end });
+  expect(end).toHaveBeenCalledTimes(100);
+  timers.pass(5);
+  expect(end).toHaveBeenCalledTimes(150);
+});
+
+it('sessions with few sums use up a time slice', () => {
+  let removed = 0;
+  // Each removal takes a millisecond.
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => removed);
+  onTestFinished(() => clock.mockRestore());
+  const timers = new ManualTimers();
+  const store = {
+    replica: { cluster: { isKnownToAll: () => true } },
+    takeOverSums: () => ({ next: () => ({ done: true, value: true }) }),
+  };
+  const closing = new SessionClosing(store as never, timers, {} as never, () => removed++);
+  const session = { isClosedHere: true, close: vi.fn(), refresh: vi.fn(), deleteWindow: vi.fn() };
+  for (let i = 0; i < 10; i++) closing.close({ ...session } as never);
+  timers.pass(0);
+  expect(removed).toBe(5);
+  timers.pass(1);
+  expect([removed, timers.size]).toEqual([10, 0]);
+});
