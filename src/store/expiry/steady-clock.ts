@@ -116,6 +116,7 @@ export class SteadyClock {
       return false;
     }
     this.#latest = wall;
+    this.#waitingSince = undefined;
     this.isContradicted = false;
     return true;
   }
