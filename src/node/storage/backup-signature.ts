@@ -6,7 +6,8 @@
  * access tokens and Merganser's other internal keys: a changed version vector can remove keys, and the values of
  * counters and objects are partly in internal keys.
  *
- * Invariant: a node decodes no record before it has checked the signature.
+ * Invariant: a node uses no record before it has checked the signature. Only the header is parsed earlier, so that a
+ * file of another kind or a newer format is refused with that reason.
  * Cost: SHA-256 over the backup, about a millisecond per megabyte.
  */
 import { createHash } from 'node:crypto';

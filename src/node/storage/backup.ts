@@ -252,7 +252,7 @@ function explainError(error: unknown): unknown {
 
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function parseHeader(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node, lacksObjectBytes } = parseJson(record);
+  const { merganserBackup, cluster, node, lacksObjectBytes } = parseUnverified(record);
   if (typeof merganserBackup !== 'number')
     throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
   if (merganserBackup > FORMAT) {
@@ -287,6 +287,17 @@ function parseJson(record: Uint8Array | undefined): Readonly<Record<string, unkn
   }
 }
 
+/** The limit for the header and for a record of signatures. Real ones have a few hundred bytes. */
+const MAX_UNVERIFIED_BYTES = 1 << 20;
+
+/**
+ * Like `parseJson`, for a record that is parsed before its signature is checked. Returns no fields for an oversized
+ * record, because a forged file could otherwise fill the heap with JSON values.
+ */
+function parseUnverified(record: Uint8Array | undefined): Readonly<Record<string, unknown>> {
+  return record === undefined || record.length > MAX_UNVERIFIED_BYTES ? {} : parseJson(record);
+}
+
 /** Reads the records of a backup, and checks their signatures. */
 class BackupDecoder {
   readonly #records: RecordReader;
@@ -317,7 +328,7 @@ class BackupDecoder {
       const message = `the backup is damaged or ends after ${this.#records.bytes} bytes, before its last record`;
       throw new MerganserError('BAD_BACKUP', message);
     }
-    this.#signed?.verify(record, parseJson(signatures));
+    this.#signed?.verify(record, parseUnverified(signatures));
     return record;
   }
 }

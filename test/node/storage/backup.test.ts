@@ -236,6 +236,7 @@ describe('a backup', () => {
       [damaged, /damaged or ends after \d+ bytes/],
       [new TextEncoder().encode('REDIS0009'), 'does not begin as a backup'],
       [new Uint8Array(0), 'does not begin as a backup'],
+      [recordsOf({ merganserBackup: 1, padding: 'x'.repeat(1 << 20) }), 'does not begin as a backup'],
       [newer, 'use a newer release'],
     ];
     for (const [content, message] of wrong) {
