@@ -77,6 +77,9 @@ export function decoded(item: unknown): unknown {
 /**
  * Skips a value, and returns the number of its parts. Stops as soon as there are more than `max`. An encoded value
  * begins with its type byte. `skipBytes(r.left)` skips one length-prefixed string; the argument is only a length limit.
+ *
+ * The recursion is shallow: `readLimited` passes a small `max`, and an `EncodedValue` was already checked against
+ * MAX_VALUE_DEPTH.
  */
 function countParts(r: Reader, max: number): number {
   const kind = r.source[r.position];
