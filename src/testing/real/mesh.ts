@@ -43,7 +43,7 @@ export class Mesh {
   portTo(from: string, to: string, toPort: number): Promise<number> {
     const name = this.nameOf(from, to);
     // Both directions share one link. For the link `us-eu`, `there` is from `us` to `eu`, and `back` is the reverse.
-    const heading: Heading = name.startsWith(`${from}-`) ? 'there' : 'back';
+    const heading: Heading = this.#regions.indexOf(from) < this.#regions.indexOf(to) ? 'there' : 'back';
     return this.link(name).portTo(toPort, heading);
   }
 

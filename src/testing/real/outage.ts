@@ -8,7 +8,7 @@
  * independent clusters, and each SIGKILL counts as five outages. The seed decides when the kill comes: after a number
  * of confirmed groups of writes, or before the regions have read their folders. The checks do not depend on timing.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -119,13 +119,9 @@ async function runChild(ledgers: ReadonlyMap<string, Ledger>, run: string, group
       child.kill('SIGKILL');
     }
   });
-  await checkEnd(child, isLast);
-  if (failure !== undefined) throw failure;
-}
-
-/** Waits for the child to exit. It must exit with status 0 if `expectsCleanExit`, and by SIGKILL otherwise. */
-async function checkEnd(child: ChildProcess, expectsCleanExit: boolean): Promise<void> {
   const [status, signal] = (await once(child, 'close')) as [number | null, string | null];
-  if (expectsCleanExit ? status !== 0 : signal !== 'SIGKILL')
-    throw new Error(`the process of all regions ended with ${signal ?? `status ${status}`}`);
+  // Report a failed check first, because the handler above has killed the child in that case.
+  if (failure !== undefined) throw failure;
+  const hasEndedAsPlanned = isLast ? status === 0 : signal === 'SIGKILL';
+  if (!hasEndedAsPlanned) throw new Error(`the process of all regions ended with ${signal ?? `status ${status}`}`);
 }

@@ -38,8 +38,6 @@ export interface ConnectionEnd {
   state: 'open' | 'ending' | 'closed';
   /** Delivered messages, newest last; a fault can deliver them again. */
   readonly arrived: Uint8Array[];
-  /** The number of messages sent from this end. */
-  sent: number;
 }
 
 export interface Connection {
@@ -97,7 +95,6 @@ export class Network {
         incoming: [],
         state: 'open',
         arrived: [],
-        sent: 0,
       });
     }
     this.connections.push(connection);
@@ -126,7 +123,6 @@ export class Network {
 
   /** Queues a message for the other end. It arrives at the time `at`, but never before an earlier message. */
   send(end: ConnectionEnd, bytes: Uint8Array, at: number): void {
-    end.sent++;
     const { incoming, state } = this.other(end);
     if (state !== 'open') return;
     const last = incoming.at(-1);
