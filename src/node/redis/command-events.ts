@@ -60,7 +60,12 @@ const FOR_ALL_KEYS: Readonly<Record<string, string>> = {
 /** Commands that pop from the first of their keys that exists. */
 const POPS = /^(?:b[lr]pop|bzpopm(?:in|ax)|b?[lz]mpop)$/;
 /** The event of a pop from each end. */
-const POP_AT: Readonly<Record<string, string>> = { left: 'lpop', right: 'rpop', min: 'zpopmin', max: 'zpopmax' };
+const POP_AT: ReadonlyMap<string, string> = new Map([
+  ['left', 'lpop'],
+  ['right', 'rpop'],
+  ['min', 'zpopmin'],
+  ['max', 'zpopmax'],
+]);
 
 /**
  * Returns the events of a command by key, in the order in which they are sent. Must be called before the command runs,
@@ -80,7 +85,7 @@ export function eventsOf(
     const key = keys.find((each) => store.type(each) !== undefined);
     const end = request.word((keyPositions.at(-1) ?? 0) + 1);
     // LMPOP and its variants name the end after their keys. The others drop their B: BLPOP has the event `lpop`.
-    const event = command.endsWith('mpop') ? (POP_AT[end] ?? NO_EVENT) : command.slice(1);
+    const event = command.endsWith('mpop') ? (POP_AT.get(end) ?? NO_EVENT) : command.slice(1);
     events = key === undefined ? [] : [[key, event]];
   } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventFromTables(command, i)]);
   const byKey = new Map<string, string[]>();

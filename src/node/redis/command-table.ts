@@ -1,7 +1,7 @@
 /**
  * The table of all commands, and the lookup of a request's command. To add a family of commands, add its table here.
  */
-import type { Command, Commands } from './command.js';
+import { type Command, type Commands, subcommandOf } from './command.js';
 import { BITMAPS } from './commands/bitmaps.js';
 import { CLIENTS } from './commands/clients.js';
 import { COMMON_TEXT } from './commands/common-text.js';
@@ -91,9 +91,8 @@ export function findCommand(request: Request): NamedCommand | undefined {
 
 /** The subcommand that the second argument names. */
 export function findSubcommand({ name, command }: NamedCommand, request: Request): NamedCommand | undefined {
-  const subcommands = command.subcommands?.() ?? {};
   const word = request.word(1);
-  const found = Object.hasOwn(subcommands, word) ? subcommands[word] : undefined;
+  const found = subcommandOf(command, word);
   return found && { name: `${name}|${word}`, command: found };
 }
 

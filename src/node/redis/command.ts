@@ -199,6 +199,12 @@ export function acceptsCount({ arity }: Command, count: number): boolean {
   return arity >= 0 ? count === arity : count >= -arity;
 }
 
+/** The subcommand that a client's word names, if any. Inherited properties such as `constructor` do not count. */
+export function subcommandOf(parent: Command | undefined, word: string): Command | undefined {
+  const subcommands = parent?.subcommands?.();
+  return subcommands !== undefined && Object.hasOwn(subcommands, word) ? subcommands[word] : undefined;
+}
+
 /** A command that waits until another client has changed something, such as BZPOPMIN. */
 export interface Blocked {
   /** The keys for whose changes it waits, if any. */

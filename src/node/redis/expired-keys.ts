@@ -46,7 +46,7 @@ const MOVES_ELEMENT: Creation = { at: 2, applies: (request, { store }) => store.
 /** The commands that can create a key, by name. */
 const CREATIONS: ReadonlyMap<string, Creation> = new Map<string, Creation>([
   ...ALWAYS_CREATE.map((name): [string, Creation] => [name, { at: 1 }]),
-  ['bitfield', { at: 1, applies: (request) => hasOption(request, 'set') || hasOption(request, 'incrby') }],
+  ['bitfield', { at: 1, applies: (request) => request.hasWord('set', 2) || request.hasWord('incrby', 2) }],
   ['zadd', ADDS_MEMBER],
   ['geoadd', ADDS_MEMBER],
   ['xadd', { at: 1, applies: (request) => !hasOption(request, 'nomkstream') }],

@@ -21,7 +21,7 @@
 import { MerganserError } from '../../base/error.js';
 import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
-import { changesData, type Command, type Context } from './command.js';
+import { changesData, type Command, type Context, subcommandOf } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 
@@ -149,7 +149,7 @@ function writesBeyondRemovals({ commands }: Context, request: Request): boolean 
   const name = request.word(0);
   const command = commands.get(name);
   // A subcommand, such as XGROUP CREATE, has its own effects. An unknown command has none.
-  const subcommand = command?.subcommands?.()[request.word(1)];
+  const subcommand = subcommandOf(command, request.word(1));
   const { effects = [] } = subcommand ?? command ?? {};
   return effects.includes('write') && !REMOVALS.has(name);
 }

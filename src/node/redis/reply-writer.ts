@@ -316,11 +316,12 @@ export class ReplyWriter {
    * popped. The caller must bound the size itself.
    */
   withoutLimit<T>(write: () => T): T {
+    const hadLimit = this.#hasLimit;
     this.#hasLimit = false;
     try {
       return write();
     } finally {
-      this.#hasLimit = true;
+      this.#hasLimit = hadLimit;
     }
   }
 

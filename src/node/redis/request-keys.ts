@@ -13,6 +13,7 @@ import {
   type Context,
   endOfCountedKeys,
   type KeyPositions,
+  subcommandOf,
 } from './command.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
 import { RedisError } from './redis-error.js';
@@ -84,7 +85,7 @@ export function keysOf(context: Context, request: Request): readonly string[] | 
 /** The command or subcommand of a request. Undefined for a malformed request; executing it reports the error. */
 function commandFor({ commands }: Context, request: Request): Command | undefined {
   const parent = commands.get(request.word(0));
-  const command = parent?.subcommands?.()[request.word(1)] ?? parent;
+  const command = subcommandOf(parent, request.word(1)) ?? parent;
   return command !== undefined && acceptsCount(command, request.count) ? command : undefined;
 }
 

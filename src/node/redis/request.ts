@@ -3,12 +3,15 @@
  * received bytes. Commands read each argument in the form that they need, so an argument becomes a string only where
  * the store needs one.
  *
+ * Reading an argument that the request lacks throws a syntax error, so a command need not check that an option is
+ * followed by its value. Only `start`, `end` and `isPlainKey` skip this check, because the fast paths call them.
+ *
  * The reader of a connection reuses one `Request`, so it is valid only until the next request is read; `copy` returns
  * one that stays valid.
  */
 import { decodeShort } from '../../base/text.js';
 import { isPlainName, nameOf } from './names.js';
-import { NOT_FLOAT, NOT_INTEGER, RedisError } from './redis-error.js';
+import { NOT_FLOAT, NOT_INTEGER, RedisError, syntaxError } from './redis-error.js';
 
 /** An integer with at most this many digits is exact as a `number`. */
 const SAFE_DIGITS = 15;
@@ -47,16 +50,19 @@ export class Request {
 
   /** Length of an argument in bytes. */
   length(i: number): number {
+    this.#checkPresent(i);
     return (this.ends[i] as number) - (this.starts[i] as number);
   }
 
   /** The bytes of an argument, not copied. */
   bytesAt(i: number): Buffer {
+    this.#checkPresent(i);
     return this.bytes.subarray(this.start(i), this.end(i));
   }
 
   /** An argument decoded as UTF-8. Invalid bytes are lost, so use `name` or `key` for identifiers. */
   text(i: number): string {
+    this.#checkPresent(i);
     const start = this.start(i);
     const end = this.end(i);
     return decodeShort(this.bytes, start, end) ?? this.bytes.toString('utf8', start, end);
@@ -111,6 +117,7 @@ export class Request {
    * are not valid UTF-8 are escaped, and different arguments always give different names (names.ts).
    */
   name(i: number): string {
+    this.#checkPresent(i);
     return nameOf(this.bytes, this.start(i), this.end(i));
   }
 
@@ -170,6 +177,10 @@ export class Request {
     copy.keyPrefix = this.keyPrefix;
     copy.#appendPositions(this, 0, this.count);
     return copy;
+  }
+
+  #checkPresent(i: number): void {
+    if (i >= this.count) throw syntaxError();
   }
 
   /** Appends the arguments in [from, to) of another request to this new one. */

@@ -4,6 +4,7 @@ import { finish } from '../../../src/base/steps.js';
 import { entryWith, MAX_RANK, REGISTERS, Registers } from '../../../src/crdt/hyperloglog.js';
 import { crc64 } from '../../../src/node/redis/dump/crc64.js';
 import { registersIn, stringOf } from '../../../src/node/redis/dump/hyperloglog-string.js';
+import { scoreOf } from '../../../src/node/redis/dump/payload-reader.js';
 import { contentIn, payloadOf } from '../../../src/node/redis/dump/payload.js';
 import { plainPartsOf } from '../../../src/node/redis/dump/stored-content.js';
 import type { StreamContent } from '../../../src/node/redis/dump/stream-payload.js';
@@ -150,4 +151,8 @@ it('a group keeps its number of read entries when it is restored, and when it is
   await client.call('COPY', 'k', 'copy');
   expect(await entriesRead('k')).toEqual([2, 3, null]);
   expect(await entriesRead('copy')).toEqual([2, 3, null]);
+});
+
+it.each(['constructor', '__proto__'])('refuses the score %s', (text) => {
+  expect(() => scoreOf(text)).toThrow(RangeError);
 });

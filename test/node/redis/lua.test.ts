@@ -128,3 +128,9 @@ describe('the scripts of a node with little memory', () => {
     expect(hashes.map((hash) => scripts.has(hash))).toEqual([false, true, true]);
   });
 });
+
+it('encodes a table with a gap and more entries than a function can have arguments', () => {
+  const table = new Map(Array.from({ length: 140_000 }, (_, i) => [i + 2, true]));
+  const unlimited = { countValue: () => undefined } as unknown as CopyBudget;
+  expect(encodeJson(table, unlimited).slice(0, 11)).toBe('[null,true,');
+});

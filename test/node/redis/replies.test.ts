@@ -1,5 +1,6 @@
 /** Replies that clients depend on, in rare cases of common commands. Redis gives the same. */
 import { expect, it } from 'vitest';
+import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -24,6 +25,16 @@ it.each<[string, readonly Exchange[]]>([
       ['CONFIG SET nothing 1', /^ERR Unknown option/],
       ['CONFIG SET hz 1 hz 2', /duplicate/],
       ['CONFIG SET hz 1 timeout', /wrong number of arguments/],
+    ],
+  ],
+  [
+    'an option without its value does not read the arguments of an earlier request',
+    [
+      ['LCS a b IDX MINMATCHLEN 1', ['matches', [], 'len', 0]],
+      ['LCS a b IDX MINMATCHLEN', 'ERR syntax error'],
+      ['GEOSEARCH k BYRADIUS 1 km FROMLONLAT 1 1', []],
+      ['GEOSEARCH k BYRADIUS 1 km FROMLONLAT 1', 'ERR syntax error'],
+      ['GEOSEARCH k BYRADIUS 1 km ASC FROMMEMBER', 'ERR syntax error'],
     ],
   ],
   [
@@ -256,4 +267,19 @@ it('SLOWLOG lists the commands that took longest, without their values', async (
   expect([Number(began), Number(microseconds)]).toEqual([expect.closeTo(Date.now() / 1000, -2), expect.any(Number)]);
   expect((await client.call('SLOWLOG', 'GET')) as Reply[][]).toContainEqual(expect.arrayContaining([['sadd', 'tags']]));
   expect(await client.call('SLOWLOG', 'RESET')).toBe('OK');
+});
+
+it('treats `constructor` like any other unknown subcommand', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  const keysOf = (word: string): Promise<Reply> => client.call('COMMAND', 'GETKEYS', 'OBJECT', word, 'k');
+  expect(await keysOf('constructor')).toEqual(await keysOf('unknown'));
+});
+
+it('the limit for replies stays disabled until the outermost exemption ends', () => {
+  const reply = new ReplyWriter();
+  reply.withoutLimit(() => {
+    reply.withoutLimit(() => undefined);
+    expect(() => reply.checkRoom(2 ** 30)).not.toThrow();
+  });
+  expect(() => reply.checkRoom(2 ** 30)).toThrow('request less');
 });

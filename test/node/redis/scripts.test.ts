@@ -403,6 +403,7 @@ it('cjson, cmsgpack and bit have the results of Redis', async () => {
       '{ bit.band(0xff, 0x0f), bit.bnot(0), bit.lshift(1, 31), bit.tohex(255, 4), bit.rol(0x12345678, 4) }',
       [15, -1, -(2 ** 31), '00ff', 0x23456781],
     ],
+    ['bit.tohex(255, 0)', ''],
     ['redis.sha1hex("")', 'da39a3ee5e6b4b0d3255bfef95601890afd80709'],
   ];
   for (const [script, result] of cases) expect([script, await run(`return ${script}`)]).toEqual([script, result]);

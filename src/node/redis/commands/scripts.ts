@@ -12,6 +12,7 @@ import {
   type Commands,
   type Context,
   countedKeys,
+  subcommandOf,
   withSubcommands,
 } from '../command.js';
 import { checkMaxMemory, ScriptWrites } from '../full-memory.js';
@@ -238,9 +239,7 @@ function checkCommand(commands: Context['commands'], request: Request, isReadOnl
   if (!isAllowedInScript(name, command)) throw new RedisError('ERR This Redis command is not allowed from script');
   if (!acceptsCount(command, request.count))
     throw new RedisError('ERR Wrong number of args calling command from script');
-  const subcommands = command.subcommands?.() ?? {};
-  const word = request.word(1);
-  const { effects = [] } = Object.hasOwn(subcommands, word) ? (subcommands[word] as Command) : command;
+  const { effects = [] } = subcommandOf(command, request.word(1)) ?? command;
   if (isReadOnly && effects.some((effect) => effect !== 'read'))
     throw new RedisError('ERR Write commands are not allowed from read-only scripts.');
 }

@@ -13,6 +13,7 @@ import {
   type Commands,
   type Context,
   KEY_OF_SUBCOMMAND,
+  subcommandOf,
   withSubcommands,
 } from '../command.js';
 import { Glob } from '../glob.js';
@@ -185,7 +186,7 @@ const COMMAND: Commands = {
       const keptLeadingArguments = 0;
       const examined = request.subrequest(keptLeadingArguments, 2, request.count);
       const parent = commands.get(examined.word(0));
-      const command = parent?.subcommands?.()[examined.word(1)] ?? parent;
+      const command = subcommandOf(parent, examined.word(1)) ?? parent;
       if (command === undefined) throw new RedisError('ERR Invalid command specified');
       if (!acceptsCount(command, examined.count))
         throw new RedisError('ERR Invalid number of arguments specified for command');

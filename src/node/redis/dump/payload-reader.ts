@@ -56,8 +56,9 @@ export function lengthBytes(length: number | bigint): Buffer {
 
 /** Parses the text of a score. Errors: `RangeError`. */
 export function scoreOf(text: string): number {
-  const infinite = { inf: Number.POSITIVE_INFINITY, '-inf': Number.NEGATIVE_INFINITY }[text];
-  const score = infinite ?? Number(text);
+  if (text === 'inf') return Number.POSITIVE_INFINITY;
+  if (text === '-inf') return Number.NEGATIVE_INFINITY;
+  const score = Number(text);
   if (Number.isNaN(score)) throw new RangeError('a score is no number');
   return score;
 }

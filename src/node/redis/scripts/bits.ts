@@ -24,7 +24,7 @@ export const BIT_OPERATIONS: Readonly<Record<string, Operation>> = {
   // Returns the last `digits` hexadecimal digits, in upper case if `digits` is negative.
   tohex: (n = 0, digits = 8) => {
     const allDigits = (toBits(n) >>> 0).toString(16).padStart(8, '0');
-    const text = allDigits.slice(-Math.min(8, Math.abs(digits)));
+    const text = allDigits.slice(8 - Math.min(8, Math.abs(toBits(digits))));
     return digits < 0 ? text.toUpperCase() : text;
   },
 };

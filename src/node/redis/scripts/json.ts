@@ -144,7 +144,7 @@ function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number
 /** Converts a table that is not a dense list. Positive integer keys with few gaps give an array, others an object. */
 function objectOrArray(fields: ReadonlyMap<string | number, Plain>): object {
   const keys = [...fields.keys()];
-  const last = keys.every(isArrayIndex) ? Math.max(...keys) : Number.POSITIVE_INFINITY;
+  const last = keys.every(isArrayIndex) ? keys.reduce((a, b) => Math.max(a, b), 0) : Number.POSITIVE_INFINITY;
   const isNearlyDense = fields.size > 0 && last <= 2 * fields.size + MAX_GAPS;
   if (isNearlyDense) return Array.from({ length: last }, (_, i) => fields.get(i + 1) ?? null);
   return Object.fromEntries(fields);
