@@ -5,6 +5,8 @@ import type { Query } from './signature.js';
 /** Headers that clients move into the query when they presign a URL. Only headers that this server uses are listed. */
 const MOVED_HEADER =
   /^x-amz-(?:meta-|copy-source|checksum-|(?:acl|metadata-directive|mp-object-size|object-attributes|storage-class|(?:source-)?expected-bucket-owner)$)/;
+/** Headers that describe a body in signed or checksummed chunks. They count only if the query announces such a body. */
+const CHUNKED_BODY_HEADER = /^x-amz-(?:content-sha256|decoded-content-length|trailer)$/;
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
 /** Parses a query string. If a parameter is repeated, its last value wins. Errors: InvalidURI. */
@@ -22,10 +24,14 @@ export function headersIn(query: Query): Record<string, string> {
   // Ignore a checksum that an SDK has added automatically. The SDK computed it over an empty body when it signed the
   // URL, so it would not match the real body.
   const ignoresChecksum = query['x-amz-sdk-checksum-algorithm'] !== undefined;
+  const isChunked = Object.entries(query).some(
+    ([name, text]) => name.toLowerCase() === 'x-amz-content-sha256' && text.startsWith('STREAMING-'),
+  );
   const headers: Record<string, string> = {};
   for (const [parameter, text] of Object.entries(query)) {
     const name = parameter.toLowerCase();
-    if (!MOVED_HEADER.test(name) || (ignoresChecksum && name.startsWith('x-amz-checksum-'))) continue;
+    const isHeader = MOVED_HEADER.test(name) || (isChunked && CHUNKED_BODY_HEADER.test(name));
+    if (!isHeader || (ignoresChecksum && name.startsWith('x-amz-checksum-'))) continue;
     if (!HEADER_NAME.test(name)) throw new S3Error('InvalidArgument', 'the name of a header has an invalid character');
     headers[name] = headerValue(name, text);
   }

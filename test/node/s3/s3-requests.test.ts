@@ -483,6 +483,18 @@ it('obeys the headers in the query of a presigned URL', async () => {
   expect(await textOf(s3, 'b')).toBe('a');
 });
 
+it('decodes and verifies a body in chunks that only the query of a presigned URL announces', async () => {
+  const s3 = await aBucket();
+  const url = new URL(await getSignedUrl(s3, new PutObjectCommand({ Bucket, Key: 'a' })));
+  url.searchParams.set('X-Amz-Content-Sha256', 'STREAMING-UNSIGNED-PAYLOAD-TRAILER');
+  url.searchParams.set('x-amz-decoded-content-length', '5');
+  url.searchParams.set('x-amz-trailer', 'x-amz-checksum-sha256');
+  const trailer = `x-amz-checksum-sha256:${createHash('sha256').update('hello').digest('base64')}`;
+  const send = async (text: string): Promise<number> =>
+    (await fetch(url, { method: 'PUT', body: `5\r\n${text}\r\n0\r\n${trailer}\r\n\r\n` })).status;
+  expect([await send('hello'), await send('wrong'), await textOf(s3, 'a')]).toEqual([200, 400, 'hello']);
+});
+
 it('refuses names that are not UTF-8, which would concern other objects', async () => {
   const s3 = await aBucket();
   await put(s3, '\ufffd');
