@@ -49,7 +49,7 @@ export function statusOf(code: ErrorCode): number {
 export function problem(code: ErrorCode, status: number, detail: string): Response {
   return new Response(problemText(code, status, detail), {
     status,
-    headers: { 'content-type': 'application/problem+json' },
+    headers: { 'content-type': 'application/problem+json', ...(status === 401 && { 'www-authenticate': 'Bearer' }) },
   });
 }
 

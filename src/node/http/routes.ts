@@ -104,10 +104,7 @@ export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'a
   });
   app.route('/', webPages);
   app.onError((error) => errorResponse(source.reportError(error)));
-  app.notFound((c) => {
-    c.header('www-authenticate', 'Bearer');
-    return problem('NOT_AUTHENTICATED', 401, `${c.req.method} ${c.req.path} requires an access token`);
-  });
+  app.notFound((c) => problem('NOT_AUTHENTICATED', 401, `${c.req.method} ${c.req.path} requires an access token`));
   return app;
 }
 

@@ -258,6 +258,7 @@ export function refuse(
     `Content-Length: ${Buffer.byteLength(body)}`,
     'Connection: close',
     ...headers,
+    ...(status === 401 ? ['WWW-Authenticate: Bearer'] : []),
     ...(status === TLS_REQUIRED_STATUS ? ['Upgrade: TLS/1.2'] : []),
   ];
   endWith(socket, `${head.join('\r\n')}\r\n\r\n${body}`);

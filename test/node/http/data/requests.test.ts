@@ -466,6 +466,7 @@ describe('data over HTTP', () => {
     const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
     const cart = bearer(await aToken(node, 'cart', ['read,write:cart/*']));
     expect((await http('GET /v1/counters/cart%2F1')).headers['www-authenticate']).toBe('Bearer');
+    expect((await http('GET /status')).headers['www-authenticate']).toBe('Bearer');
     expect((await http('GET /v1/counters/cart%2F1', undefined, bearer('mgt_a.b'))).status).toBe(401);
     expect((await http('POST /v1/counters/cart%2F1', '{"increment":1}', cart)).status).toBe(204);
     const refused: readonly (readonly [string, string?, Record<string, string>?])[] = [
