@@ -4,6 +4,7 @@
  *
  * `h(tag, attributes, ...children)` creates a DOM element. `count` and `money` format numbers for display.
  */
+import { MerganserError } from '../base/error.js';
 import type { Database } from '../client/index.js';
 import { card, h, setText } from './dom.js';
 import { count, money, weekdayAndTime } from './format.js';
@@ -41,9 +42,20 @@ const TYPE_NAMES: Readonly<Record<string, string>> = {
 };
 const OUTCOME_NAMES: Readonly<Record<string, string>> = { AGENT: 'served', HANG: 'hung up' };
 
-/** Whether the node holds the figures of a call centre. */
-export async function hasCalls(db: Database): Promise<boolean> {
-  return (await db.keys(TYPE_PREFIX, { limit: 1 })).length > 0;
+/** Interval at which the page looks for keys of the example. */
+const CALLS_POLL_MS = 1_000;
+
+/** Polls until the store contains calls, and then calls `show` once. */
+export function whenCallsExist(db: Pick<Database, 'keys'>, show: () => void): void {
+  const retry = (): void => void setTimeout(() => whenCallsExist(db, show), CALLS_POLL_MS);
+  db.keys(TYPE_PREFIX, { limit: 1 }).then(
+    (keys) => (keys.length > 0 ? show() : retry()),
+    (error: unknown) => {
+      // Give up if the token may not read these keys. Other errors, such as a timeout, can be transient.
+      const isForbidden = error instanceof MerganserError && error.code === 'NOT_ALLOWED';
+      if (!isForbidden) retry();
+    },
+  );
 }
 
 export class CallCentre {

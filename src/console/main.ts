@@ -5,9 +5,9 @@
  * and information about the node from `/status`. During `merganser demo`, which simulates a call centre in several
  * regions, the page also uses the HTTP interface of the demo.
  */
-import { connect, type Database } from '../client/index.js';
+import { connect } from '../client/index.js';
 import { ActionsCard } from './actions-card.js';
-import { CallCentre, hasCalls } from './call-centre.js';
+import { CallCentre, whenCallsExist } from './call-centre.js';
 import type { DemoState } from '../cli/demo/demo-state.js';
 import { Demo } from './demo.js';
 import { setAttributes, h } from './dom.js';
@@ -24,8 +24,6 @@ import { SlowCard } from './slow-card.js';
 import { accessToken, follow, forgetToken, type Status } from './status.js';
 
 const STATUS_INTERVAL_MS = 500;
-/** Interval at which the page looks for keys of the call-centre example. */
-const CALLS_POLL_MS = 1_000;
 const CONNECT_TIMEOUT_MS = 60_000;
 
 /** The full page, made of panels called cards. The constructor adds the cards that need only `/status`. */
@@ -65,17 +63,7 @@ class Page {
     const demo: Demo = new Demo(db, (state) => this.#showDemo(demo, state));
     this.#keys = new KeysCard(db);
     this.#body.append(this.#keys.element);
-    this.#lookForCalls(db);
-  }
-
-  /** Adds the call-centre board once the store contains calls. */
-  #lookForCalls(db: Database): void {
-    const look = async (): Promise<void> => {
-      if (await hasCalls(db)) this.#body.prepend(new CallCentre(db).element);
-      else setTimeout(() => void look(), CALLS_POLL_MS);
-    };
-    // Ignores errors, because the token may not permit reading these keys.
-    look().catch(() => undefined);
+    whenCallsExist(db, () => this.#body.prepend(new CallCentre(db).element));
   }
 
   /** Updates the cards. `status` is undefined if the node does not answer, which marks the old content as stale. */

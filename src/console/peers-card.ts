@@ -2,6 +2,7 @@
  * Shows a table of the node's peers. For each direction of a link, it shows up to which time the receiver has the
  * sender's writes, how many keys are still to be sent, and the traffic.
  */
+import { DEFAULT_PORT } from '../base/address.js';
 import { setAttributes, card, glossary, h, setText, stackingTable, stackingRow } from './dom.js';
 import { ago, bytes, count, duration, lag } from './format.js';
 import { Rates } from './rates.js';
@@ -116,7 +117,7 @@ export function commandForPeer({
 }: Pick<Location, 'host' | 'hostname' | 'port' | 'protocol'>): string {
   const isLoopback = ['127.0.0.1', 'localhost', '[::1]'].includes(hostname);
   // A second node on the same machine needs a port of its own.
-  const listen = isLoopback ? ` --listen 127.0.0.1:${Number(port) + 1}` : '';
+  const listen = isLoopback ? ` --listen 127.0.0.1:${(Number(port) || DEFAULT_PORT) + 1}` : '';
   return `npx merganser start --region other${listen} --join ${protocol.replace('http', 'ws')}//${host}`;
 }
 

@@ -1,4 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
+import { whenCallsExist } from '../../src/console/call-centre.js';
 import { follow } from '../../src/console/status.js';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -51,4 +53,19 @@ it('the console reports a silent node after six seconds, and still shows its lat
 
 it('the console repeats a lost request, and does not report an unreachable node as merely slow', async () => {
   expect(await reportsOn(Infinity, 3000)).toEqual(['6000 unreachable', '30000 unreachable', '33500 slow answer']);
+});
+
+it.each([
+  ['NOT_READY', 1],
+  ['NOT_ALLOWED', 0],
+] as const)('after %s, the search for calls shows %i boards', async (code, boards) => {
+  const keys = vi
+    .fn()
+    .mockResolvedValueOnce([])
+    .mockRejectedValueOnce(new MerganserError(code, 'refused'))
+    .mockResolvedValue(['calls/type/a']);
+  const show = vi.fn();
+  whenCallsExist({ keys }, show);
+  await vi.runAllTimersAsync();
+  expect(show).toHaveBeenCalledTimes(boards);
 });
