@@ -192,7 +192,9 @@ export async function* contentOf(file: string, showProgress: (text: string) => v
   let readBytes = 0;
   try {
     if (file !== STDIO) source = await open(file, 'r');
-    const size = (await source?.stat())?.size;
+    const stats = await source?.stat();
+    // Only a regular file has a known length. A named pipe or a device reports the size 0.
+    const size = stats?.isFile() === true ? stats.size : undefined;
     const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? process.stdin;
     for await (const chunk of chunks as AsyncIterable<Buffer>) {
       if (readBytes === 0) refuseCompressed(nameOf(file), chunk);
