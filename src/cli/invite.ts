@@ -14,7 +14,7 @@ import { isLoopback } from '../node/reachability.js';
 import { ask } from './confirm.js';
 import { timeOf } from './duration.js';
 import { askForRegion, listenAddressFor, mayWrite, printNextSteps, secretFileFor, writeNode } from './init.js';
-import { acceptInvitation, DEFAULT_ADDRESS, post, urlOf } from './request.js';
+import { acceptInvitation, DEFAULT_ADDRESS, portOf, post, urlOf } from './request.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately } from './settings/write-settings.js';
@@ -92,11 +92,11 @@ async function regionFromTerminal(): Promise<string> {
  * machine, the function opens a connection to the cluster and takes its local address. Errors: CONNECT_FAILED.
  * @param configured the value of `--listen`
  */
-async function addressesToward(address: string, configured: string | undefined): Promise<SettingTexts> {
-  const { hostname, port } = urlOf(address);
+export async function addressesToward(address: string, configured: string | undefined): Promise<SettingTexts> {
+  const url = urlOf(address);
   const signal = AbortSignal.timeout(timeoutMs());
   // Strip the brackets of an IPv6 address.
-  const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) || DEFAULT_PORT });
+  const socket = connect({ host: url.hostname.replaceAll(/[[\]]/g, ''), port: portOf(url) });
   try {
     await once(socket, 'connect', { signal });
   } catch (error) {
@@ -107,8 +107,10 @@ async function addressesToward(address: string, configured: string | undefined):
   // Reduce an IPv4-mapped IPv6 address to plain IPv4.
   const host = (socket.localAddress ?? '').replace(/^::ffff:/, '');
   socket.destroy();
-  // A second node on the same machine gets the next port.
-  if (isLoopback(host)) return { listen: [configured ?? urlHost({ host, port: Number(port) + 1 })] };
+  // A second node on the same machine gets the next port. For a URL without a port, count from the default port of
+  // nodes, because the ports after 80 and 443 need privileges.
+  const nextPort = (Number(url.port) || DEFAULT_PORT) + 1;
+  if (isLoopback(host)) return { listen: [configured ?? urlHost({ host, port: nextPort })] };
   const listen = configured ?? listenAddressFor({ host, port: DEFAULT_PORT });
   return { listen: [listen], advertise: [urlHost({ host, port: parseListen(listen).port })] };
 }

@@ -25,6 +25,7 @@ import { recipientOver } from '../node/access/recipient.js';
 import { type NodeRequest, type RequestBody, requestNode, sendToNode } from '../node/http/node-request.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from '../node/access/secret.js';
 import { DEFAULT_HOST } from '../node/config.js';
+import { maskedAddress } from '../node/masked-address.js';
 import { isLoopback } from '../node/reachability.js';
 import type { NodeStatus } from '../node/status.js';
 import { chooseNode, forgetNode } from './node-choice.js';
@@ -338,11 +339,20 @@ export function urlOf(node: string): URL {
   return urlAt(node, '/');
 }
 
+/** The port of an HTTP or HTTPS URL. `URL.port` is empty for the default port of the scheme, even if it was given. */
+export function portOf({ port, protocol }: URL): number {
+  if (port !== '') return Number(port);
+  return protocol === 'https:' ? 443 : 80;
+}
+
 /** The URL of a path at a node. Errors: BAD_ARGUMENT. */
 function urlAt(text: string, path: string): URL {
   const full = withScheme(text, defaultScheme(text)).replace(/^ws/, 'http');
   if (lacksHost(text) || !URL.canParse(full) || !/^https?:/.test(full))
-    throw new MerganserError('BAD_ARGUMENT', `"${text}" is not an address; it looks like http://${DEFAULT_ADDRESS}`);
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `"${maskedAddress(text)}" is not an address; it looks like http://${DEFAULT_ADDRESS}`,
+    );
   return new URL(path, full);
 }
 

@@ -10,6 +10,7 @@ import { readLocalNode } from '../node/http/node-request.js';
 import type { NodeLog } from '../node/log.js';
 import type { MerganserNode } from '../node/node.js';
 import type { NodeEnd, NodeOptions } from '../node/node-options.js';
+import { portOf } from './request.js';
 import type { Settings } from './settings/settings.js';
 
 /** The pause between attempts to start the node, or to restart it after an eviction. */
@@ -89,7 +90,7 @@ export class ServerNode {
     };
     const node = await (evicted === undefined ? createNode(options) : replaceEvicted(evicted, options));
     this.node = node;
-    this.#listen = { ...listen, port: Number(new URL(node.url as string).port) };
+    this.#listen = { ...listen, port: portOf(new URL(node.url as string)) };
     return node;
   }
 

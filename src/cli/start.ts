@@ -6,6 +6,7 @@ import { permitMoreInlining } from '../node/compiler.js';
 import { urlHost } from '../node/config.js';
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import type { StorageStatus } from '../node/status.js';
+import { portOf } from './request.js';
 import { MEMORY_ONLY } from './status.js';
 import { onShutdown } from './shutdown.js';
 import { collectSmallHeapLessOften } from './collector.js';
@@ -69,9 +70,9 @@ function dataPlace(storage: StorageStatus | undefined): string {
 
 /** The lines that a started node prints: its names, its addresses, and the commands for the next steps. */
 function greeting(node: MerganserNode, { node: { listen, join, tls, secret, secretFile } }: Settings): string {
-  const { port, protocol } = new URL(node.url as string);
-  const address = urlHost({ host: hostForOthers(listen.host), port: Number(port) });
-  const url = `${protocol}//${address}`;
+  const nodeUrl = new URL(node.url as string);
+  const address = urlHost({ host: hostForOthers(listen.host), port: portOf(nodeUrl) });
+  const url = `${nodeUrl.protocol}//${address}`;
   const webSocketUrl = url.replace('http', 'ws');
   // With a secret, `--at` is shown without a scheme, so that the command chooses TLS even on this machine.
   const usesTls = tls !== false && (secret ?? secretFile) !== undefined;

@@ -16,7 +16,10 @@ const CREDENTIALS: readonly RegExp[] = [
   // A private key in PEM format, with real or escaped line breaks.
   /(BEGIN [A-Z ]{0,20}PRIVATE KEY-----)(?:[\w+/=\s]|\\[nr])+/g,
   // The password in `scheme://user:password@host`.
-  /(:\/\/[^\s/:@"\\]*:)[^\s/@"\\]+(?=@)/g,
+  /(:\/\/[^\s/:@"\\]*:)[^\s/"\\]+(?=@)/g,
+  // A password with a slash. A port and a path, as in `http://host:7400/ann@example.com`, are not a password. The limit
+  // on the length keeps the search linear.
+  /(:\/\/[^\s/:@"\\[]*:)(?!\d+[/,]|\*{3}@)[^\s"\\]{1,256}(?=@)/g,
 ];
 
 export function withoutSecrets(text: string): string {

@@ -24,6 +24,7 @@ import type { BackingStores } from '../objects/backing/backing-store.js';
 import type { S3Options } from '../objects/backing/s3.js';
 import { within } from '../objects/within.js';
 import { parseBytes, parseTime } from './config.js';
+import { maskedAddress } from './masked-address.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
@@ -124,7 +125,6 @@ function openBuiltIn(address: string, url: URL, settings: Settings, credentials:
 }
 
 async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucket'>): Promise<OpenedStore> {
-  // This error does not quote the whole address, which contains the credentials.
   if (url.username !== '' || url.password !== '')
     throw addressError(`s3://${url.host}`, `credentials belong in ${PLACES_OF_CREDENTIALS}`);
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
@@ -172,5 +172,5 @@ function parseOrBadConfig(address: string, read: () => string): string {
 }
 
 function addressError(address: string, rule: string): MerganserError {
-  return new MerganserError('BAD_CONFIG', `the backing store ${address} cannot be used: ${rule}`);
+  return new MerganserError('BAD_CONFIG', `the backing store ${maskedAddress(address)} cannot be used: ${rule}`);
 }

@@ -5,6 +5,7 @@
 import { lacksHost, withScheme, isPeerAddress } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_ADDRESSES, MAX_NAME_BYTES } from '../base/limits.js';
+import { maskedAddress } from './masked-address.js';
 import type { FsyncPolicy } from './storage/fsync-policy.js';
 
 export interface ListenAddress {
@@ -129,23 +130,24 @@ export function parseListen(text: string): ListenAddress {
 
 /** Converts `host:port` or a URL into the URL of a node's peer endpoint. Errors: BAD_CONFIG. */
 export function peerAddress(text: string): string {
+  const shown = maskedAddress(text);
   if (lacksHost(text)) {
-    throw new MerganserError('BAD_CONFIG', `"${text}" has no host; a node's address looks like ws://10.0.0.2:7400`);
+    throw new MerganserError('BAD_CONFIG', `"${shown}" has no host; a node's address looks like ws://10.0.0.2:7400`);
   }
   let address: URL;
   try {
     address = new URL(withScheme(text, 'ws'));
   } catch {
-    throw new MerganserError('BAD_CONFIG', `"${text}" is not a node's address; it looks like ws://10.0.0.2:7400`);
+    throw new MerganserError('BAD_CONFIG', `"${shown}" is not a node's address; it looks like ws://10.0.0.2:7400`);
   }
   if (address.protocol === 'http:') address.protocol = 'ws:';
   if (address.protocol === 'https:') address.protocol = 'wss:';
   if (address.pathname === '/') address.pathname = '/peer';
   if (address.hash !== '') {
-    throw new MerganserError('BAD_CONFIG', `"${text}" is not a node's address: it has a fragment, ${address.hash}`);
+    throw new MerganserError('BAD_CONFIG', `"${shown}" is not a node's address: it has a fragment, ${address.hash}`);
   }
   if (!isPeerAddress(address.href)) {
-    throw new MerganserError('BAD_CONFIG', `"${text}" is not a WebSocket address; it looks like ws://10.0.0.2:7400`);
+    throw new MerganserError('BAD_CONFIG', `"${shown}" is not a WebSocket address; it looks like ws://10.0.0.2:7400`);
   }
   return address.href;
 }

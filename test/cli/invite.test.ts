@@ -2,10 +2,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
+import { addressesToward } from '../../src/cli/invite.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { newSecret } from '../../src/node/access/secret.js';
 import type { MerganserNode } from '../../src/node/index.js';
@@ -107,4 +108,17 @@ it('only administrators can invite, and an incomplete line is refused', async ()
   expect((await run(['invite', '--at', urlOf(us)])).err).toMatch(/^NOT_AUTHENTICATED/);
   const { code, err } = await run(['join', urlOf(us), 'mgi_abc', '--region', 'eu'], {}, await aFolder());
   expect([code, err]).toEqual([1, expect.stringMatching(/^BAD_INVITATION .*copy the whole line/)]);
+});
+
+it.each([
+  ['http://localhost', 80],
+  ['https://localhost', 443],
+])('joining %s connects to port %i, and chooses an unprivileged port', async (url, port) => {
+  const dial = vi.spyOn(Socket.prototype, 'connect').mockImplementationOnce(function (this: Socket) {
+    queueMicrotask(() => this.emit('connect'));
+    return Object.defineProperty(this, 'localAddress', { value: '127.0.0.1' });
+  });
+  atTheEnd(() => dial.mockRestore());
+  expect(await addressesToward(url, undefined)).toEqual({ listen: ['127.0.0.1:7401'] });
+  expect(dial.mock.calls.flat(2)).toContainEqual({ host: 'localhost', port });
 });

@@ -5,6 +5,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { errorText, usageError } from '../../src/cli/error-text.js';
 import { processLog } from '../../src/cli/process-log.js';
 import { newSecret } from '../../src/node/access/secret.js';
+import { run } from './run.js';
 
 const random = newSecret().slice('mgs_'.length);
 const key = String(generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
@@ -14,6 +15,8 @@ it.each([
   ['an invitation', `mgi_${random}`, random],
   ['an access token', `mgt_web.eu.${random}`, random],
   ['the password in an address', `s3://user:${random}@bucket`, random],
+  ['a password with a slash', `s3://user:a/${random}@bucket`, random],
+  ['a password with an @', `redis://:a@${random}@host`, random],
   ['a private key', key, key.split('\n')[1] as string],
 ])('errors and the log do not repeat %s', (_, given, secret) => {
   const message = `cannot read "${given}"`;
@@ -23,4 +26,13 @@ it.each([
   write.mockRestore();
   expect(texts).toEqual(Array.from({ length: 4 }, () => expect.stringMatching(/cannot read .*\*\*\*/s)));
   expect(texts.join()).not.toContain(secret);
+});
+
+it.each(['http://eu:7400/ann@example.com', 'http://[::1]:7400/ann@example.com'])('errors repeat %s', (url) => {
+  expect(errorText(new MerganserError('NOT_FOUND', url))).toContain(url);
+});
+
+it('an import does not repeat the password in the query of a Redis URL', async () => {
+  const { err } = await run(['import', `redis://127.0.0.1:1?password=${random}`]);
+  expect(err).toContain('redis://127.0.0.1:1?password=*** does not answer');
 });

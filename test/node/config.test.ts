@@ -14,6 +14,7 @@ describe('addresses and names', () => {
     expect(peerAddress('https://node.example')).toBe('wss://node.example/peer');
     expect(peerAddress('ws://proxy/merganser/peer')).toBe('ws://proxy/merganser/peer');
     expect(() => peerAddress('ws://')).toThrow('is not a node');
+    expect(() => peerAddress('ws://ann:a/b@eu')).toThrow('"ws://***@eu" is not');
     expect(() => peerAddress('7400')).toThrow('"7400" has no host');
     expect(() => peerAddress('ws://10.0.0.2:7400/#eu')).toThrow('it has a fragment, #eu');
     expect(() => peerAddress(`ws://10.0.0.2/${'x'.repeat(300)}`)).toThrow('is not a WebSocket address');

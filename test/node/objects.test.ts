@@ -246,6 +246,10 @@ it('reports changes that a backing store does not accept', async () => {
 it.each([
   [['s3://box/folder'], 'without a path'],
   [['s3://key:secret@box'], 's3://box cannot be used: credentials belong in'],
+  [['s3://key:ab/c@d@box'], 'store s3://***@box cannot'],
+  [['s3://key:secret@box?fresh=1'], 'store s3://***@box?fresh=1 cannot'],
+  [['s3://box?secretKey=a@b&region=eu'], 'store s3://box?secretKey=***&region=eu cannot'],
+  [['file:///a@b/box?fresh=1'], 'store file:///a@b/box?fresh=1 cannot'],
   [['s3://My_Box'], 'the name of a bucket'],
   [['file://srv/share'], 'host'],
   [['file:///srv/My Share'], 'the name of a bucket'],

@@ -11,11 +11,11 @@ import { once as eventOf } from 'node:events';
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
+import { maskedAddress } from '../../node/masked-address.js';
 import { bar, ProgressLine } from '../progress-line.js';
-import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
+import { DEFAULT_ADDRESS, portOf, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
 import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
 import { NoAnswer, timeoutMs } from '../silence.js';
-import { withoutSecrets } from '../without-secrets.js';
 import { isRefusal, KeyCopier, NOTIFY_SETTING } from './key-copier.js';
 
 export interface RedisFlags {
@@ -42,8 +42,6 @@ const WARNING =
   'Write to the target only after this command has ended: it replaces whole keys there, so writes to them are lost\n';
 const INCOMPLETE =
   'the copy is incomplete: it was interrupted, a connection broke, or clients still write to the source. Repeat it before clients write to the target\n';
-/** Ports if an address names none. */
-const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 
 /** Errors: those of `checkAddress` and `copy`. */
 export async function copyFromRedis(server: string, flags: RedisFlags): Promise<void> {
@@ -86,12 +84,12 @@ function checkAddress(server: string): void {
 /** The options of a Redis client for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
 async function nodeOptions(node: string): Promise<Options> {
   const url = urlOf(node);
-  const { protocol, hostname, port } = url;
+  const { protocol, hostname } = url;
   const token = tokenInEnvironment();
   return {
     // Strip the brackets of an IPv6 address.
     host: hostname.replaceAll(/[[\]]/g, ''),
-    port: port === '' ? (DEFAULT_PORTS[protocol] as number) : Number(port),
+    port: portOf(url),
     ...(token !== undefined && { password: token }),
     ...(protocol === 'https:' && { tls: await trustedAuthorities(url) }),
   };
@@ -122,7 +120,7 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   reportOutages(target, to, line, giveUp);
   // Resolves with whether the copy is complete. Watching begins first, so that no change during `copyAll` is missed.
   const transfer = async (): Promise<boolean> => {
-    const isFollowing = !once && (await tryWatch(copier, withoutSecrets(from[0])));
+    const isFollowing = !once && (await tryWatch(copier, maskedAddress(from[0])));
     if (functions) await copyFunctions(copier);
     if (!(await copier.copyAll())) return false;
     if (!isFollowing) return true;
@@ -170,7 +168,7 @@ function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, give
     if (attempts === 1) lostAt = performance.now();
     else if (attempts === 2) {
       line.clear();
-      process.stderr.write(`the connection to ${withoutSecrets(address)} is lost; connecting again\n`);
+      process.stderr.write(`the connection to ${maskedAddress(address)} is lost; connecting again\n`);
     } else if (performance.now() - lostAt > OUTAGE_FACTOR * timeoutMs()) giveUp?.();
   });
 }
@@ -205,14 +203,15 @@ async function connectTo([address, options]: Server): Promise<Redis> {
     return redis;
   } catch (error) {
     redis.disconnect();
-    if (signal.aborted) throw new NoAnswer(address, timeoutMs());
+    const shown = maskedAddress(address);
+    if (signal.aborted) throw new NoAnswer(shown, timeoutMs());
     if (/^(?:NOAUTH|WRONGPASS)/.test(reason)) {
       const remedy = isRedisServer
         ? 'a user and a password in its address'
         : 'an access token in MERGANSER_TOKEN; the secret of the cluster does not suffice';
-      throw new MerganserError('NOT_AUTHENTICATED', `${address} needs ${remedy}`);
+      throw new MerganserError('NOT_AUTHENTICATED', `${shown} needs ${remedy}`);
     }
-    throw new MerganserError('CONNECT_FAILED', `${address} does not answer (${reason || (error as Error).message})`);
+    throw new MerganserError('CONNECT_FAILED', `${shown} does not answer (${reason || (error as Error).message})`);
   }
 }
 

@@ -9,6 +9,7 @@
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
+import { maskedAddress } from '../masked-address.js';
 
 const LOCAL_HOSTS: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::1]']);
 /** A refused origin is cut to this length in the error. */
@@ -26,7 +27,7 @@ export function allowedOrigin(text: string): string {
   if (origin !== undefined && URL.canParse(origin)) return new URL(origin).origin;
   throw new MerganserError(
     'BAD_CONFIG',
-    `"${text}" is not an origin; name each one like https://app.example.com, without a path or a pattern`,
+    `"${maskedAddress(text)}" is not an origin; name each one like https://app.example.com, without a path or a pattern`,
   );
 }
 
