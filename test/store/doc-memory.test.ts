@@ -340,6 +340,21 @@ it('stops decoding an imported update when the memory runs out', () => {
   expect(() => doc.apply(update)).toThrow('full');
 });
 
+it.each<[string, (doc: Y.Doc) => void]>([
+  ['an embedded object', (doc) => doc.getText('t').insertEmbed(0, { rows: arrays(1000) })],
+  ['a format', (doc) => doc.getText('t').insert(0, 'x', { rows: arrays(1000) })],
+  ['a plain value', (doc) => doc.getMap('m').set('rows', arrays(1000))],
+])('does not decode %s beyond the limit if the heap has no room for it', (_, change) => {
+  const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+  const update = updateOf(change);
+  store.replica.makeRoomFor = refuse;
+  store.doc('stored').apply(update);
+  store.replica.docMemory.limit = 50_000;
+  // A decoder that reached the end would report the missing byte.
+  expect(() => store.doc('imported').apply(update.slice(0, -1))).toThrow('full');
+  expect(() => store.doc('stored').update()).toThrow('full');
+});
+
 it('stores the edits of an observer with their cause, without encoding each of them for all earlier ones', () => {
   const store = storeWithDocs();
   let encodings = 0;

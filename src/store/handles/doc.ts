@@ -50,6 +50,8 @@ const GROWTH_MARGIN = 1.125;
  * insertions still accepts some deletions.
  */
 const DELETION_MARGIN_BYTES = 44;
+/** The peak memory while Yjs decodes a value, as a multiple of the estimate for the decoded value. */
+const DECODING_FACTOR = 1.5;
 
 export class Doc extends Handle {
   /** The Yjs document in memory. */
@@ -62,6 +64,11 @@ export class Doc extends Handle {
       // Throws if the node is running out of memory. The check exempts commands that report a small size, but hundreds
       // of small documents can grow at once. So report an infinite size, which forces the check.
       () => access.replica.checkRoomForCommand(Number.POSITIVE_INFINITY),
+      // Yjs decodes a single value, such as an embedded object, in one call that no memory check can interrupt. A value
+      // from an import or from a larger node can exceed the limit for documents, so make room for it first.
+      (partBytes) => {
+        if (partBytes > access.replica.docMemory.limit) access.replica.makeRoomFor(DECODING_FACTOR * partBytes);
+      },
     );
   }
 

@@ -91,6 +91,7 @@ const CLOCK_CHECKS_PER_STEP = 16 * ITEMS_PER_STEP;
 export class LiveDoc {
   readonly #nextClient: () => number;
   readonly #checkRoom: () => void;
+  readonly #makeRoomForPart: (bytes: number) => void;
   #doc: Y.Doc;
   /** Integrates queued updates into `#doc` in steps, and keeps the operations that wait. */
   #integration: DocIntegration;
@@ -122,8 +123,11 @@ export class LiveDoc {
   /**
    * @param nextClient returns a 32-bit number that no Yjs client has used
    * @param checkRoom throws if the memory is about to run out
+   * @param makeRoomForPart receives the estimated memory of each part of an update before the part is decoded, and
+   *   throws if the part does not fit
    */
-  constructor(nextClient: () => number, checkRoom: () => void) {
+  constructor(nextClient: () => number, checkRoom: () => void, makeRoomForPart: (bytes: number) => void) {
+    this.#makeRoomForPart = makeRoomForPart;
     this.#checkRoom = checkRoom;
     this.#nextClient = nextClient;
     this.#doc = this.#newDocument();
@@ -317,7 +321,7 @@ export class LiveDoc {
       decodedBytes += more;
       if (decodedBytes < nextCheck) return;
       nextCheck = decodedBytes + UNCHECKED_BYTES;
-      this.#checkGrowth(decodedBytes);
+      this.#checkGrowth(decodedBytes, more);
     };
     return yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
   }
@@ -326,11 +330,13 @@ export class LiveDoc {
    * Discards the document and throws OUT_OF_MEMORY if the node is about to run out of memory. Even stored updates need
    * this check, because a node with more memory may have accepted a document that does not fit here.
    * @param decodedBytes the memory of an update that is still being decoded
+   * @param nextPartBytes the share of `decodedBytes` that the next step will allocate
    */
-  #checkGrowth(decodedBytes = 0): void {
+  #checkGrowth(decodedBytes = 0, nextPartBytes = 0): void {
     if (this.#growthInThisUse + decodedBytes < UNCHECKED_BYTES) return;
     try {
       this.#checkRoom();
+      this.#makeRoomForPart(nextPartBytes);
     } catch (error) {
       this.discard();
       throw error;
