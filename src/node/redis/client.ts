@@ -105,7 +105,8 @@ export class Client {
   commandBytes = 0;
   /**
    * Whether the current command must be completed even if the connection ends. True during EXEC, which has applied a
-   * part of its transaction, and during SWAPDB, which holds the content of some keys outside the store.
+   * part of its transaction, and during SWAPDB, which holds the content of some keys outside the store. For an
+   * exception, see `isInReadingTransaction`.
    */
   mustFinishCommand = false;
   /** Whether a script executes the present command. */
@@ -116,6 +117,10 @@ export class Client {
   ignoresFreeMemory = false;
   /** Whether EXEC is executing a transaction that may change data. */
   isInWritingTransaction = false;
+  /** Whether EXEC is executing a transaction that only reads. It can be aborted despite `mustFinishCommand`. */
+  isInReadingTransaction = false;
+  /** Set during EXEC. The connection calls it when it closes, to free the collected replies. */
+  discardReplies: (() => void) | undefined;
   /**
    * Further memory of the current command. Unlike `commandBytes`, it does not count towards the memory budget for
    * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).

@@ -350,6 +350,20 @@ export class RedisConnection implements ClientConnection {
     this.#socket.destroy();
   }
 
+  /**
+   * Like `destroy`, for a connection that exceeds the memory budget. A paused transaction that only reads gets `reason`
+   * as the reply to EXEC. A transaction that writes gets no error, because its client would assume it had no effect.
+   */
+  release(reason: MerganserError): void {
+    this.client.isOverBudget = true;
+    if (this.client.isInReadingTransaction && this.#isPaused) {
+      // If the pause has only just begun, the replies to earlier requests are still in the shared writer.
+      if (this.#isWorking) this.#sendReplies();
+      this.#output.send(Buffer.from(`-${textOfError(reason)}\r\n`));
+    }
+    this.destroy();
+  }
+
   /** Like `destroy`, but also gives up a command that is changing data. Used when the node has stopped. */
   abort(): void {
     this.#stepsChangeData = false;
@@ -556,7 +570,9 @@ export class RedisConnection implements ClientConnection {
       if (value === LATER) this.#yieldToOthers();
       else this.#pauseIfSliceUsed();
       if (!this.#isPaused) continue;
-      if (this.client.commandBytes > 0) this.#host.noteGrowth();
+      // Check the budget now, because many other clients could grow before its next regular check. The replies of a
+      // transaction that writes cause no such check, because its client could not request them again.
+      if (this.client.commandBytes > 0 || this.client.isInReadingTransaction) this.#host.noteGrowth();
       return;
     }
     this.#steps = undefined;
@@ -701,7 +717,9 @@ export class RedisConnection implements ClientConnection {
   #cleanUp(): void {
     this.isEnding = true;
     const { departed } = this.#host.server;
-    if (this.isWriting) {
+    // The budget no longer counts this connection, so its replies must not stay in memory until its next turn.
+    this.client.discardReplies?.();
+    if (this.isWriting && !this.client.isInReadingTransaction) {
       departed.add(this.client);
       return this.#yieldToOthers();
     }
@@ -716,6 +734,7 @@ export class RedisConnection implements ClientConnection {
     // Abort an unfinished command. It cleans up in its `finally` blocks.
     this.#steps?.return(undefined);
     this.#steps = undefined;
+    this.#stepsChangeData = false;
     // Drop the queued and buffered requests now. The budget no longer counts them, and the gradual cleanup of
     // subscriptions can keep this object from being garbage collected for a while.
     this.client.endTransaction();

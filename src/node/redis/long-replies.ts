@@ -86,6 +86,11 @@ export class ReplyParts {
     this.#bytes += part.length;
   }
 
+  /** Frees the parts, because their client has gone. `bytes` keeps its value. Do not call `endInSteps` afterwards. */
+  discard(): void {
+    this.#parts.length = 0;
+  }
+
   /** Puts the collected parts back into the shared writer, to be sent. Joins them in steps if they are long. */
   *endInSteps(): Steps<void> {
     if (this.#bytes <= MAX_VALUE_BYTES) return this.#reply.appendAll(this.#parts);

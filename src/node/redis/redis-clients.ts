@@ -77,10 +77,7 @@ export class RedisClients {
       name: `Redis client ${connection.address}`,
       connection: socket,
       usedBytes: () => (socket.destroyed ? 0 : connection.usedBytes()),
-      release() {
-        client.isOverBudget = true;
-        connection.destroy();
-      },
+      release: (reason) => connection.release(reason),
     };
     const removeConsumer = this.#memory.add(consumer);
     this.#connections.add(connection);

@@ -1,8 +1,12 @@
 import { once } from 'node:events';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import type { Command } from '../../../src/node/redis/command.js';
+import { STRINGS } from '../../../src/node/redis/commands/strings.js';
+import { ReplyParts } from '../../../src/node/redis/long-replies.js';
 import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
@@ -156,4 +160,38 @@ it.each([
   });
   expect(await client.call(...command)).toBeInstanceOf(Array);
   expect(mostBytes).toBeGreaterThan(800_000);
+});
+
+/** Sends a transaction that pauses after each step, and exceeds the budget with its third GET. */
+async function exceedBudget(first: string, ...last: readonly string[]): Promise<void> {
+  store.register('text').set('x'.repeat(10_000));
+  onTestFinished(() => void vi.restoreAllMocks());
+  // The first GET seems to take so long that the transaction begins to pause.
+  const get = vi.spyOn(STRINGS.get as Command, 'run');
+  const began = performance.now();
+  vi.spyOn(performance, 'now').mockImplementation(() => began + (get.mock.calls.length > 0 ? 60 : 0));
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
+  vi.spyOn(ConnectionMemory.prototype, 'noteGrowth').mockImplementation((consumer) => {
+    if (consumer.usedBytes() > 30_000) consumer.release(new MerganserError('OVER_BUDGET', 'too large'));
+  });
+  for (const command of ['MULTI', first, 'GET text', 'GET text', 'GET text', ...last])
+    await client.call(...command.split(' '));
+  client.send(requestOf(['EXEC']));
+}
+
+it('a transaction that only reads is refused as soon as it pauses beyond the budget', async () => {
+  await exceedBudget('EXISTS n');
+  expect(await client.reply()).toEqual(new Error('ERR OVER_BUDGET too large'));
+  await expect(client.reply()).rejects.toThrow('closed');
+});
+
+it('a transaction that has written is completed beyond the budget, but frees its replies at once', async () => {
+  const discard = vi.spyOn(ReplyParts.prototype, 'discard');
+  const join = vi.spyOn(ReplyParts.prototype, 'endInSteps');
+  for (let i = 0; i < 600; i++) store.list('list').append('x');
+  await exceedBudget('INCR first', 'LRANGE list 0 -1', 'INCR last');
+  await expect(client.reply()).rejects.toThrow('closed');
+  await vi.waitFor(() => expect(store.type('last')).toBeDefined());
+  expect(discard).toHaveBeenCalled();
+  expect(join).not.toHaveBeenCalled();
 });

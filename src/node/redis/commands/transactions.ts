@@ -2,8 +2,8 @@
  * MULTI, EXEC and WATCH. EXEC executes the queued requests in one turn of the event loop, so other clients see all of
  * their effects or none, in every region. As in Redis, a request that fails does not undo the others.
  *
- * The exception is a long transaction, which pauses so that other clients are served. It continues even if its client
- * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
+ * The exception is a long transaction, which pauses so that other clients are served. If it writes, it continues after
+ * its client has gone, or a part of its writes would be missing. The replies are kept until it is complete.
  *
  * A request *lacks room* if it runs out of memory or exceeds the size limit of the reply. Later requests must then not
  * change its keys (`ProtectedKeys`). Otherwise a failed LRANGE followed by DEL would delete a list that no client has
@@ -105,16 +105,20 @@ function* exec(context: Context): Steps<void> {
   } finally {
     client.endTransaction();
   }
-  // From here on, the transaction runs to its end even if the client disconnects.
+  // From here on, a transaction that writes runs to its end even if the client disconnects.
   client.mustFinishCommand = true;
   // Charge the requests to the client's memory again. `endTransaction` has reset the count, but they are still held.
   client.queuedBytes = queuedBytes;
+  client.isInReadingTransaction = queue.every((request) => onlyReads(request.word(0), context.commands));
   // A writing transaction may use the node's last reserve of memory, because a refusal would leave it half done.
-  client.isInWritingTransaction = !queue.every((request) => onlyReads(request.word(0), context.commands));
+  client.isInWritingTransaction = !client.isInReadingTransaction;
+  const parts = new ReplyParts(reply);
+  client.discardReplies = () => parts.discard();
   try {
-    yield* executeAll(context, queue);
+    yield* executeAll(context, queue, parts);
   } finally {
-    client.mustFinishCommand = client.isInWritingTransaction = false;
+    client.mustFinishCommand = client.isInWritingTransaction = client.isInReadingTransaction = false;
+    client.discardReplies = undefined;
     client.lastCommand = 'exec';
     // Monitors see EXEC after the commands of the transaction, as in Redis.
     server.monitors.showText(client, '"EXEC"');
@@ -146,11 +150,10 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
  *   steps               a long command. Its optional pauses are skipped until the transaction has taken LONG_MS
  *   a blocked command   such as BLPOP on an empty list. A transaction cannot block, so the command times out at once
  */
-function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
+function* executeAll(context: Context, queue: readonly Request[], parts: ReplyParts): Steps<void> {
   const { client, reply, commands, call } = context;
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
-  const parts = new ReplyParts(reply);
   let repliesStart = reply.size;
   /** The reply to all further requests, once the transaction has exhausted the memory. */
   let memoryError: string | undefined;
@@ -209,7 +212,16 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   if (parts.bytes === 0) return;
   parts.keep(reply.cut(repliesStart));
   reply.keptBytes = 0;
-  yield* parts.endInSteps();
+  yield* joinWhileReachable(context, parts);
+}
+
+/** Puts the replies back into the shared writer. The join doubles their memory, so it stops if the client leaves. */
+function* joinWhileReachable({ client }: Context, parts: ReplyParts): Steps<void> {
+  if (!client.connection.isReachable) return;
+  for (const step of parts.endInSteps()) {
+    yield step;
+    if (!client.connection.isReachable) return;
+  }
 }
 
 /** Which changes a protected key still accepts. */
