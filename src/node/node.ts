@@ -49,6 +49,7 @@ import { runObjectStorage } from './object-storage.js';
 import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
+import { DownloadLimit } from './storage/download-limit.js';
 import { exportKeys, ImportMemory, type ImportOptions, importKeys } from './storage/export.js';
 import { membersOf } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
@@ -429,6 +430,7 @@ export class MerganserNode {
   /** The data and functions behind the HTTP endpoints. */
   #httpSource(): EndpointsSource {
     const { admin, backups, driver, engine, internalErrors, waits } = this.#parts;
+    const exportLimit = new DownloadLimit('exports');
     return {
       node: engine.replica.node,
       status: () => this.status(),
@@ -441,7 +443,7 @@ export class MerganserNode {
       joining: () => this.joiningReason,
       backup: () => backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
-      exportKeys: (prefix) => exportKeys(engine, prefix),
+      exportKeys: (prefix) => exportLimit.admit(exportKeys(engine, prefix)),
       importKeys: (lines, options) => this.#importKeys(lines, options),
       evict: (node, force) => admin.evict(node, force),
       carryOutEviction: (order) =>

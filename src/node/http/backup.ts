@@ -24,7 +24,7 @@ export interface BackupSource {
    * writes.
    */
   restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;
-  /** The keys that begin with the prefix, as JSON lines. */
+  /** The keys that begin with the prefix, as JSON lines. Errors: OVER_BUDGET. */
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
   /**
    * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
@@ -58,19 +58,15 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   for (const path of ['/backup', '/export', '/import']) app.use(path, sameOrigin);
   app.on('GET', ['/backup', '/export'], requireAllData);
   app.on('POST', '/import', requireAllData);
-  app.get('/backup', refuseOtherParameters({}), () => {
-    try {
-      return answerDownload(source.backup(), 'application/octet-stream');
-    } catch (error) {
-      return answerRefusal(error);
-    }
-  });
+  app.get('/backup', refuseOtherParameters({}), () =>
+    answerDownload(() => source.backup(), 'application/octet-stream'),
+  );
   // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
   app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
     answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
   );
   app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
-    answerDownload(source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
+    answerDownload(() => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
   );
   app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
     answerUpload(c, (body) =>
@@ -80,9 +76,16 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   return app;
 }
 
-/** Streams `content` to the client. `limitPauses` aborts the download if the client stops reading for a minute. */
-function answerDownload(content: AsyncIterable<Uint8Array>, type: string): Response {
-  return new Response(ReadableStream.from(limitPauses(content, realTimers)), { headers: { 'content-type': type } });
+/**
+ * Streams the result of `begin` to the client, or answers with the error of `begin`. `limitPauses` aborts the download
+ * if the client stops reading for a minute.
+ */
+function answerDownload(begin: () => AsyncIterable<Uint8Array>, type: string): Response {
+  try {
+    return new Response(ReadableStream.from(limitPauses(begin(), realTimers)), { headers: { 'content-type': type } });
+  } catch (error) {
+    return answerRefusal(error);
+  }
 }
 
 /** Answers with the result of `read`, which receives the body of the request. */

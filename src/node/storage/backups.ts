@@ -8,10 +8,8 @@ import type { NodeLog } from '../log.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { restoreBackup, writeBackup } from './backup.js';
 import type { BackupSummary, RestoreOptions } from './backup-summary.js';
+import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
-
-/** The limit on concurrent backups, because each buffers some megabytes while it waits for its reader. */
-const MAX_WRITING = 8;
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -37,8 +35,7 @@ export interface BackupsOptions {
 
 export class Backups {
   readonly #options: BackupsOptions;
-  /** The number of backups that are being written. */
-  #writing = 0;
+  readonly #limit = new DownloadLimit('backups');
 
   constructor(options: BackupsOptions) {
     this.#options = options;
@@ -49,28 +46,17 @@ export class Backups {
    * OUT_OF_MEMORY from a later read.
    */
   write(): AsyncGenerator<Uint8Array, void, undefined> {
-    this.#checkConcurrency();
-    return this.#stream();
-  }
-
-  #checkConcurrency(): void {
-    if (this.#writing === MAX_WRITING)
-      throw new MerganserError('OVER_BUDGET', `the node is writing ${MAX_WRITING} backups; wait until one is complete`);
+    return this.#limit.admit(this.#stream());
   }
 
   async *#stream(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret, log, hasUnbackedObjects } = this.#options;
-    // Check again: a generator starts only at its first read, and other backups may have begun since `write`.
-    this.#checkConcurrency();
-    this.#writing++;
     try {
       yield* writeBackup(store.replica, cluster, secret, await hasUnbackedObjects());
     } catch (error) {
       // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);
       throw error;
-    } finally {
-      this.#writing--;
     }
   }
 

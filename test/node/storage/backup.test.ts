@@ -10,6 +10,7 @@ import { readBackup, restoreBackup, writeBackup } from '../../../src/node/storag
 import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
 import { StreamedFile } from '../../../src/node/storage/streamed-file.js';
+import { Turn } from '../../../src/node/storage/turn.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { store as aStore } from '../../store/a-store.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -417,4 +418,22 @@ it('a node writes only a few backups at a time', async () => {
   expect([answer.status, await answer.json()]).toMatchObject([503, { code: 'OVER_BUDGET' }]);
   for (const backup of unread) await backup.return();
   await expect(backupOf(node)).resolves.toBeInstanceOf(Uint8Array);
+});
+
+it('a node writes only a few exports at a time', async () => {
+  const node = await aNode();
+  const url = `${urlOf(node).replace('ws', 'http')}/v1/export`;
+  node.store.increment('calls');
+  // Exports stay in progress until `resume` is called.
+  let resume = (): void => undefined;
+  const pause = vi.spyOn(Turn.prototype, 'pauseIfDue').mockReturnValue(new Promise((resolve) => (resume = resolve)));
+  atTheEnd(() => pause.mockRestore());
+  const running = Array.from({ length: 8 }, async () => (await fetch(url)).text());
+  await vi.waitFor(() => expect(pause).toHaveBeenCalledTimes(8));
+  pause.mockRestore();
+  const answer = await fetch(url);
+  resume();
+  expect([answer.status, await answer.json()]).toMatchObject([503, { code: 'OVER_BUDGET' }]);
+  for (const text of await Promise.all(running)) expect(text).toContain('calls');
+  expect(await (await fetch(url)).text()).toContain('calls');
 });
