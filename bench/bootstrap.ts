@@ -23,7 +23,7 @@ interface Joined {
 
 async function joinMerganser(): Promise<Joined> {
   const port = await freePort(new Set());
-  const node = await createNode({ region: 'us', cluster: 'bench', listen: `127.0.0.1:${port}` });
+  const node = await createNode({ region: 'us', cluster: 'bench', listen: `127.0.0.1:${port}`, stopMs: 0 });
   for (let i = 0; i < KEYS; i++) node.store.increment(keyOf(i));
   const link = new DelayedLink({ oneWayMs: ONE_WAY_MS });
   const door = await link.portTo(port);

@@ -52,6 +52,8 @@ async function runSide(): Promise<void> {
         cluster: 'bench',
         eager: true,
         joinMs: LIMIT_MS,
+        returnMs: 0,
+        stopMs: 0,
       });
       // Loading the modules is not a part of the transfer.
       stall.take();

@@ -44,7 +44,7 @@ export async function startMesh(regions: readonly string[], oneWayMs: number): P
         if (j !== i) join.push(`ws://127.0.0.1:${await mesh.portTo(node, other, ports[j] as number)}/peer`);
       }
       const listen = `127.0.0.1:${ports[i] as number}`;
-      return createNode({ node, region: regions[i] as string, cluster: 'bench', listen, join });
+      return createNode({ node, region: regions[i] as string, cluster: 'bench', listen, join, stopMs: 0 });
     }),
   );
   counting.count(nodes);

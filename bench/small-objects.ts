@@ -170,7 +170,7 @@ async function step(name: string, second: Node, work: () => Promise<unknown>): P
 async function measure(folder: string): Promise<Figure[]> {
   const port = await freePort(new Set());
   const data = HAS_DISK && { data: join(folder, 'first') };
-  const first = await createNode({ region: 'us', cluster: 'bench', listen: `127.0.0.1:${port}`, ...data });
+  const first = await createNode({ region: 'us', cluster: 'bench', listen: `127.0.0.1:${port}`, stopMs: 0, ...data });
   const second = await secondNode(folder, port);
   const figures = [
     await step(`a node receives ${OBJECTS - SAMPLE} objects of ${OBJECT_BYTES} bytes`, second, () => fill(first)),

@@ -19,8 +19,6 @@ const RETRY_MS = 200;
 const MAX_RETRIES = 10;
 /** The timeout for asking the node that occupies the address whether it is stopping. */
 const PROBE_TIMEOUT_MS = 2_000;
-/** If a starting node reaches no peer, it waits this long before it serves, so that its former peers can dial it. */
-const RETURN_MS = 1_000;
 
 export class ServerNode {
   readonly #settings: Settings;
@@ -82,8 +80,6 @@ export class ServerNode {
     const options: NodeOptions = {
       ...this.#settings.node,
       listen,
-      // With port 0 the system picks a new port. No other node knows that port, so do not wait to be dialled.
-      returnMs: listen.port === 0 ? 0 : RETURN_MS,
       log: this.#log,
       eager: true,
       ended: (end) => this.#handleEnd(end),

@@ -32,7 +32,9 @@ export const DEFAULT_COPIES = 2;
 /** Client commands that take at least this many milliseconds appear in the slow log. */
 export const DEFAULT_SLOW_MS = 10;
 
-/** How long a stopping server waits for another node to have all data. Docker kills a container after 10 s. */
+/** How long a node that reaches no peer delays its readiness, so that members from before its restart can dial it. */
+export const DEFAULT_RETURN_MS = 1_000;
+/** How long a stopping node waits for another node to have all data. Docker kills a container after 10 s. */
 export const DEFAULT_STOP_MS = 8_000;
 
 /** A node that has been down for longer is not listed among the peers or dialled. */

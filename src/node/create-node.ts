@@ -15,20 +15,17 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { NO_OPTIONS } from '../base/known-options.js';
 import { Credentials } from './access/credentials.js';
-import { defaultName, type ListenAddress, parseListen } from './config.js';
+import { defaultName, type ListenAddress } from './config.js';
 import { keepTicksFast } from './fast-ticks.js';
 import type { Listener } from './http/listener.js';
 import { connectionLimit } from './memory/budgets.js';
 import { MerganserNode } from './node.js';
-import { type NodeOptions, type ResolvedOptions, resolveOptions } from './node-options.js';
+import { addressOf, hasFixedPort, type NodeOptions, type ResolvedOptions, resolveOptions } from './node-options.js';
 import { openObjectStorage } from './object-storage.js';
 import { Folder } from './storage/disk.js';
 import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
-
-/** Lets the system select a free port. */
-const ANY_PORT = 0;
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -50,7 +47,7 @@ export async function replaceEvicted(evicted: MerganserNode, options: NodeOption
 }
 
 /**
- * The disk error that occurred while the node was closing, if any. The server reads it here, because `close` logs the
+ * The error that occurred while the node was closing, if any. The server reads it here, because `close` logs the
  * error instead of throwing it.
  */
 export function closeFailureOf(node: MerganserNode | undefined): Error | undefined {
@@ -86,8 +83,7 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));
     const name = options.node ?? saved?.node ?? generateName(options.region, listening);
-    const hasFixedPort = address !== undefined && address.port !== ANY_PORT;
-    const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort;
+    const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort(options);
     const node = new MerganserNode(options, {
       name,
       isTemporary: !hasStableName,
@@ -110,10 +106,6 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
 function warnOfEmptyPrefixes({ ttl = {}, cache = [], log }: ResolvedOptions): void {
   if ('' in ttl) log.warn({ ms: ttl[''] }, '--ttl has an empty beginning, so new keys of any name expire');
   if (cache.includes('')) log.warn({}, '--cache has an empty beginning, so registers of any name can be evicted');
-}
-
-function addressOf(listen: NodeOptions['listen']): ListenAddress | undefined {
-  return listen === undefined || typeof listen === 'object' ? listen : parseListen(`${listen}`);
 }
 
 /** Errors: ADDRESS_IN_USE, BAD_CONFIG. */

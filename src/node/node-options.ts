@@ -18,8 +18,11 @@ import {
   DEFAULT_GRACE_MS,
   DEFAULT_JOIN_MS,
   DEFAULT_REGION,
+  DEFAULT_RETURN_MS,
   DEFAULT_SLOW_MS,
+  DEFAULT_STOP_MS,
   type ListenAddress,
+  parseListen,
   peerAddress,
 } from './config.js';
 import { allowedHost } from './http/hosts.js';
@@ -119,9 +122,9 @@ export interface NodeOptions {
   /** How long after `graceMs` the results of a client's session are kept in case it returns, in milliseconds. */
   readonly retentionMs?: number;
   /**
-   * How long `close()` waits until the data is safe, in milliseconds; 0 by default. If no linked member takes the data,
-   * a node without a data folder waits for an absent member to return. It also waits until the backing stores have all
-   * objects.
+   * How long `close()` waits until the data is safe, in milliseconds. The default is 8,000 if `listen` has a fixed
+   * port, and otherwise 0. If no linked member takes the data, a node without a data folder waits for an absent member
+   * to return. It also waits until the backing stores have all objects.
    *
    * Two waits can exceed `stopMs`. Linked members and backing stores always get at least two seconds. And if `stopMs`
    * is not 0, a node with the only copy of some data gets at least ten minutes to send it to a linked member.
@@ -130,8 +133,9 @@ export interface NodeOptions {
   /** How long to wait for the nodes in `join` before serving without them, in milliseconds. */
   readonly joinMs?: number;
   /**
-   * How long a node that reaches no other one waits before it is ready, in milliseconds; 0 by default. Members that
-   * know it from before may dial it meanwhile, which matters if it restarts without `join`.
+   * How long a node that reaches no other one waits before it is ready, in milliseconds. Members that know it from
+   * before may dial it meanwhile, which matters if it restarts without `join`. The default is 1,000 if `listen` has a
+   * fixed port, and otherwise 0.
    */
   readonly returnMs?: number;
   /** Client commands that take at least this many milliseconds appear in the slow log (`merganser slowlog`). */
@@ -321,6 +325,15 @@ const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
   log: silentLog,
 };
 
+/**
+ * A node with a fixed port is expected to restart at the same address, like a server. These waits keep its data in a
+ * rolling restart.
+ */
+const FIXED_PORT_DEFAULTS = { returnMs: DEFAULT_RETURN_MS, stopMs: DEFAULT_STOP_MS };
+
+/** Lets the system select a free port. */
+const ANY_PORT = 0;
+
 /** The options of a node, with their defaults. */
 export type ResolvedOptions = NodeOptions & Required<Pick<NodeOptions, Defaulted | 'maxMemory'>>;
 
@@ -331,6 +344,7 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   const { join, allowOrigins, allowHosts, ttl = {}, cache = [], maxBandwidth, maxMemory } = defined;
   const resolved = {
     ...DEFAULTS,
+    ...(hasFixedPort(defined) && FIXED_PORT_DEFAULTS),
     ...defined,
     ...(join !== undefined && { join: join.map(peerAddress) }),
     ...(allowOrigins !== undefined && { allowOrigins: allowOrigins.map(allowedOrigin) }),
@@ -345,6 +359,17 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
     if (defined[port] !== undefined && defined.listen === undefined)
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
   return resolved;
+}
+
+/** Parses the option `listen`. Errors: BAD_CONFIG. */
+export function addressOf(listen: NodeOptions['listen']): ListenAddress | undefined {
+  return listen === undefined || typeof listen === 'object' ? listen : parseListen(`${listen}`);
+}
+
+/** Whether the node listens on the same port after each start. Errors: BAD_CONFIG. */
+export function hasFixedPort({ listen }: NodeOptions): boolean {
+  const address = addressOf(listen);
+  return address !== undefined && address.port !== ANY_PORT;
 }
 
 /** Checks the kind of each option, and the range of each duration. Errors: BAD_ARGUMENT. */

@@ -7,7 +7,7 @@ const SEATS = { max: 10 };
 
 /** Returns a node that does not know whether its cluster is new. */
 async function aStranger(options: NodeOptions = {}): Promise<MerganserNode> {
-  const node = await createNode({ flushMs: 1, settleMs: 0, ...options });
+  const node = await createNode({ flushMs: 1, settleMs: 0, returnMs: 0, stopMs: 0, ...options });
   atTheEnd(() => node.close());
   return node;
 }

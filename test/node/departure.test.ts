@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Departure } from '../../src/node/departure.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
+import { resolveOptions } from '../../src/node/node-options.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
 import { Waits } from '../../src/node/waits.js';
@@ -10,6 +11,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { Rejection } from '../../src/sync/membership/rejection.js';
 import { Sender } from '../../src/sync/replication/sender.js';
 import { writeGoodbye } from '../../src/sync/wire/message.js';
+import { freePort } from '../../src/testing/real/free-port.js';
 import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 import { nextTurn } from '../next-turn.js';
@@ -53,6 +55,29 @@ async function drain(node: MerganserNode): Promise<void> {
   await vi.waitUntil(() => node.members().every(({ state }) => state === 'alive'));
   await node.drain();
 }
+
+it('embedded nodes with fixed ports keep their data in a rolling restart by default', async () => {
+  const us = await aNode({ node: 'us' });
+  const eu = await createNode({ node: 'eu', listen: await freePort(new Set()), join: [urlOf(us)] });
+  atTheEnd(() => eu.close());
+  eu.store.increment('calls');
+  const listen = new URL(urlOf(us)).host;
+  await us.close();
+  const restarted = await createNode({ node: 'us', listen, eager: true, stopMs: 0 });
+  atTheEnd(() => restarted.close());
+  expect(restarted.joiningReason).toBeDefined();
+  await eu.close();
+  expect(restarted.store.counter('calls').value()).toBe(1);
+});
+
+it.each<[NodeOptions, number, number]>([
+  [{}, 0, 0],
+  [{ listen: '127.0.0.1:0' }, 0, 0],
+  [{ listen: 7400 }, 1000, 8000],
+  [{ listen: { host: '::1', port: 7400 }, stopMs: 0 }, 1000, 0],
+])('a node with %j waits %i ms for members at its start, and %i ms at its stop', (options, returnMs, stopMs) => {
+  expect(resolveOptions(options)).toMatchObject({ returnMs, stopMs });
+});
 
 describe('a stopping node', () => {
   it.each<[string, () => Promise<NodeOptions>]>([

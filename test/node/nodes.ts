@@ -28,7 +28,9 @@ export async function aFolder(): Promise<string> {
 }
 
 export async function aNode(options: NodeOptions = {}): Promise<MerganserNode> {
-  const node = await createNode({ listen: '127.0.0.1:0', flushMs: 1, settleMs: 0, ...options });
+  // With a fixed port, the defaults of `returnMs` and `stopMs` would add seconds to a test.
+  const times = { flushMs: 1, settleMs: 0, returnMs: 0, stopMs: 0 };
+  const node = await createNode({ listen: '127.0.0.1:0', ...times, ...options });
   atTheEnd(() => node.close());
   if ((options.join ?? []).length === 0) node.bootstrap();
   return node;
