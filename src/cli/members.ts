@@ -19,6 +19,11 @@ export interface MembersFlags {
   readonly force?: boolean;
 }
 
+interface HandoverAnswer {
+  /** After a leave, the number of slices (pieces of objects) that no other node has confirmed. */
+  readonly undeliveredSlices?: number;
+}
+
 const POLL_MS = 200;
 /**
  * The timeout of a handover: a day, because moving many objects can take hours. A hung node is still detected early, by
@@ -85,10 +90,11 @@ export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: Member
   const lost = force ? ' Writes and objects that no other member has will be lost.' : '';
   const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
+  let answer: HandoverAnswer;
   try {
     // Only a successful response proves that the data was handed over. A lost connection does not, because the node may
     // have stalled or crashed.
-    await requestHandover(before, at, '/v1/admin/leave', { force });
+    answer = await requestHandover(before, at, '/v1/admin/leave', { force });
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'CONNECT_FAILED') throw error;
     const remedy = 'Keep its folder until merganser members at another node shows it as closed';
@@ -97,13 +103,22 @@ export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: Member
   // Wait until the process that has left no longer answers at this address.
   while ((await statusIfAny(at))?.incarnation === before.incarnation) await pause(POLL_MS);
   process.stdout.write(`${node} has left the cluster for good\n`);
+  const { undeliveredSlices = 0 } = answer;
+  if (undeliveredSlices === 0) return;
+  const slices = undeliveredSlices === 1 ? '1 slice' : `${undeliveredSlices} slices`;
+  process.stdout.write(`no other node has confirmed ${slices} of its objects; those without another copy are lost\n`);
 }
 
 /** Sends the command to leave or drain, and shows the progress until the node answers. */
-export async function requestHandover(status: NodeStatus, at: string, path: string, body: object): Promise<void> {
+export async function requestHandover(
+  status: NodeStatus,
+  at: string,
+  path: string,
+  body: object,
+): Promise<HandoverAnswer> {
   const done = new AbortController();
   void showProgress(at, done.signal);
-  await postTo(status, at, path, body, HANDOVER_MS).finally(() => done.abort());
+  return (await postTo(status, at, path, body, HANDOVER_MS).finally(() => done.abort())) as HandoverAnswer;
 }
 
 /** Prints each new reason why a node waits, until the signal aborts. */

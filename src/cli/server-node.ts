@@ -59,14 +59,14 @@ export class ServerNode {
   }
 
   /**
-   * Stops the node for good. Does nothing if the node has not opened its listener yet. Errors: DISK_FAILED, after all
-   * resources are released.
+   * Stops the node for good. Does nothing if the node has not opened its listener yet. Errors: DISK_FAILED or
+   * OBJECT_UNAVAILABLE, after all resources are released.
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
     const { node } = this;
     await node?.close();
-    // `close` only logs a disk failure. Throw it here, so that the process exits with an error.
+    // `close` only logs its failure. Throw it here, so that the process exits with an error.
     const failure = closeFailureOf(node);
     if (failure !== undefined) throw failure;
   }

@@ -87,7 +87,7 @@ export class NodeExit {
   #activeLeaves = 0;
   /** Why a `leave` has failed after the node had sent its clients away. */
   #lateLeaveFailure: string | undefined;
-  /** Set by `close` if a disk failure may have lost writes, or has left an evicted node's data in its folder. */
+  /** Set by `close` if writes or objects may have been lost, or if an evicted node's data is still in its folder. */
   closeFailure: MerganserError | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
@@ -145,8 +145,7 @@ export class NodeExit {
     await this.#endWrites(closedError);
     // Transfer the objects only after the last writes, because a service manager may kill the process during a long
     // transfer.
-    const longestMs = stopMs === 0 ? 0 : ONLY_COPY_MS;
-    if (areObjectsAtRisk) await this.#handOverObjectsOrWarn(stopMs, longestMs);
+    if (areObjectsAtRisk) await this.#rescueObjects();
     else await this.#keepObjectsReadable(requestedAt + stopMs);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
@@ -215,7 +214,7 @@ export class NodeExit {
     endpoints.refusePeers();
     // Close the journal and the object files in parallel. If the journal had to wait for thousands of slices, a service
     // manager might kill the process before the last writes are on disk.
-    const [isFolderInOrder] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
+    const [isFolderInOrder, areSlicesSynced] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
     const hasDiskFailed = isFolderInOrder === false;
     if (hasDiskFailed && isEvicted)
       this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
@@ -224,6 +223,8 @@ export class NodeExit {
         'DISK_FAILED',
         'neither the disk nor another node has confirmed the last writes',
       );
+    else if (!areSlicesSynced && !isEvicted)
+      this.closeFailure = new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
     memory.close();
     access.unwatch();
     await endpoints.closeAll();
@@ -298,9 +299,10 @@ export class NodeExit {
    * Leaves the cluster, and closes the node. Errors: BAD_ARGUMENT, SHUTTING_DOWN; TIMEOUT if no other member received
    * all data in time. The node then stays a member, and serves unless it has sent its clients away already.
    * @param force whether to leave even if no other member has all data
-   * @param onLeft called once the node has handed over everything, while its listener is still open
+   * @param onLeft called once the node has handed over everything, while its listener is still open. Receives the
+   * number of slices that no other node has confirmed, which is 0 without `force`
    */
-  async leave(timeoutMs: number, force: boolean, onLeft?: () => void): Promise<void> {
+  async leave(timeoutMs: number, force: boolean, onLeft?: (undeliveredSlices: number) => void): Promise<void> {
     const { admin, driver, engine, objects, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
@@ -324,11 +326,12 @@ export class NodeExit {
     engine.rights.handOver();
     engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#flushChanges();
-    if (force) await this.#handOverObjectsOrWarn(timeoutMs);
+    let undeliveredSlices = 0;
+    if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
-    onLeft?.();
+    onLeft?.(undeliveredSlices);
     await this.close();
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
   }
@@ -454,8 +457,9 @@ export class NodeExit {
   async #saveAndReplicate(requestedAt: number): Promise<boolean> {
     const { stopMs } = this.#options;
     const isOnDisk = await this.#saveToDisk();
-    // Without a disk, writes that are not sent before the timeout are lost, so send them at full speed.
-    if (!isOnDisk) this.#parts.endpoints.liftBandwidthLimit();
+    // Send at full speed. Writes that miss the timeout are lost without a disk. With a disk, the other nodes lack them
+    // until the restart, and would execute them a second time if a redirected client repeats them.
+    this.#parts.endpoints.liftBandwidthLimit();
     const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
     // `transferMs` extends the wait while a linked member still lacks data and is able to store it.
     const transferMs = isOnDisk || stopMs === 0 ? 0 : ONLY_COPY_MS;
@@ -507,14 +511,27 @@ export class NodeExit {
     if (!engine.isFenced) await departure.finishUploads(objects, deadline, minMs);
   }
 
+  /** Hands over the objects of a stopping node that has no working disk. Sets `closeFailure` if some are left. */
+  async #rescueObjects(): Promise<void> {
+    const { data, stopMs } = this.#options;
+    // An operator who stops a whole cluster without disks means to discard its data.
+    const isLossIntended = data === undefined && !this.#isOtherStaying;
+    const slices = await this.#handOverObjectsOrWarn({ timeoutMs: stopMs, longestMs: stopMs === 0 ? 0 : ONLY_COPY_MS });
+    // The node may have been evicted during the transfer, which gives up its data as well.
+    if (slices === 0 || isLossIntended || hasLeftOrWasEvicted(this.#parts.replicator.membership.own)) return;
+    const message = `no other node has confirmed ${describeSlices(slices)} of this node's objects`;
+    this.closeFailure = new MerganserError('OBJECT_UNAVAILABLE', message);
+  }
+
   /**
-   * Passes the bytes of objects on to other nodes, with retries. Logs a warning if slices are left.
+   * Passes the bytes of objects on to other nodes, with retries. Returns the number of slices that are left, and logs a
+   * warning if there are any.
    * @param timeoutMs how long the transfer may go without progress
    * @param longestMs the limit for the total time. A lower value than the timeout counts as the timeout
    */
-  async #handOverObjectsOrWarn(timeoutMs: number, longestMs = 0): Promise<void> {
+  async #handOverObjectsOrWarn({ timeoutMs, longestMs = 0, ...rest }: HandoverOptions): Promise<number> {
     const { driver, objects } = this.#parts;
-    const options = { timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
+    const options = { ...rest, timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
     const deadline = driver.now() + longestMs;
     let undeliveredSlices = await objects.handOver(options);
     // The failure may be transient, such as a broken connection or a busy receiver. `retryUntil` starts as infinity, so
@@ -532,6 +549,7 @@ export class NodeExit {
         { slices: undeliveredSlices },
         'stopping without having passed on all objects; those that no other node has are lost',
       );
+    return undeliveredSlices;
   }
 
   /**
@@ -575,5 +593,9 @@ export class NodeExit {
 
 function describeMissing(slices: number): string {
   const remedy = 'repeat the command to continue; if the number stays, check the room and --advertise of the others';
-  return `no other node has taken ${slices} ${slices === 1 ? 'slice' : 'slices'} of its objects: ${remedy}`;
+  return `no other node has taken ${describeSlices(slices)} of its objects: ${remedy}`;
+}
+
+function describeSlices(count: number): string {
+  return count === 1 ? '1 slice' : `${count} slices`;
 }

@@ -384,7 +384,7 @@ export class MerganserNode {
     return this.#exit.close();
   }
 
-  /** Set by `close` if a disk failure may have lost writes, or left an evicted node's data in its folder. @internal */
+  /** Set by `close` if writes or objects may be lost, or an evicted node's data is still in its folder. @internal */
   get closeFailure(): Error | undefined {
     return this.#exit.closeFailure;
   }
@@ -516,7 +516,7 @@ export class MerganserNode {
   }
 
   /** `leave` for an HTTP request. Resolves before the listener closes, so that the response can still be sent. */
-  #leaveOnRequest(force: boolean): Promise<void> {
+  #leaveOnRequest(force: boolean): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#exit.leave(HAND_OVER_MS, force, resolve).catch((error: Error) => {
         this.#log.error({ error: String(error) }, 'could not leave');

@@ -390,7 +390,8 @@ export class Objects implements ObjectStore {
    * delivered in time.
    */
   async copyToOthers(options: HandoverOptions): Promise<number> {
-    if (this.#cluster.others().length === 0 && options.isForGood !== true) return 0;
+    const countsIfAlone = options.countsIfAlone ?? options.isForGood ?? false;
+    if (this.#cluster.others().length === 0 && !countsIfAlone) return 0;
     await Promise.allSettled(this.#peerSliceWrites);
     await this.#slices.findReturned();
     const own: OwnSlice[] = [];
@@ -416,8 +417,8 @@ export class Objects implements ObjectStore {
     this.#copies.close();
   }
 
-  /** Flushes the unsynced slice files to disk. Call it when the node closes. */
-  closeDisk(): Promise<void> {
+  /** Flushes the unsynced slice files to disk. Call it when the node closes. Returns false if a sync has failed. */
+  closeDisk(): Promise<boolean> {
     return this.#slices.close();
   }
 

@@ -26,6 +26,8 @@ export interface HandoverOptions {
   readonly longestMs?: number;
   /** Excludes receivers that may end soon themselves. Set it, for example, if this node will not return. */
   readonly isForGood?: boolean;
+  /** Whether all slices count as undelivered if no other node is up, rather than none. Defaults to `isForGood`. */
+  readonly countsIfAlone?: boolean;
   /** Ends the handover early. */
   readonly signal?: AbortSignal;
   /** Receives the fraction of the slices that other nodes have confirmed, from 0 to 1. */

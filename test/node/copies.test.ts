@@ -6,6 +6,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
+import { closeFailureOf } from '../../src/node/create-node.js';
 import { Departure } from '../../src/node/departure.js';
 import { Driver } from '../../src/node/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
@@ -21,6 +22,7 @@ import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 import { Membership } from '../../src/sync/membership/membership.js';
+import { run } from '../cli/run.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { aToken, SECRET } from './access/credentials.js';
 import { aCluster, aNode, atTheEnd, holdMessages, urlOf, withoutFailureDetection } from './nodes.js';
@@ -517,6 +519,23 @@ it('a stopping node logs its lost objects if the last receiver ends before the r
   });
   await first.close();
   expect(warn).toHaveBeenCalledWith({ slices: 1 }, expect.stringContaining('are lost'));
+  expect(closeFailureOf(first)).toMatchObject({ code: 'OBJECT_UNAVAILABLE' });
+});
+
+it('the stop of the last node is no failure, although the objects in its memory are lost', async () => {
+  const node = await aNode();
+  vi.spyOn(node.objects as Objects, 'handOver').mockResolvedValue(1);
+  await node.close();
+  expect(closeFailureOf(node)).toBeUndefined();
+});
+
+it('a forced leave prints the number of slices that no other node has confirmed', async () => {
+  const first = await aNode({ node: 'a', copies: 1, dropAfterMs: 1 });
+  const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
+  await second.close();
+  await put(first, 'a', bytesOf(1000));
+  const { code, out } = await run(['leave', '--at', urlOf(first), '--force', '--yes']);
+  expect([code, out]).toEqual([0, expect.stringContaining('no other node has confirmed 1 slice of its objects')]);
 });
 
 it('a stopping node sends its objects although a member does not say which ones it has', async () => {

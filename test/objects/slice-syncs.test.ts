@@ -1,6 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { closeFailureOf } from '../../src/node/create-node.js';
 import { Journal } from '../../src/node/storage/journal.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { MAX_UNSYNCED, SliceSyncs, type SyncOptions } from '../../src/objects/slices/slice-syncs.js';
@@ -89,6 +90,17 @@ it('a stop closes the journal without waiting for the slices', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   await node.close();
   expect(journal).toHaveBeenCalledBefore(slices);
+});
+
+it('a stop fails if the disk does not sync the slices', async () => {
+  (await watchSyncs()).mockRejectedValue(new Error('EIO'));
+  const node = await aNode({ data: await testFolder() });
+  // With a second copy, the write does not wait for its sync.
+  const other = await aNode({ join: [urlOf(node)] });
+  await other.objects.buckets.create('box');
+  await other.objects.put('box', 'k', inChunks(BYTES), plain);
+  await node.close();
+  expect(closeFailureOf(node)).toMatchObject({ code: 'DISK_FAILED' });
 });
 
 it('writes wait for their sync once the disk has fallen behind', () => {

@@ -40,10 +40,11 @@ export interface AdminSource extends InvitationSource {
   /** The evictions that this node has carried out. */
   evictionOrders(): EvictionOrders;
   /**
-   * Resolves once the node has left, just before it closes. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * Resolves once the node has left, just before it closes, with the number of slices of objects that no other node has
+   * confirmed. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    * @param force leaves even if no other member can take the data
    */
-  leave(force: boolean): Promise<void>;
+  leave(force: boolean): Promise<number>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
   slowCommands(): SlowCommands;
@@ -116,9 +117,11 @@ export function adminApp(source: AdminSource): Hono {
   });
   app.post('/leave', withFields({ force: 'boolean?' }), async (c) => {
     const { force } = await readJsonBody(c);
-    return answerAfter(source.leave(force === true), 'left');
+    return answerAfter(
+      source.leave(force === true).then((undeliveredSlices) => ({ state: 'left', undeliveredSlices })),
+    );
   });
-  app.post('/drain', withFields({}), () => answerAfter(source.drain(), 'drained'));
+  app.post('/drain', withFields({}), () => answerAfter(source.drain().then(() => ({ state: 'drained' }))));
   app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
   app.get('/failed-uploads', withFields({}), (c) => c.json(source.objects.failedUploads()));
   app.post('/discard', withFields({ bucket: 'string', key: 'string' }), async (c) => {
@@ -134,11 +137,11 @@ export function adminApp(source: AdminSource): Hono {
 }
 
 /** Answers with the new state of the node once it is reached, or with the error. */
-async function answerAfter(change: Promise<void>, state: string): Promise<Response> {
+async function answerAfter(change: Promise<{ readonly state: string }>): Promise<Response> {
   const result = await change.catch((error: unknown) => error);
   return answerWithProblems(() => {
     if (result instanceof Error) throw result;
-    return Response.json({ state });
+    return Response.json(result);
   });
 }
 

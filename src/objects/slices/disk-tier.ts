@@ -274,8 +274,8 @@ export class DiskTier {
     return onDisk('write', path, () => this.#syncs.sync(path));
   }
 
-  /** Flushes the files that still wait for a background sync. */
-  close(): Promise<void> {
+  /** Flushes the files that still wait for a background sync. Returns false if a sync has failed. */
+  close(): Promise<boolean> {
     return this.#syncs.close();
   }
 

@@ -93,11 +93,12 @@ export class SliceSyncs {
     return this.#threads.run(threadsNeeded, abortSignal, work);
   }
 
-  /** Syncs all files that wait, and begins no further rounds. */
-  close(): Promise<void> {
+  /** Syncs all files that wait, and begins no further rounds. Returns whether all syncs have succeeded. */
+  async close(): Promise<boolean> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    return this.#queueRound();
+    await this.#queueRound();
+    return !this.#hasLastRoundFailed;
   }
 
   #scheduleRound(): void {

@@ -176,9 +176,9 @@ export class Slices {
     await this.#disk?.syncIfDue(name);
   }
 
-  /** Flushes the files that still wait for a background sync. */
-  async close(): Promise<void> {
-    await this.#disk?.close();
+  /** Flushes the files that still wait for a background sync. Returns false if a sync has failed. */
+  async close(): Promise<boolean> {
+    return (await this.#disk?.close()) ?? true;
   }
 
   /** Adds a slice to memory, and evicts others if room is short. Returns false if there is no room even then. */

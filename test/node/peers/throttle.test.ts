@@ -127,17 +127,20 @@ describe('a node with a bandwidth limit', () => {
     await vi.waitFor(() => expect(eu.store.keys().length).toBe(200));
   });
 
-  it.each(['stops', 'leaves'])('hands over writes that wait for the limit when it %s', async (end) => {
-    const us = await aNode({ region: 'us', maxBandwidth: 10_000, ...(end === 'leaves' && { data: await aFolder() }) });
-    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
-    await vi.waitFor(() => expect(us.status().peers[0]?.state).toBe('live'));
-    // This value uses up the limit for more than a minute.
-    us.store.register('large').set(randomBytes(900_000));
-    await vi.waitFor(() => expect(eu.store.size).toBe(1));
-    us.store.register('last').set('write');
-    await (end === 'stops' ? us.close() : us.leave({ timeoutMs: 0, force: true }));
-    expect(eu.store.register('last').get()).toBe('write');
-  });
+  it.each(['stops', 'stops with a disk', 'leaves'])(
+    'hands over writes that wait for the limit when it %s',
+    async (end) => {
+      const us = await aNode({ region: 'us', maxBandwidth: 10_000, ...(end !== 'stops' && { data: await aFolder() }) });
+      const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+      await vi.waitFor(() => expect(us.status().peers[0]?.state).toBe('live'));
+      // This value uses up the limit for more than a minute.
+      us.store.register('large').set(randomBytes(900_000));
+      await vi.waitFor(() => expect(eu.store.size).toBe(1));
+      us.store.register('last').set('write');
+      await (end === 'leaves' ? us.leave({ timeoutMs: 0, force: true }) : us.close());
+      expect(eu.store.register('last').get()).toBe('write');
+    },
+  );
 
   it('refuses a limit that is too low for heartbeats', async () => {
     await expect(aNode({ maxBandwidth: 100 })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
