@@ -378,7 +378,7 @@ describe('a message', () => {
   it('that fills the member table is reported in the status', async () => {
     const rows = (count: number): MemberRow[] =>
       Array.from({ length: count }, (_, i) => row({ node: `n ${count} ${i}`, addresses: [] }, identity));
-    // A joining node treats none of its peers as a newcomer.
+    // An empty joining node treats none of its peers as a newcomer.
     const joining = await aNode({ node: 'joining', eager: true, returnMs: 60_000 });
     const liar = await Liar.to(joining, greeting());
     await liar.send(table(...rows(1022)));

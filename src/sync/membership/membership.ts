@@ -452,7 +452,26 @@ export class Membership {
     // If that process was evicted and the peer has missed the order, send the order again.
     if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);
     // A new process gets the node's name only if the known process, if any, no longer runs.
-    if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
+    if (!this.nameOwnership.decideReplacement(row, known, now)) return;
+    const mayBeOldMember = this.#introducesOldMembers(from, now);
+    if (!this.table.put(row, now)) return;
+    const member = this.members.get(row.node);
+    if (member !== undefined && mayBeOldMember) member.knownAt = LONG_AGO;
+  }
+
+  /**
+   * Whether the processes that become known through this link are exempt from being newcomers. A joining node learns of
+   * all members at once and cannot know which of them are new, so it relies on its established peers, such as seeds.
+   * While its store is empty it relies on any peer, because a node that restarts without seeds knows no member at all.
+   */
+  #introducesOldMembers(link: Link, now: number): boolean {
+    if (this.own.state !== 'joining') return false;
+    return this.#isEstablished(link, now) || this.#store.replica.vv.dots.every((writes) => writes === 0);
+  }
+
+  /** Whether the peer is an admitted member, and no newcomer. */
+  #isEstablished({ member }: Link, now: number): boolean {
+    return member !== undefined && !isNewcomer(member, now, this.#options.newcomerMs);
   }
 
   #verifySignature(row: MemberRow, known: MemberRow | undefined): void {
@@ -498,10 +517,8 @@ export class Membership {
     const member = this.members.get(node);
     // Stop awaiting the data of a node that will not return.
     if (hasLeftOrWasEvicted(row)) this.savedMembers.noteArrived(node);
-    // A joining node learns of all members at once, and cannot know which of them are new. So it treats none of them as
-    // a newcomer (see `connect`). The same holds for members that were saved on disk.
-    const mayBeOldMember = this.own.state === 'joining' || this.savedMembers.isAwaited(node);
-    if (member !== undefined && mayBeOldMember) member.knownAt = LONG_AGO;
+    // A member that was saved on disk is no newcomer, although this process has just met it (saved-members.ts).
+    if (member !== undefined && this.savedMembers.isAwaited(node)) member.knownAt = LONG_AGO;
     if (endedLinkId !== undefined) this.#closeEndedLink(endedLinkId, row, before, now);
     this.#reportChange(row, before);
   }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
 import { excludedUpTo } from '../../../src/sync/membership/forgetting.js';
-import { isLinked } from '../../../src/sync/membership/member.js';
+import { isLinked, LONG_AGO } from '../../../src/sync/membership/member.js';
 import { withMark, type MemberRow, statementOf } from '../../../src/sync/membership/member-table.js';
 import { readProof, writeProof } from '../../../src/sync/wire/handshake.js';
 import * as wire from '../../../src/sync/wire/message.js';
@@ -355,6 +355,32 @@ describe('a stranger', () => {
     scene.receive(hello({ node: 'honest', incarnation: 2 }), removesAll([HONEST, dotsOf(scene, 'honest') + 1]));
     scene.lab.run(4000);
     expect(scene.victim.store.register('mood').get()).toBe('good');
+  });
+
+  it('cannot remove the data of a joining node, which trusts only the members that its seed introduces', () => {
+    const lab = new Lab();
+    const [honest, other] = [lab.start('honest'), lab.start('other')];
+    lab.link(other, honest);
+    honest.store.register('mood').set('good');
+    lab.run(100);
+    const victim = lab.start('victim', { joining: true });
+    victim.store.increment('calls');
+    lab.link(victim, honest);
+    lab.run(200);
+    lab.cut(victim, honest);
+    connect(lab, victim, LINK);
+    for (const bytes of [table(row({ node: 'accomplice' })), removesAll([HONEST, 2])])
+      victim.replicator.receive(LINK, bytes, lab.now);
+    lab.run(4000);
+    expect(victim.store.register('mood').get()).toBe('good');
+    // The seed sends the rows of the strangers back.
+    const [link] = lab.link(victim, honest);
+    lab.run(100);
+    victim.replicator.receive(link, table(row({ node: 'accomplice', version: 2 })), lab.now);
+    const established = [...victim.replicator.membership.members.others()].filter(
+      ({ knownAt }) => knownAt === LONG_AGO,
+    );
+    expect(established.map(({ node }) => node)).toEqual(['honest', 'other']);
   });
 
   it('is a newcomer also under the name and the start time of a member that has left', () => {
