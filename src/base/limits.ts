@@ -205,8 +205,16 @@ export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;
 
 // Nodes.
 
-/** Nodes in the gossiped member table, which is sent as one message. Nodes that left or were evicted count as well. */
+/**
+ * Nodes in the gossiped member table, and rows in one of its messages. Evicted nodes count as well, because a joining
+ * node treats them as members until it receives the orders of their eviction.
+ */
 export const MAX_MEMBERS: number = 1024;
+/**
+ * Extra room in the member table for nodes that have left, whose rows cannot be dropped while a member is away. A
+ * joining node receives and verifies each row, so this many rows cost it about 2 MB.
+ */
+export const MAX_CLOSED_MEMBERS: number = 8192;
 /** Names of nodes, regions, clusters and collections. */
 export const MAX_NAME_BYTES: number = 128;
 /** Addresses that one node may advertise. */

@@ -5,6 +5,7 @@
  * code or, if it has none, by its wording (console/remedies.ts).
  */
 import { describeValue } from '../base/argument.js';
+import { MAX_MEMBERS } from '../base/limits.js';
 import type { ObjectsStatus } from '../objects/status.js';
 import type { Membership } from '../sync/membership/membership.js';
 import { listNames } from '../sync/scrub/name-list.js';
@@ -207,12 +208,13 @@ function withoutScheme(url: string): string {
 /**
  * Reports a member table that is full or filling up. With a full table, the node ignores new nodes. The table fills up
  * while a member is down, because the rows of ended nodes are kept until that member returns. The warning begins when
- * these rows outnumber the free rows.
+ * these rows outnumber the free rows. It ignores the extra room for nodes that have left, because using that room makes
+ * joining slower.
  */
 export function memberTableProblems({ table, members }: Membership): string[] {
   const { room, size, endedCount } = table;
   const away = [...members.others()].filter(({ down }) => down).map(({ node }) => node);
-  const isFilling = away.length > 0 && endedCount > room;
+  const isFilling = away.length > 0 && endedCount > MAX_MEMBERS - size;
   if (room > 0 && !isFilling) return [];
   const effect = room === 0 ? 'ignores further ones' : `has room for ${room} more`;
   const remedy = isFilling

@@ -12,6 +12,7 @@
  * If the hashes stay different, because a message was lost or the peer did not accept a row yet, the whole table is
  * sent again, at growing intervals.
  */
+import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { PerLink } from '../per-link.js';
@@ -40,6 +41,7 @@ interface Exchange {
 export class Gossip {
   readonly #table: MemberTable;
   readonly #links: Links;
+  readonly #ownName: string;
   readonly #exchanges = new PerLink<Exchange>(() => ({
     dueRows: new Set(Array.from(this.#table.all(), ({ node }) => node)),
     sentHash: 0,
@@ -49,9 +51,10 @@ export class Gossip {
     backoffMs: 0,
   }));
 
-  constructor(table: MemberTable, links: Links) {
+  constructor(table: MemberTable, links: Links, ownName: string) {
     this.#table = table;
     this.#links = links;
+    this.#ownName = ownName;
   }
 
   /** Whether the peer is known to have the same table. */
@@ -107,7 +110,24 @@ export class Gossip {
     exchange.isReplyDue = false;
     exchange.sentHash = hash;
     exchange.sentAt = now;
-    this.#links.send(link, writeTable({ senderHash: hash, receiverHash: receivedHash, rows }));
+    for (const batch of this.#splitIntoBatches(rows))
+      this.#links.send(link, writeTable({ senderHash: hash, receiverHash: receivedHash, rows: batch }));
+  }
+
+  /**
+   * Divides rows among messages of at most MAX_MEMBERS rows. The rows of nodes that have left come last, so that the
+   * first message names all members. Each message repeats this node's row, because the receiver judges the other rows
+   * by its field `forgotten` (forgetting.ts).
+   */
+  #splitIntoBatches(rows: MemberRow[]): MemberRow[][] {
+    const othersPerBatch = MAX_MEMBERS - 1;
+    if (rows.length <= othersPerBatch) return [rows];
+    const own = this.#table.get(this.#ownName) as MemberRow;
+    const others = rows.filter((row) => row !== own);
+    others.sort((a, b) => Number(a.state === 'closed') - Number(b.state === 'closed'));
+    const batches: MemberRow[][] = [];
+    while (others.length > 0) batches.push([own, ...others.splice(0, othersPerBatch)]);
+    return batches;
   }
 
   /**

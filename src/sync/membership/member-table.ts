@@ -21,12 +21,13 @@
  * unmarked one everywhere. When it reaches `eu`, that node issues version 5, which replaces both.
  *
  * Invariants: rows only ascend in that total order, so merging is commutative, associative and idempotent; equal tables
- * have equal hashes. Only forgetting.ts removes rows. Cost: some 300 bytes per row, `MAX_MEMBERS` rows at most.
+ * have equal hashes. Only forgetting.ts removes rows.
+ * Cost: some 300 bytes per row; at most `MAX_MEMBERS` rows, plus `MAX_CLOSED_MEMBERS` of nodes that have left.
  * Source: SWIM (Das, Gupta, Motivala 2002). Its incarnation number corresponds to the pair (`incarnation`, `version`).
  */
 import { MerganserError } from '../../base/error.js';
 import { hashText } from '../../base/hash.js';
-import { MAX_MEMBERS } from '../../base/limits.js';
+import { MAX_CLOSED_MEMBERS, MAX_MEMBERS } from '../../base/limits.js';
 import type { ReusedActor } from '../../base/node-states.js';
 import { compareUtf16 } from '../../base/text-order.js';
 
@@ -172,6 +173,8 @@ export class MemberTable {
   hash = 0;
   /** Number of rows whose process has ended. */
   endedCount = 0;
+  /** Number of rows whose node has left. */
+  #closedCount = 0;
 
   get(node: string): MemberRow | undefined {
     return this.#rows.get(node);
@@ -185,16 +188,37 @@ export class MemberTable {
     return this.#rows.size;
   }
 
-  /** Number of further nodes that fit into the table. */
+  /** Number of further running nodes that fit into the table. */
   get room(): number {
-    return MAX_MEMBERS - this.#rows.size;
+    return roomOf(this.size, this.#closedCount);
+  }
+
+  /** Whether `put` would need room for the row: its node is unknown, or has left and now returns as a new process. */
+  needsRoom(row: MemberRow): boolean {
+    const known = this.#rows.get(row.node);
+    if (known === undefined) return true;
+    return known.state === 'closed' && row.state !== 'closed' && compareRows(row, known) > 0;
+  }
+
+  /** Whether `put` has room for all these rows, which belong to different nodes. */
+  hasRoomFor(rows: readonly MemberRow[]): boolean {
+    let { size } = this;
+    let closedCount = this.#closedCount;
+    for (const row of rows) {
+      if (!this.needsRoom(row)) continue;
+      const replacesClosedRow = this.#rows.has(row.node);
+      if (replacesClosedRow) closedCount--;
+      else size++;
+      if (row.state === 'closed') closedCount++;
+    }
+    return roomOf(size, closedCount) >= 0;
   }
 
   /** Stores a row if it is new or wins by `compareRows`, and returns whether it did. Errors: TOO_MANY_MEMBERS. */
   put(row: MemberRow, now: number): boolean {
     const before = this.#rows.get(row.node);
     if (before !== undefined && compareRows(row, before) <= 0) return false;
-    if (before === undefined && this.room === 0) throw this.#tooManyMembers(row);
+    if (!this.hasRoomFor([row])) throw this.#tooManyMembers(row);
     this.#rows.set(row.node, row);
     if (before !== undefined) this.#updateTotals(before, -1);
     this.#updateTotals(row, 1);
@@ -223,11 +247,17 @@ export class MemberTable {
     return new MerganserError('TOO_MANY_MEMBERS', message);
   }
 
-  /** Adds a row to `hash` and `endedCount`, or removes it from them. */
+  /** Adds a row to `hash` and the counts, or removes it from them. */
   #updateTotals(row: MemberRow, by: 1 | -1): void {
     this.hash = (this.hash ^ hashOf(row)) >>> 0;
     if (hasLeftOrWasEvicted(row)) this.endedCount += by;
+    if (row.state === 'closed') this.#closedCount += by;
   }
+}
+
+/** The room for running nodes in a table. Closed rows take some of it only once their own room is used up. */
+function roomOf(size: number, closedCount: number): number {
+  return MAX_MEMBERS - size + Math.min(closedCount, MAX_CLOSED_MEMBERS);
 }
 
 /** Whether two rows of a node belong to the same process. */

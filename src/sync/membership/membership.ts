@@ -35,7 +35,7 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
- *   - a *newcomer*, a member that became known recently, can add unknown nodes only until the table is half full. If
+ *   - a *newcomer*, a member that became known recently, can add unknown nodes only up to half of MAX_MEMBERS. If
  *     the table is full, further rows are skipped, and the link stays open;
  *   - no message evicts a node. Only an operator does, or this node if a temporary member stays down (evictions.ts);
  *   - a peer may claim that this process was evicted or replaced. The claim is ignored while another peer stays
@@ -119,7 +119,7 @@ export class Membership {
     this.#links = links;
     const ownRow = new OwnRow(table, store.replica, options);
     const members = new Members(store.replica.actors, table);
-    const gossip = new Gossip(table, links);
+    const gossip = new Gossip(table, links, store.replica.node);
     const evictions = new Evictions(table, members, ownRow, links, options.temporaryMs);
     this.members = members;
     this.gossip = gossip;
@@ -320,11 +320,11 @@ export class Membership {
   receive(link: Link, message: TableMessage, now: number): void {
     // The peer's own row states up to which start time the peer has forgotten ended processes (forgetting.ts).
     const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;
-    const acceptsUnknown = this.#mayIntroduce(link, message.rows, now);
+    const acceptsNew = this.#mayIntroduce(link, message.rows, now);
     for (const row of message.rows) {
       // A row for which the table has no room is skipped, and the peer sends it again later. An error would end the
       // link, although the peer has only forwarded the row.
-      const hasPlace = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
+      const hasPlace = !this.table.needsRoom(row) || (acceptsNew && this.table.hasRoomFor([row]));
       if (hasPlace) this.#acceptRow(row, link, now, forgottenByPeer);
     }
     // If the peer shows a current member as evicted, this node may have missed the operator's order. Request it.
@@ -333,14 +333,13 @@ export class Membership {
   }
 
   /**
-   * Whether the rows of unknown nodes in a message may enter the table. If the peer is a newcomer, they must leave half
-   * of the table free. Errors: TOO_MANY_MEMBERS if no honest peer could have so many rows in its own table.
+   * Whether the rows of a message that need room may enter the table. A newcomer may fill the table only up to half of
+   * MAX_MEMBERS. Errors: TOO_MANY_MEMBERS if no honest peer would send so many of these rows in one message.
    */
-  #mayIntroduce({ member }: Link, rows: readonly MemberRow[], now: number): boolean {
-    const count = rows.filter(({ node }) => this.table.get(node) === undefined).length;
+  #mayIntroduce(link: Link, rows: readonly MemberRow[], now: number): boolean {
+    const count = rows.filter((row) => this.table.needsRoom(row)).length;
     if (count >= MAX_MEMBERS) throw new MerganserError('TOO_MANY_MEMBERS', `the peer names ${count} unknown nodes`);
-    const isEstablished = member !== undefined && !isNewcomer(member, now, this.#options.newcomerMs);
-    return isEstablished || this.table.size + count <= MAX_MEMBERS / 2;
+    return this.#isEstablished(link, now) || this.table.size + count <= MAX_MEMBERS / 2;
   }
 
   /** Processes the reason for which a peer closes the link. */

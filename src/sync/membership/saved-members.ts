@@ -178,8 +178,7 @@ export class SavedMembers {
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#unforgottenRows;
-    const newRows = rows.filter(({ node }) => this.#table.get(node) === undefined);
-    if (newRows.length > this.#table.room) return false;
+    if (!this.#table.hasRoomFor(rows)) return false;
     this.#saved = undefined;
     this.hasResumed = true;
     // Restore the saved cutoff, so that forgotten processes still count as ended.

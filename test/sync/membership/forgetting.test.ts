@@ -71,17 +71,37 @@ describe('a cluster', () => {
 
   it.each(['evict', 'leave'] as const)(
     'forgets nothing while a member is away, and goes on once it has ended: %s',
-    () => {
+    (end) => {
       const cluster = new Cluster();
       const away = cluster.join('away');
       cluster.lab.kill(away);
       cluster.churn();
       expect(states(cluster.a).length).toBeGreaterThan(2 * KEPT + 3);
-      cluster.evict('away');
+      if (end === 'evict') cluster.evict('away');
+      else cluster.leave(cluster.join('away'));
       cluster.churn();
       expect(states(cluster.a).length).toBeLessThanOrEqual(2 * KEPT + 3);
     },
   );
+
+  it('admits a node although more than MAX_MEMBERS have left while a member is away', () => {
+    const cluster = new Cluster();
+    const { a, b, lab } = cluster;
+    // `b` accepts this many rows only from a member that is no newcomer, such as its seed.
+    lab.cut(a, b);
+    lab.link(b, a);
+    lab.kill(cluster.join('away'));
+    const left = 2 * MAX_MEMBERS;
+    for (let i = 0; i < left; i++)
+      a.replicator.membership.table.put(row({ node: `n${i}`, announced: 'closed' }), lab.now);
+    const nodes = [a, b, cluster.join('late')];
+    lab.run(100);
+    expect(nodes.map((node) => states(node).length)).toEqual(nodes.map(() => left + 4));
+    cluster.evict('away');
+    lab.run(200);
+    for (const node of nodes) expect(states(node).length).toBeLessThanOrEqual(2 * KEPT + 3);
+    expect(nodes.flatMap(({ closed }) => closed)).toEqual([]);
+  });
 
   it('shows the gauges of a member that returns after it was down, evicted and forgotten', () => {
     const cluster = new Cluster();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
-import { MAX_MEMBERS } from '../../../src/base/limits.js';
+import { MAX_CLOSED_MEMBERS, MAX_MEMBERS } from '../../../src/base/limits.js';
 import { compareRows, MemberTable, type MemberRow } from '../../../src/sync/membership/member-table.js';
 import { readTable, type TableMessage, writeTable } from '../../../src/sync/membership/table-message.js';
 
@@ -63,6 +63,17 @@ describe('a table', () => {
       expect.objectContaining({ code: 'TOO_MANY_MEMBERS' }),
     );
     expect(table.put({ ...ROW, node: 'n0', version: 4 }, 0)).toBe(true);
+  });
+
+  it('has limited extra room for nodes that have left, which their next processes cannot use', () => {
+    const table = new MemberTable();
+    const closed = { ...ROW, announced: 'closed', state: 'closed' } as const;
+    const tooMany = expect.objectContaining({ code: 'TOO_MANY_MEMBERS' });
+    for (let i = 0; i < MAX_MEMBERS; i++) table.put({ ...ROW, node: `n${i}` }, 0);
+    for (let i = 0; i < MAX_CLOSED_MEMBERS; i++) table.put({ ...closed, node: `left ${i}` }, 0);
+    expect(() => table.put({ ...closed, node: 'one more' }, 0)).toThrow(tooMany);
+    expect(() => table.put({ ...ROW, node: 'left 0', incarnation: ROW.incarnation + 1 }, 0)).toThrow(tooMany);
+    expect([table.put({ ...closed, node: 'n0' }, 0), table.room]).toEqual([true, 0]);
   });
 });
 
