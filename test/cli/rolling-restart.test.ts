@@ -14,6 +14,8 @@ class Server {
   readonly url: string;
   readonly #args: readonly string[];
   #child: ChildProcess | undefined;
+  /** The latest time at which the process is known not to have listened yet. */
+  #unreachableAt = 0;
 
   constructor(name: string, port: number, seeds: readonly number[]) {
     this.url = `http://127.0.0.1:${port}`;
@@ -24,15 +26,22 @@ class Server {
   }
 
   start(): void {
+    this.#unreachableAt = performance.now();
     this.#child = spawn(process.execPath, [COMMAND, ...this.#args], { stdio: 'ignore' });
   }
 
-  async ready(): Promise<void> {
+  /** Waits for `/readyz`. Returns an upper bound for how long the server has listened, in milliseconds. */
+  async ready(): Promise<number> {
     const check = async (): Promise<void> => {
-      const response = await fetch(`${this.url}/readyz`);
+      const requestedAt = performance.now();
+      const response = await fetch(`${this.url}/readyz`).catch((error: Error) => {
+        if (String(error.cause).includes('ECONNREFUSED')) this.#unreachableAt = requestedAt;
+        throw error;
+      });
       if (!response.ok) throw new Error(await response.text());
     };
     await vi.waitFor(check, { interval: 100 });
+    return performance.now() - this.#unreachableAt;
   }
 
   /** Resolves with the exit status, or with the signal if the process did not handle it yet. */
@@ -101,9 +110,11 @@ describe('a rolling restart', () => {
         const server = servers[i] as Server;
         expect(await server.stop()).toBe(0);
         server.start();
-        await server.ready();
-        // A server without seeds needs other servers to dial it in time.
-        await vi.waitFor(async () => expect(await count(server)).toBe(WRITES));
+        const listenedMs = await server.ready();
+        // A server without seeds waits one second to be dialled. On a busy machine, the others can miss that second.
+        const mayBeEmpty = seeds[i]?.length === 0 && listenedMs >= 1000;
+        if (mayBeEmpty) await vi.waitUntil(async () => (await count(server)) === WRITES);
+        expect(await count(server)).toBe(WRITES);
       }
     },
     120_000,

@@ -1,10 +1,11 @@
 /** A request or an answer that is too large for a message fails without affecting the others. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { joinBytes } from '../../src/base/byte-array.js';
-import { MAX_OPERAND_BYTES, MAX_ERROR_BYTES } from '../../src/base/limits.js';
+import { MAX_ANSWER_BYTES, MAX_OPERAND_BYTES, MAX_ERROR_BYTES } from '../../src/base/limits.js';
 import type { Database } from '../../src/client/index.js';
 import { AnswerWriter, type NodeMessageHandler, readNodeMessage } from '../../src/protocol/answer.js';
-import { aClient, aNode, urlOf } from '../node/nodes.js';
+import { ValueEncoder } from '../../src/protocol/value-encoder.js';
+import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 
 const LONG = 'x'.repeat(5_000_000);
 const BYTES = new Uint8Array(5_000_000);
@@ -57,6 +58,19 @@ describe('an operation that is too large for a message', () => {
     expect(await Promise.all([...small, ...large])).toHaveLength(6);
     await goesOn(db, lost);
   });
+});
+
+it('a read whose answer is too large fails once, and is not repeated', async () => {
+  const { db, lost, node } = await aWatchedClient();
+  node.store.set('orders').add('first');
+  // The encoder reports a false size, which saves the time for encoding 64 MB.
+  const size = vi.spyOn(ValueEncoder.prototype, 'size', 'get').mockReturnValue(MAX_ANSWER_BYTES + 1);
+  const encode = vi.spyOn(ValueEncoder.prototype, 'encode');
+  for (const spy of [size, encode]) atTheEnd(() => spy.mockRestore());
+  await expect(db.set('orders').values()).rejects.toMatchObject({ code: 'VALUE_TOO_LARGE' });
+  size.mockRestore();
+  await goesOn(db, lost);
+  expect([encode.mock.calls.length, db.status().queued]).toEqual([1, 0]);
 });
 
 describe('an error with a very long message', () => {
