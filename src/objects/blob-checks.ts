@@ -1,7 +1,7 @@
 /**
  * Verifies blobs that may come from a backing store, such as S3, while clients read them. A *blob* is the content of an
  * object. It is read and cached in *slices* of 4 MB. A reader withholds the last bytes of a slice until the slice has
- * passed its check (body.ts), so a client never receives a complete answer with a wrong byte.
+ * passed its check (body.ts), so a verified read never completes with a wrong byte.
  *
  * Each reader compares each of its slices with a CRC, because a slice can be evicted at any time and arrive again with
  * other bytes. The expected CRCs have two origins:
@@ -12,7 +12,8 @@
  *   matches the checksum, the noted CRCs are correct, and later readers use them.
  *
  * If a reader wants only a range and the CRCs are unknown, it first reads all slices that are not hashed yet. Other
- * range readers wait for it. If the blob is too large for that, the range is served unverified.
+ * range readers wait for it. If the blob is too large for that, the range is served unverified. So is a blob that has
+ * neither CRCs nor a usable checksum.
  *
  * Cost: each byte is hashed once. A slice needs its CRC for the disk and for other nodes anyway (slices/slice.ts).
  */

@@ -3,8 +3,8 @@
  * calls `checkRoom` repeatedly while it grows.
  *
  * Before a refusal, the node collects garbage to verify that memory is really short. A client that retries the refused
- * command could thus keep the node collecting. So a refusal starts a cooldown, in which commands are refused without a
- * collection.
+ * command could thus keep the node collecting. So a refusal starts a cooldown, in which commands that reach the
+ * threshold `collectAt` are refused without a collection.
  *
  * Some commands may use the "last room": the memory above the usual ceiling, up to the limit of the process. An example
  * is a command in a transaction that writes, where a refusal would leave the work half done.

@@ -30,7 +30,10 @@ const MEASURE_MS = 1000;
 const REMEASURE_AFTER_SHARE = 1 / 8;
 /** Garbage is collected again after the used memory has grown by this share of the limit. */
 const COLLECT_AFTER_SHARE = 0.05;
-/** Bounds for the pause between two collections, as multiples of the duration of the last collection. */
+/**
+ * Bounds for the pause between two collections, as multiples of the duration of the last collection. The upper bound is
+ * at least MEASURE_MS.
+ */
 const MIN_PAUSE_FACTOR = 2;
 const MAX_PAUSE_FACTOR = 50;
 
@@ -177,7 +180,7 @@ export class MemoryGauge {
   }
 }
 
-/** Used memory as a share of the limit, from 0 to 1. */
+/** Used memory as a share of the limit. Exceeds 1 if the use is above the limit. */
 export function shareOf({ usedBytes, limitBytes }: MemoryUse): number {
   return usedBytes / limitBytes;
 }

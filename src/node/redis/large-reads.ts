@@ -116,7 +116,8 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
  *
  * - Normally, the command is refused before the process reaches its memory limit.
  * - If a refusal would leave a transaction or script half done, the command may use up that safety margin (the *last
- *   room*). It is refused only when the process has exceeded its limit, because a crash would be worse.
+ *   room*). It is refused only when the process has exceeded its limit or the heap is nearly exhausted, because a crash
+ *   would be worse.
  * - Within `withoutRefusal`, the command is never refused.
  *
  * @param heldBytes a low estimate of the command's memory. It only serves to exempt small commands; the decision is

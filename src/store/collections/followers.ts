@@ -4,9 +4,10 @@
  * the follower learns which documents the read has found. A follower never searches itself, because a search at another
  * time could find other documents than the client has received.
  *
- * A follower is notified if a changed document was in the result of the last read, or matches the query now. If the
- * follower does not know the result, it is notified of every change in the collection. That is the case before the
- * first read, after a failed read, and while the result has too many documents to track.
+ * A follower is notified if a changed document was in the result of the last read, or matches the query now. A match
+ * does not notify if it sorts after a full result, one that has reached the query's limit. If the follower does not
+ * know the result, it is notified of every change in the collection. That is the case before the first read, after a
+ * failed read, and while the result has too many documents to track.
  *
  * Example: a read of `state` = "queued" has found the document `a`. The follower is notified if `a` becomes "done" (it
  * was in the result), or if `b` becomes "queued" (it matches now). It is not notified if `c` goes from "running" to

@@ -157,7 +157,8 @@ function* shortlistOf(
 
 /**
  * Returns the first candidate that has its home here, or NO_CELL if there are no candidates. If earlier candidates have
- * their homes elsewhere, requests one of them for a retry or a later call.
+ * reachable homes elsewhere, requests one of them for a retry or a later call. With `atLeastOnce`, returns the first
+ * candidate whatever its home, and never refuses.
  *
  * Errors: INSUFFICIENT_RIGHTS if no candidate has its home here, or if the caller must wait for an earlier candidate.
  */

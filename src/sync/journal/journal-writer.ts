@@ -22,9 +22,9 @@
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
  *
- * If any tombstone is dropped while a checkpoint is encoded, the checkpoint must begin again. A *backup* is a
- * checkpoint that can take hours, which is too long to keep all tombstones. So, like a transfer to a peer, it pins only
- * the tombstones of the cells that it has already written (`#isInTransfer`).
+ * If a dropped tombstone raises the replica's `ghostFloor` while a checkpoint is encoded, the checkpoint must begin
+ * again. A *backup* is a checkpoint that can take hours, which is too long to keep all tombstones. So, like a transfer
+ * to a peer, it pins only the tombstones of the cells that it has already written (`#isInTransfer`).
  *
  * Invariant: after `next` has returned undefined, the messages returned so far reproduce the state at `top`.
  * Cost: one bit per cell, and per frame the same as one more peer.
