@@ -69,7 +69,7 @@ export async function* writeBackup(
     let end: Partial<BackupEnd> = {};
     let runsAhead = false;
     // A new journal writer begins with a *checkpoint*, a copy of all data. The backup consists of that checkpoint.
-    while (!writer.isCheckpointDone) {
+    while (!writer.isComplete) {
       // Capture the time and key count whenever the writer encodes new data, rather than after the loop. A slow reader
       // can take hours for the messages that are already queued, and the store changes meanwhile.
       if (!writer.hasQueuedMessages)

@@ -117,7 +117,7 @@ export class OpenJournal {
 
   /** False while the file's initial checkpoint is still being encoded; always true for a file without a checkpoint. */
   get isComplete(): boolean {
-    return this.writer.isCheckpointDone;
+    return this.writer.isComplete;
   }
 
   get unsyncedBytes(): number {

@@ -65,9 +65,9 @@ export interface JournalWriterOptions {
 interface QueuedEnd {
   /** In reverse order, so that `pop` returns the next message. */
   readonly messages: Uint8Array[];
-  /** The values of `top` and `isCheckpointDone` before this frame. The getters report them until the queue is empty. */
+  /** The values of `top` and `isComplete` before this frame. The getters report them until the queue is empty. */
   readonly top: VersionVector;
-  readonly isCheckpointDone: boolean;
+  readonly isComplete: boolean;
 }
 
 export class JournalWriter {
@@ -168,8 +168,8 @@ export class JournalWriter {
    * Whether the checkpoint with which the journal begins is complete; true if it begins with a base. Until then, the
    * tombstones of removed cells must not be dropped.
    */
-  get isCheckpointDone(): boolean {
-    if (this.#queued !== undefined) return this.#queued.isCheckpointDone;
+  get isComplete(): boolean {
+    if (this.#queued !== undefined) return this.#queued.isComplete;
     const isInCheckpoint = this.#isFullFrame && this.#seq === 0;
     return !isInCheckpoint;
   }
@@ -275,7 +275,7 @@ export class JournalWriter {
    */
   #encodeLastStep(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
-    const queued = { messages, top: this.#top, isCheckpointDone: this.isCheckpointDone };
+    const queued = { messages, top: this.#top, isComplete: this.isComplete };
     let bytes = 0;
     while (transfer.remaining > 0) {
       const stopsEarly = bytes > this.#frameBytes && !transfer.isRepeating;

@@ -81,14 +81,14 @@ export class Disks {
     const folder = this.#folders.get(process.name);
     if (folder?.owner !== process) return undefined;
     // In 2 % of the calls, begin a new checkpoint, unless one is still being written.
-    if (folder.writer.isCheckpointDone && this.#random.chance(2)) {
+    if (folder.writer.isComplete && this.#random.chance(2)) {
       folder.files = readableFiles(folder);
       folder.current = [];
       folder.writer.close();
       folder.writer = this.#openWriter(process);
     }
     for (let left = this.#random.below(6); left > 0; left--) this.#append(folder, now);
-    return folder.writer.isCheckpointDone ? folder.writer.top : NO_REMOVALS;
+    return folder.writer.isComplete ? folder.writer.top : NO_REMOVALS;
   }
 
   /** Takes a backup of a node's folder, which `age` may restore. Returns false if the node has no folder. */
@@ -133,12 +133,12 @@ export class Disks {
 
   #append(folder: Folder, now: number): void {
     const { writer } = folder;
-    const wasComplete = writer.isCheckpointDone;
+    const wasComplete = writer.isComplete;
     const message = writer.next(now);
     if (message === undefined || message.length === 0) return;
     folder.current.push(message);
     // A checkpoint that has just become complete replaces all earlier files.
-    if (!wasComplete && writer.isCheckpointDone) folder.files = [];
+    if (!wasComplete && writer.isComplete) folder.files = [];
   }
 }
 
@@ -151,5 +151,5 @@ function readFile({ release, store }: Process, file: File): void {
 
 /** The files that a restart would read now. `current` is omitted while its checkpoint is incomplete. */
 function readableFiles({ files, current, writer }: Folder): File[] {
-  return writer.isCheckpointDone ? [...files, [...current]] : [...files];
+  return writer.isComplete ? [...files, [...current]] : [...files];
 }

@@ -79,7 +79,7 @@ function dropBeforeDisk(process: Process): void {
     const next = writer.next.bind(writer);
     writer.next = (now) => {
       const { ghostFloor } = store.replica;
-      if (writer.isCheckpointDone) Object.assign(store.replica, { ghostFloor: new VersionVector() });
+      if (writer.isComplete) Object.assign(store.replica, { ghostFloor: new VersionVector() });
       const message = next(now);
       Object.assign(store.replica, { ghostFloor });
       return message;

@@ -392,7 +392,7 @@ describe('a program that writes all the time', () => {
     for (let i = 0; i < 100_000; i++) store.increment(`${i}`);
     const visited = vi.spyOn(store.replica.cells, 'exists');
     const steps: number[] = [];
-    while (!writer.isCheckpointDone) {
+    while (!writer.isComplete) {
       visited.mockClear();
       writer.next(0);
       steps.push(visited.mock.calls.length);

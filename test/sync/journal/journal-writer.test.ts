@@ -53,7 +53,7 @@ it('writes long logs in parts, although they are few cells and change meanwhile'
   for (let i = 0; i < 15; i++) append(100_000);
   const writer = new JournalWriter(store.replica);
   const messages: Uint8Array[] = [];
-  while (!writer.isCheckpointDone) {
+  while (!writer.isComplete) {
     // The checkpoint shows the moment of its last step.
     if (!writer.hasQueuedMessages) append(1);
     messages.push(writer.next(0) as Uint8Array);
@@ -73,7 +73,7 @@ it.each([
   for (let i = 0; i < 500; i++) store.increment(`small${i}`);
   const writer = new JournalWriter(store.replica, { sliceCells, chunkBytes: 1000 });
   const messages: Uint8Array[] = [];
-  for (let written = 0; !writer.isCheckpointDone;) {
+  for (let written = 0; !writer.isComplete;) {
     expect(writer.top.get(store.replica.self)).toBe(0);
     for (let i = 0; i < 20; i++) store.register(`large${written++ % 100}`).set(new Uint8Array(500));
     messages.push(writer.next(0) as Uint8Array);
@@ -95,7 +95,7 @@ it('does not encode long values in one step because they are the last of many sh
   const writer = new JournalWriter(store.replica, { sliceCells: 200, chunkBytes: 1000, frameBytes: 5000 });
   const messages: Uint8Array[] = [];
   let [stepBytes, mostBytes] = [0, 0];
-  while (!writer.isCheckpointDone) {
+  while (!writer.isComplete) {
     expect(writer.top.get(store.replica.self)).toBe(0);
     if (!writer.hasQueuedMessages) {
       stepBytes = 0;
