@@ -64,7 +64,7 @@ class Client implements SessionConnection {
   connect(region: Region): void {
     const { session, isCurrent } = region.sessions.find(`${this.#name} session ${this.#runs}`);
     session.checkOpen();
-    session.countsOnce = true;
+    session.isExactlyOnce = true;
     region.sessions.attach(session, this);
     if (!isCurrent && session.isStored) session.save();
     this.#served = { region, session };

@@ -44,7 +44,7 @@ export class ActorTable {
    */
   version = 0;
   /** The name of an actor (`idOf` its node and first incarnation) → the actor's number. */
-  #numbers = new Map<string, number>();
+  #byName = new Map<string, number>();
   /** An incarnation (`idOf`) → the number of the actor that it writes as, whether it began or continued that actor. */
   #byIncarnation = new Map<string, number>();
 
@@ -53,7 +53,7 @@ export class ActorTable {
   #actors: Actor[] = [];
   #issuers: Issuers[] = [];
   /** Caches `since` of each actor's newest issuer. */
-  #since: number[] = [];
+  #takeoverDots: number[] = [];
   /** Caches `nodes.isHidden` of each actor's newest issuer. `#updateHidden` keeps it current. */
   #hidden: boolean[] = [];
   /** The table's version at the actor's last definition. */
@@ -74,7 +74,7 @@ export class ActorTable {
 
   /** The number of the actor with this name; undefined if unknown. */
   actorNamed({ node, incarnation }: Actor): number | undefined {
-    return this.#numbers.get(idOf(node, incarnation));
+    return this.#byName.get(idOf(node, incarnation));
   }
 
   /** The number of the actor as which this incarnation writes; undefined if unknown. */
@@ -103,13 +103,13 @@ export class ActorTable {
    */
   intern(node: string, incarnation: number, isLinked = false): number {
     const id = idOf(node, incarnation);
-    const existing = this.#numbers.get(id);
+    const existing = this.#byName.get(id);
     if (existing !== undefined) return existing;
     const actor = this.size;
     const limit = isLinked ? MAX_ACTORS : MAX_RELAYED_ACTORS;
     if (actor >= limit) throw new MerganserError('TOO_MANY_ACTORS', `${this.size} actors are known`);
     if (actor === INITIAL_ACTOR) this.nodes.setOwn({ node, incarnation });
-    this.#numbers.set(id, actor);
+    this.#byName.set(id, actor);
     this.#actors.push({ node, incarnation });
     this.#define(actor, [{ incarnation, since: 0 }]);
     return actor;
@@ -122,9 +122,9 @@ export class ActorTable {
   beginIncarnation(incarnation: number): void {
     const { node, incarnation: previous } = this.get(INITIAL_ACTOR);
     // `#byIncarnation` keeps the previous incarnation, because session tokens that clients already hold refer to it.
-    this.#numbers.delete(idOf(node, previous));
+    this.#byName.delete(idOf(node, previous));
     this.nodes.setOwn({ node, incarnation });
-    this.#numbers.set(idOf(node, incarnation), INITIAL_ACTOR);
+    this.#byName.set(idOf(node, incarnation), INITIAL_ACTOR);
     this.#actors[INITIAL_ACTOR] = { node, incarnation };
     this.#define(INITIAL_ACTOR, [{ incarnation, since: 0 }]);
   }
@@ -137,10 +137,10 @@ export class ActorTable {
     const copy = new ActorTable();
     copy.#actors = this.#actors.slice();
     copy.#issuers = this.#issuers.slice();
-    copy.#since = this.#since.slice();
+    copy.#takeoverDots = this.#takeoverDots.slice();
     copy.#hidden = this.#hidden.slice();
     // The maps are shared instead of copied. Actor numbers never change, so entries added later do no harm.
-    copy.#numbers = this.#numbers;
+    copy.#byName = this.#byName;
     copy.#byIncarnation = this.#byIncarnation;
     copy.nodes.setOwn(this.nodes.own);
     return copy;
@@ -157,7 +157,7 @@ export class ActorTable {
 
   /** The actor's last dot before its newest issuer took over; 0 if no later incarnation has continued the actor. */
   since(actor: number): number {
-    return this.#since[actor] as number;
+    return this.#takeoverDots[actor] as number;
   }
 
   /** The table's version when the actor was last defined. */
@@ -186,7 +186,7 @@ export class ActorTable {
     const { node } = this.get(actor);
     const newest = newestOf(issuers);
     this.#issuers[actor] = issuers;
-    this.#since[actor] = newest.since;
+    this.#takeoverDots[actor] = newest.since;
     this.#definedAt[actor] = this.version++;
     for (const { incarnation, since } of issuers) {
       const id = idOf(node, incarnation);

@@ -128,11 +128,11 @@ export class Writer {
 
   float(n: number): void {
     DOUBLE[0] = n;
-    this.#reversed(DOUBLE_BYTES);
+    this.#writeReversed(DOUBLE_BYTES);
   }
 
   /** Writes the little-endian scratch bytes of a float in reverse, because the format is big-endian. */
-  #reversed(bytes: Uint8Array): void {
+  #writeReversed(bytes: Uint8Array): void {
     const buffer = this.#roomFor(bytes.length);
     for (let i = bytes.length - 1; i >= 0; i--) buffer[this.#length++] = bytes[i] as number;
   }
@@ -145,20 +145,20 @@ export class Writer {
     const buffer = this.#roomFor(length + 1);
     const start = this.#length + 1;
     // Optimistically copy the text as ASCII. `bits` is the OR of all character codes, so it exceeds 127 if any
-    // character is not ASCII. In that case `#shortText` overwrites the copy with UTF-8.
+    // character is not ASCII. In that case `#shortUtf8` overwrites the copy with UTF-8.
     let bits = 0;
     for (let i = 0; i < length; i++) {
       const code = charCodeAt.call(s, i);
       buffer[start + i] = code;
       bits |= code;
     }
-    if (bits > 127) return this.#shortText(s);
+    if (bits > 127) return this.#shortUtf8(s);
     buffer[start - 1] = length;
     this.#length = start + length;
   }
 
   /** Writes a short non-ASCII string as UTF-8 by hand. The native encoder is five times slower for a name like José. */
-  #shortText(s: string): void {
+  #shortUtf8(s: string): void {
     const buffer = this.#roomFor(3 * s.length + 1);
     const start = this.#length + 1;
     let at = start;
@@ -219,7 +219,7 @@ export class Writer {
     else if (isBytes(v)) {
       this.byte(ANY_BYTES);
       this.bytes(v);
-    } else this.#items(v, maxBytes);
+    } else this.#arrayOrObject(v, maxBytes);
   }
 
   #number(n: number): void {
@@ -229,7 +229,7 @@ export class Writer {
     } else if (Math.fround(n) === n) {
       this.byte(ANY_FLOAT32);
       FLOAT[0] = n;
-      this.#reversed(FLOAT_BYTES);
+      this.#writeReversed(FLOAT_BYTES);
     } else {
       this.byte(ANY_FLOAT64);
       this.float(n);
@@ -237,11 +237,11 @@ export class Writer {
   }
 
   /** Writes an array or object. */
-  #items(v: object, maxBytes: number): void {
+  #arrayOrObject(v: object, maxBytes: number): void {
     if (Array.isArray(v)) {
       const count = v.length;
       this.array(count);
-      for (let i = 0; i < count; i++) if (!this.#item(v[i], i, maxBytes)) return;
+      for (let i = 0; i < count; i++) if (!this.#writeItemWithin(v[i], i, maxBytes)) return;
       return;
     }
     const names = Object.keys(v);
@@ -249,12 +249,12 @@ export class Writer {
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string;
       this.string(name);
-      if (!this.#item((v as Readonly<Record<string, unknown>>)[name], i, maxBytes)) return;
+      if (!this.#writeItemWithin((v as Readonly<Record<string, unknown>>)[name], i, maxBytes)) return;
     }
   }
 
   /** Writes an item or the value of a field. Returns false if it notices that the writer exceeds `maxBytes`. */
-  #item(item: unknown, index: number, maxBytes: number): boolean {
+  #writeItemWithin(item: unknown, index: number, maxBytes: number): boolean {
     this.anyUpTo(item, maxBytes);
     const isLarge = typeof item === 'object' || (typeof item === 'string' && item.length >= SIZE_CHECK_INTERVAL);
     const mustCheck = isLarge || index % SIZE_CHECK_INTERVAL === 0;
@@ -285,7 +285,7 @@ function throwTruncated(): never {
   throw new MerganserError('MALFORMED_MESSAGE', 'the message ends in the middle of a field');
 }
 
-function throwTooLong(): never {
+function throwUnsafeInteger(): never {
   throw new MerganserError('MALFORMED_MESSAGE', 'an integer is longer than 53 bits');
 }
 
@@ -331,12 +331,12 @@ export class Reader {
     }
     // Further bytes would overflow a 32-bit shift, so multiply instead. The eighth and last byte has the scale 2^49.
     for (let scale = TWO_28; ; scale *= 128) {
-      if (scale > 2 ** 49) throwTooLong();
+      if (scale > 2 ** 49) throwUnsafeInteger();
       byte = position < end ? (source[position++] as number) : throwTruncated();
       n += (byte & 127) * scale;
       if (byte < 128) break;
     }
-    if (n > Number.MAX_SAFE_INTEGER) throwTooLong();
+    if (n > Number.MAX_SAFE_INTEGER) throwUnsafeInteger();
     this.position = position;
     return n;
   }
@@ -345,7 +345,7 @@ export class Reader {
   int(): number {
     const byte = this.byte();
     const magnitude = byte < 128 ? byte & 63 : (byte & 63) + this.uint() * 64;
-    if (magnitude > Number.MAX_SAFE_INTEGER) throwTooLong();
+    if (magnitude > Number.MAX_SAFE_INTEGER) throwUnsafeInteger();
     return byte & 64 ? -magnitude : magnitude;
   }
 
@@ -354,12 +354,12 @@ export class Reader {
   }
 
   float(): number {
-    this.#reversed(DOUBLE_BYTES);
+    this.#readReversedInto(DOUBLE_BYTES);
     return DOUBLE[0] as number;
   }
 
   /** Reads a big-endian float into the little-endian scratch array `bytes`. */
-  #reversed(bytes: Uint8Array): void {
+  #readReversedInto(bytes: Uint8Array): void {
     if (this.left < bytes.length) throwTruncated();
     for (let i = bytes.length - 1; i >= 0; i--) bytes[i] = this.source[this.position++] as number;
   }
@@ -425,7 +425,7 @@ export class Reader {
       case ANY_FLOAT64:
         return this.float();
       case ANY_FLOAT32:
-        this.#reversed(FLOAT_BYTES);
+        this.#readReversedInto(FLOAT_BYTES);
         return FLOAT[0];
       case ANY_NULL:
         return null;

@@ -116,7 +116,7 @@ export function readEncoded(r: Reader): unknown {
 
 /** Validates a value and skips it. Returns false, without advancing, if the value is malformed or not storable. */
 export function skipEncoded(r: Reader): boolean {
-  const end = endOf(r.source, r.position, r.position + r.left, 0);
+  const end = endOfValue(r.source, r.position, r.position + r.left, 0);
   if (end === INVALID) return false;
   r.position = end;
   return true;
@@ -131,7 +131,7 @@ function hasLength(kind: number): boolean {
  * The end of the value at `start`. Must accept the same values as `isStorable` (storable.ts).
  * @param depth the number of arrays and objects around the value
  */
-function endOf(source: Uint8Array, start: number, limit: number, depth: number): number {
+function endOfValue(source: Uint8Array, start: number, limit: number, depth: number): number {
   const at = start + 1;
   const kind = start < limit ? source[start] : undefined;
   if (kind === ANY_NULL || kind === ANY_TRUE || kind === ANY_FALSE) return at;
@@ -167,7 +167,7 @@ function endOfItems(
   let at = start;
   for (let left = count; left > 0 && at !== INVALID; left--) {
     if (kind === ANY_OBJECT) at = endOfName(source, at, limit);
-    if (at !== INVALID) at = endOf(source, at, limit, depth);
+    if (at !== INVALID) at = endOfValue(source, at, limit, depth);
   }
   return at;
 }

@@ -146,7 +146,7 @@ export const MAX_PENDING_ANSWERS: number = 65_536;
 export const MAX_SUBSCRIPTIONS: number = 10_000;
 /**
  * Keys that one Redis command waits for or combines. The node opens all of them in one step.
- * node/redis/long-requests.ts: ERR.
+ * node/redis/request-limits.ts: ERR.
  */
 export const MAX_OPENED_KEYS: number = 5000;
 /**

@@ -3,12 +3,14 @@
  * reports as complete has all its records, without damage.
  */
 import { MerganserError } from '../base/error.js';
-import { readBackup } from '../node/storage/backup.js';
+import { readBackup } from '../node/storage/backup-reader.js';
 import type { BackupSummary } from '../node/storage/backup-summary.js';
-import { contentOf, download, isStream, nameOf, STDIO, upload } from './files.js';
+import { download } from './download.js';
+import { isStream, STDIO } from './files.js';
 import { bar, ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, readStatus } from './request.js';
 import { bytes } from './table.js';
+import { contentOf, nameOf, upload } from './upload.js';
 
 interface CommonFlags {
   /** The address of the node. */

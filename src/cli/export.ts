@@ -2,10 +2,12 @@
 import { pipeline } from 'node:stream/promises';
 import { MerganserError } from '../base/error.js';
 import type { ImportSummary } from '../store/export/key-import.js';
-import { download, isStream, STDIO, upload } from './files.js';
+import { download } from './download.js';
+import { isStream, STDIO } from './files.js';
 import { ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, requestStream } from './request.js';
 import { bytes } from './table.js';
+import { upload } from './upload.js';
 
 export interface ExportFlags {
   /** The address of the node. */

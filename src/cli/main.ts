@@ -2,10 +2,8 @@
  * The command line. Each command's module is loaded when the command is called. An error is printed in one line with
  * its code, followed by its remedy.
  *
- * Most of the file declares the commands, in the order of `--help`. The loops at the end add the options and hooks that
- * many commands share: credentials, `--timeout`, and the format of usage errors.
+ * The commands are declared in the order of `--help`. shared-options.ts adds the options that many of them have.
  */
-import { styleText } from 'node:util';
 import { Command, Option } from 'commander';
 import { DEFAULT_PORT } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
@@ -13,7 +11,7 @@ import type { BackupFlags, RestoreFlags } from './backup.js';
 import { addDataCommands, collect } from './data/commands.js';
 import type { PromptFlags } from './data/prompt.js';
 import { checkUtf8 } from './data/words.js';
-import { errorText, usageError } from './error-text.js';
+import { errorText } from './error-text.js';
 import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
 import type { InviteFlags } from './invite.js';
@@ -24,8 +22,7 @@ import { RELEASE } from '../node/package-folder.js';
 import type { Flags } from './settings/settings.js';
 import type { ReadyFlags } from './ready.js';
 import type { ServiceFlags } from './service.js';
-import { stopWithNpm } from './shutdown.js';
-import { DEFAULT_TIMEOUT, timeoutMs } from './silence.js';
+import { addSharedOptions } from './shared-options.js';
 import type { SlowlogFlags } from './slowlog.js';
 import type { StatusFlags } from './status.js';
 import type { TokenFlags } from './token.js';
@@ -49,14 +46,14 @@ const ONLY_FOR_REDIS = { once: '--once', functions: '--functions' };
 const ONLY_FOR_FILES = { dryRun: '--dry-run', prefix: '--prefix', force: '--force', json: '--json' };
 
 /**
- * Whether the argument of `import` or `export` is a Redis URL instead of a file. Errors: BAD_ARGUMENT for an option
+ * Whether the argument of `import` or `export` is a Redis URL or a file. Errors: BAD_ARGUMENT for an option
  * that does not apply to this kind of argument. Ignoring it would be unsafe: a `--dry-run` would change data.
  */
-function isRedis(argument: string, flags: object): boolean {
+function checkLocation(argument: string, flags: object): 'redis' | 'file' {
   const isServer = /^rediss?:\/\//.test(argument);
   const forbidden = isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS;
-  const [, inapplicable] = Object.entries(forbidden).find(([name]) => name in flags) ?? [];
-  if (inapplicable === undefined) return isServer;
+  const inapplicable = Object.entries(forbidden).find(([name]) => name in flags)?.[1];
+  if (inapplicable === undefined) return isServer ? 'redis' : 'file';
   const kind = isServer ? 'a file, not to a Redis server' : 'a Redis server, not to a file';
   throw new MerganserError('BAD_ARGUMENT', `${inapplicable} applies to ${kind}; nothing was copied. Omit the option`);
 }
@@ -303,7 +300,7 @@ program
   .option(...ONCE)
   .option(...FUNCTIONS)
   .action(async (file: string, flags: ExportFlags & RedisFlags) =>
-    isRedis(file, flags)
+    checkLocation(file, flags) === 'redis'
       ? (await import('./redis/copy.js')).copyToRedis(file, flags)
       : (await import('./export.js')).exportKeys(file, flags),
   );
@@ -319,7 +316,7 @@ program
   .option(...ONCE)
   .option(...FUNCTIONS)
   .action(async (file: string, flags: ImportFlags & RedisFlags) =>
-    isRedis(file, flags)
+    checkLocation(file, flags) === 'redis'
       ? (await import('./redis/copy.js')).copyFromRedis(file, flags)
       : (await import('./export.js')).importKeys(file, flags),
   );
@@ -356,7 +353,7 @@ program
   .command('ca')
   .description('print the certificate of the authority that issues the certificates of the nodes')
   .action(async () => {
-    const { secretInEnvironment } = await import('./request.js');
+    const { secretInEnvironment } = await import('./environment-credentials.js');
     const { authorityCertificates } = await import('../node/access/authority.js');
     const secret = secretInEnvironment();
     if (secret === undefined)
@@ -415,53 +412,7 @@ program
   .option('--no-open-message', 'do not print instructions')
   .action(async (flags: DemoFlags) => (await import('./demo/command.js')).demo(flags));
 
-const allCommands = [...program.commands, ...token.commands, ...service.commands];
-/** Commands that contact a node (`--at`), and `ca`, which needs the secret. They all take the options below. */
-const contactingCommands = allCommands.filter(
-  (command) => command.name() === 'ca' || command.options.some(({ long }) => long === '--at'),
-);
-for (const command of contactingCommands)
-  command
-    .option('--secret-file <file>', 'the secret of the cluster, which makes you an administrator')
-    .option('--ca <file>', 'the certificate of the node, or of its authority, if it is not a public one')
-    .option(
-      '--config <file>',
-      'the settings of the node, for its address and secret (default: merganser.toml, if it is here)',
-    );
-// By default, these commands contact the node of this folder, with the address and the secret in its settings.
-program.hook('preAction', async (_, command) => {
-  if (!contactingCommands.includes(command)) return;
-  // If npm has started this command, end the command when npm dies.
-  stopWithNpm();
-  (await import('./settings/own-node.js')).useOwnNode(command);
-});
-
-// Commands that wait for a node's response get `--timeout`. `ca` sends no request, and `ready` defines its own
-// `--timeout`, which covers all its attempts together.
-const waitingCommands = allCommands.filter(
-  (command) =>
-    command.name() === 'join' || (contactingCommands.includes(command) && !['ca', 'ready'].includes(command.name())),
-);
-for (const command of waitingCommands)
-  command
-    .option(
-      '--timeout <time>',
-      `give up if the node gives no sign of life for so long; 0 never (default: ${DEFAULT_TIMEOUT})`,
-    )
-    .hook('preAction', () => {
-      const { timeout } = command.opts<{ timeout?: string }>();
-      if (timeout !== undefined) process.env.MERGANSER_TIMEOUT = timeout;
-      // Requests read the variable through `timeoutMs`. Call it now, so that an invalid value fails before any work.
-      timeoutMs();
-    });
-
-// After a wrong argument, each command prints the error in the usual form, and points to its own help.
-for (const command of [program, ...allCommands]) {
-  const group = command.parent === null || command.parent === program ? '' : `${command.parent.name()} `;
-  const name = command === program ? '' : `${group}${command.name()} `;
-  command.configureOutput({ outputError: (text, write) => write(usageError(text, command)) });
-  command.showHelpAfterError(styleText('gray', `See merganser ${name}--help.`));
-}
+addSharedOptions(program, [...program.commands, ...token.commands, ...service.commands]);
 
 // Ignores a closed pipe: the next command, such as `head`, may end before this one.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {

@@ -14,22 +14,18 @@
  * Errors: CONNECT_FAILED, NOT_A_NODE, BAD_ARGUMENT, and any code that the node returns.
  */
 import type { Socket } from 'node:net';
-import { rootCertificates } from 'node:tls';
 import { DEFAULT_PORT, lacksHost, withScheme } from '../base/address.js';
 import { type ErrorCode, isErrorCode, MerganserError } from '../base/error.js';
 import { handshakeFailure } from '../base/handshake-failure.js';
 import { administratorHeader } from '../node/access/administrator-proof.js';
-import { authorityCertificates } from '../node/access/authority.js';
-import { NODE_NAME } from '../node/access/certificates.js';
 import { recipientOver } from '../node/access/recipient.js';
 import { type NodeRequest, type RequestBody, requestNode, sendToNode } from '../node/http/node-request.js';
-import { ClusterSecret, secretsOfFile, splitSecrets } from '../node/access/secret.js';
 import { DEFAULT_HOST } from '../node/config.js';
 import { maskedAddress } from '../node/masked-address.js';
 import { isLoopback } from '../node/reachability.js';
 import type { NodeStatus } from '../node/status.js';
+import { secretInEnvironment, tokenInEnvironment, trustedAuthorities } from './environment-credentials.js';
 import { chooseNode, forgetNode } from './node-choice.js';
-import { readTextFile } from './settings/settings-file.js';
 import { NoAnswer, RequestWatchdog, timeoutMs } from './silence.js';
 
 export const DEFAULT_ADDRESS: string = `${DEFAULT_HOST}:${DEFAULT_PORT}`;
@@ -268,7 +264,7 @@ async function send(url: URL, { isLive, ...request }: RequestOptions, workMs: nu
   };
   // The watchdog aborts the request through its signal if the node hangs.
   const watchdog = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url, signal));
-  const signal = AbortSignal.any([watchdog.signal, ...(request.signal === undefined ? [] : [request.signal])]);
+  const signal = AbortSignal.any(request.signal === undefined ? [watchdog.signal] : [watchdog.signal, request.signal]);
   const onSocket = (socket: Socket): void => watchdog.watch(socket);
   // A host name can resolve to several nodes. `chooseNode` picks a responsive one, and keeps it for later requests.
   const lookup = chooseNode(url, signal);
@@ -291,39 +287,6 @@ async function probeLiveness(node: URL, signal: AbortSignal): Promise<void> {
   const lookup = chooseNode(url, signal);
   const response = await sendToNode(url, { signal, lookup, authorise: noCredentials }, () => trustedAuthorities(url));
   response.destroy();
-}
-
-/**
- * Returns the TLS options for verifying a node's certificate; empty for the defaults of Node.js. MERGANSER_CA is the
- * file that `--ca` names. Errors: BAD_CONFIG.
- */
-export async function trustedAuthorities(
-  url: URL,
-): Promise<{ readonly ca?: string | string[]; readonly servername?: string }> {
-  const { MERGANSER_CA: file } = process.env;
-  const secret = secretInEnvironment();
-  // For a loopback address, trust only the certificate authority derived from the secret, even with `--ca`. This proves
-  // that the server knows the secret. Every node with a secret has a certificate from that authority, issued for the
-  // fixed host name `NODE_NAME`.
-  if (secret !== undefined && isLoopback(url.hostname))
-    return { ca: await authorityCertificates(secret), servername: NODE_NAME };
-  if (file !== undefined) return { ca: readTextFile(file) };
-  return secret === undefined ? {} : { ca: [...rootCertificates, await authorityCertificates(secret)] };
-}
-
-/** The access token in the environment. White space around it is removed, because files end with a line break. */
-export function tokenInEnvironment(): string | undefined {
-  const token = process.env.MERGANSER_TOKEN?.trim();
-  if (token === undefined || /^[ -~]*$/.test(token)) return token;
-  const cause = 'MERGANSER_TOKEN contains a line break or another character that no access token has';
-  throw new MerganserError('BAD_CONFIG', `${cause}; copy the token again`);
-}
-
-/** The secret of the cluster in the environment. Errors: BAD_CONFIG. */
-export function secretInEnvironment(): ClusterSecret | undefined {
-  const { MERGANSER_SECRET: secret, MERGANSER_SECRET_FILE: file } = process.env;
-  if (secret === undefined && file === undefined) return undefined;
-  return new ClusterSecret(file === undefined ? splitSecrets(`${secret}`) : secretsOfFile(file, readTextFile(file)));
 }
 
 function parseJsonBody(text: string): JsonBody {

@@ -1,29 +1,20 @@
 /**
  * `merganser service`, `stop`, `restart` and `logs`: run the node of a folder as a systemd service, which starts after
- * a reboot. The owner of merganser.toml decides which user the service runs as.
- *
- * If root owns the file, the service runs as the dedicated user `merganser`, because a server must not be able to
- * change the system. `install` transfers the ownership of the node's files to that user.
- *
- * If another user owns the file, the service runs as that user. That user controls the paths in the file, while
- * `install` usually runs as root. To prevent a privilege escalation, `install` never changes the owner of those paths,
- * and accesses them only as that user.
+ * a reboot. The owner of merganser.toml decides which user the service runs as (service-user.ts).
  */
-import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { readFile, realpath, rm, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { MerganserError } from '../base/error.js';
 import { backingFolders } from '../node/backing-address.js';
 import { checkName } from '../node/config.js';
-import { PACKAGE_FOLDER } from '../node/package-folder.js';
-import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { exists } from './files.js';
 import { settingsFileOf, unitText } from './service-unit.js';
+import { giveToService, prepareFiles, PROGRAM, ROOT_UID, SYSTEM_USER, userNameOf } from './service-user.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { refuseSharedFolder } from './settings/other-user.js';
 import { DEFAULT_FILE, readSettingsFile } from './settings/settings-file.js';
 import { combineSettings, resolveSettings } from './settings/settings.js';
+import { captureOutput, runCommand } from './system-command.js';
 
 export interface ServiceFlags {
   readonly name?: string;
@@ -34,16 +25,8 @@ export interface ServiceFlags {
 }
 
 const DEFAULT_NAME = 'merganser';
-/** The user of a node whose files belong to root. */
-const SYSTEM_USER = 'merganser';
-const ROOT_UID = 0;
 /** Only its owner may change a unit, whatever the umask is: a unit can run commands as root. */
 const UNIT_MODE = 0o644;
-/** The user of the service must be able to pass through the folders above its own, which belong to root. */
-const PARENT_MODE = 0o755;
-/** The names expected in a data folder: the node's own files, and the `lost+found` of an empty file system. */
-const DATA_ENTRY = /^(?:\d{6,}|lock|members|objects|spill|lost\+found)(?:\.|$)/;
-const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
 /** Writes the systemd unit for the node of merganser.toml, and starts it. With `--print`, only prints the unit. */
 export async function install({ name = DEFAULT_NAME, config, print = false }: ServiceFlags): Promise<void> {
@@ -166,85 +149,8 @@ function unitFile(name: string): string {
   return join(process.env.SYSTEMD_UNIT_PATH ?? '/etc/systemd/system', `${checkName(name)}.service`);
 }
 
-function createUser(): void {
-  if (spawnSync('id', [SYSTEM_USER]).status === 0) return;
-  runCommand('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', SYSTEM_USER]);
-}
-
-/** The name for a user ID. Errors: SERVICE_FAILED if it has none, because an empty `User=` would mean root. */
-function userNameOf(owner: number, file: string): string {
-  const name = captureOutput('id', ['-un', String(owner)]).stdout.trim();
-  if (name !== '') return name;
-  throw new MerganserError(
-    'SERVICE_FAILED',
-    `${file} belongs to the user ID ${owner}, which has no name on this machine; give the file to the user of the service with chown`,
-  );
-}
-
 function defined<T>(...values: readonly (T | undefined)[]): T[] {
   return values.filter((value) => value !== undefined);
-}
-
-/**
- * Creates SYSTEM_USER and any missing `folders`, and makes that user the owner of `paths` and of the new folders.
- * Errors: BAD_CONFIG, SERVICE_FAILED.
- */
-async function giveToService(paths: readonly string[], folders: readonly string[]): Promise<void> {
-  const missing = folders.filter((folder) => !existsSync(folder));
-  const given = new Set([...paths, ...missing]);
-  for (const path of given) {
-    refuseForeignFolder(path);
-    await refuseUnrelatedFiles(path, given);
-  }
-  createUser();
-  for (const folder of missing) {
-    await mkdir(dirname(folder), { recursive: true, mode: PARENT_MODE });
-    await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER });
-  }
-  runCommand('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
-}
-
-/** Protects unrelated files from the recursive `chown`. Errors: BAD_CONFIG if the folder `path` contains one. */
-async function refuseUnrelatedFiles(path: string, given: ReadonlySet<string>): Promise<void> {
-  const entries = await readdir(path).catch(() => []);
-  const other = entries.find((entry) => !DATA_ENTRY.test(entry) && !given.has(join(path, entry)));
-  if (other === undefined) return;
-  throw new MerganserError(
-    'BAD_CONFIG',
-    `${path} contains ${other}, which is no file of a node, and the user ${SYSTEM_USER} would own it; choose a folder that only this node uses, such as ${join(path, 'merganser')}`,
-  );
-}
-
-/** A script that creates missing folders, and checks the access to all paths. Argument: the paths, as JSON. */
-const PREPARATION = `
-const { files, folders } = JSON.parse(process.argv[1]);
-const { R_OK, W_OK } = fs.constants;
-try {
-  for (const file of files) fs.accessSync(file, R_OK);
-  for (const folder of folders) fs.mkdirSync(folder, { recursive: true, mode: ${PRIVATE_FOLDER} });
-  for (const folder of folders) fs.accessSync(folder, R_OK | W_OK);
-} catch (error) {
-  process.stderr.write(error.message);
-  process.exitCode = 1;
-}`;
-
-/** Runs `PREPARATION` as the user of the service. Errors: SERVICE_FAILED if this user cannot use a file. */
-function prepareFiles(files: readonly string[], folders: readonly string[], user: string): void {
-  const [node, program] = PROGRAM;
-  const asUser = process.getuid?.() === ROOT_UID ? ['runuser', '--user', user, '--'] : [];
-  const paths = JSON.stringify({ files: [program, ...files], folders });
-  const [command, ...args] = [...asUser, node, '--eval', PREPARATION, paths];
-  // Passes only PATH. Other variables can contain credentials, and a user can read the environment of its processes.
-  const { status, stderr, error } = spawnSync(command, args, {
-    env: { PATH: process.env.PATH },
-    cwd: '/',
-    encoding: 'utf8',
-  });
-  if (status === 0) return;
-  throw new MerganserError(
-    'SERVICE_FAILED',
-    `the user ${user} cannot use a file of the service: ${error?.message ?? stderr}. If the file is meant for this node, give it to the user with chown`,
-  );
 }
 
 async function writeUnit(file: string, text: string): Promise<void> {
@@ -253,19 +159,4 @@ async function writeUnit(file: string, text: string): Promise<void> {
   } catch (error) {
     throw new MerganserError('SERVICE_FAILED', `cannot write ${file}: ${(error as Error).message}`);
   }
-}
-
-/** Runs a command of the system, with its output on this terminal. Errors: SERVICE_FAILED. */
-function runCommand(command: string, args: readonly string[]): void {
-  const { status, stderr, error } = spawnSync(command, args, {
-    stdio: ['inherit', 'inherit', 'pipe'],
-    encoding: 'utf8',
-  });
-  if (status === 0) process.stderr.write(stderr);
-  else throw new MerganserError('SERVICE_FAILED', `${command} ${args.join(' ')}: ${error?.message ?? stderr.trim()}`);
-}
-
-/** Runs a command of the system, and returns its output. */
-function captureOutput(command: string, args: readonly string[]): SpawnSyncReturns<string> {
-  return spawnSync(command, args, { encoding: 'utf8' });
 }

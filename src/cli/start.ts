@@ -7,7 +7,7 @@ import { urlHost } from '../node/config.js';
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import type { StorageStatus } from '../node/status.js';
 import { portOf } from './request.js';
-import { MEMORY_ONLY } from './status.js';
+import { MEMORY_ONLY } from './status-text.js';
 import { onShutdown } from './shutdown.js';
 import { collectSmallHeapLessOften } from './collector.js';
 import { detachFromReader } from './detach-output.js';

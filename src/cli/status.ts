@@ -7,15 +7,9 @@
  */
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
-import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/status.js';
-import { timeOfDay } from '../node/status-problems.js';
-import { listNames } from '../sync/scrub/name-list.js';
+import type { DetailedStatus, NodeStatus } from '../node/status.js';
 import { DEFAULT_ADDRESS, UNREACHABLE, readStatus } from './request.js';
-import { duration } from './duration.js';
-import { bytes, table } from './table.js';
-
-/** Describes a node without a data folder. */
-export const MEMORY_ONLY = 'in memory only, and lost when all nodes stop';
+import { describeNode } from './status-text.js';
 
 export interface StatusFlags {
   readonly at?: readonly string[];
@@ -25,8 +19,6 @@ export interface StatusFlags {
 
 /** The timeout for computing a digest, a hash of all data. An idle node hashes about a million keys per second. */
 const DIGEST_MS = 300_000;
-/** A certificate's fingerprint is cut to its first eight bytes, written as `AB:CD:…`. */
-const FINGERPRINT_CHARACTERS = 23;
 
 export async function status(flags: StatusFlags): Promise<void> {
   const urls = flags.at ?? [DEFAULT_ADDRESS];
@@ -65,202 +57,6 @@ async function readOrError(url: string, withDigest: boolean): Promise<DetailedSt
 
 function describeUnreachable(error: MerganserError): string {
   return `${styleText('yellow', '!')} ${error.message}\n`;
-}
-
-/**
- * The titles of the columns. `sent through` is the time up to which the peer has all writes of this node, and `received
- * through` the time up to which this node has all writes of the peer.
- */
-const TITLES = [
-  'peer',
-  'region',
-  'state',
-  'data',
-  'sent through',
-  'received through',
-  'round trip',
-  'sent',
-  'received',
-];
-
-/** Whether the peer holds the same data, or how far one of the two is behind. */
-function describeAgreement({ agreement: { state, differing }, ...peer }: NodeStatus['peers'][number]): string {
-  if (state === 'equal') return styleText('green', state);
-  if (state === 'DIFFERENT') return styleText('red', `${state} (${listNames(differing, differing.length)})`);
-  if (state === 'unknown') return state;
-  const seconds = Math.max(peer.sentAgeMs ?? 0, peer.receivedAgeMs ?? 0) / 1000;
-  return `${state} (${seconds.toFixed(1)} s, ${Math.max(peer.keysToSend, peer.keysToReceive ?? 0)} keys)`;
-}
-
-/** A time of day with its age, for the columns `sent through` and `received through`. */
-function describeProgress(wall: number | undefined, ageMs: number | undefined): string {
-  if (wall === undefined || ageMs === undefined) return 'unknown';
-  const ago = ageMs < 10_000 ? `${(ageMs / 1000).toFixed(1)} s` : duration(Math.round(ageMs / 1000));
-  return `${timeOfDay(wall)} (${ago} ago)`;
-}
-
-/** Bytes that crossed the link, and the compression ratio if it is noticeable. @param plain bytes before compression */
-function describeTraffic(wire: number, plain: number): string {
-  const ratio = plain / Math.max(1, wire);
-  return ratio < 1.05 ? bytes(wire) : `${bytes(wire)} (${ratio.toFixed(1)}× smaller)`;
-}
-
-function describeEditors({ editors, documents }: NodeStatus['clients']): string {
-  return editors > 0 ? `, ${editors} editors of ${documents} documents` : '';
-}
-
-/** Keys per type, the most frequent first. */
-function byType(keys: NodeStatus['keysByType'] = {}): string {
-  const kinds = Object.entries(keys).sort(([, a], [, b]) => b - a);
-  return kinds.length === 0 ? '' : ` (${kinds.map(([type, n]) => `${n} ${type}`).join(', ')})`;
-}
-
-function describeExpiry({ expiringKeys }: NodeStatus): string {
-  return expiringKeys > 0 ? `, ${expiringKeys} of them expire` : '';
-}
-
-/** Describes a node that is unhealthy or stopping: `degraded` if it serves, otherwise its state and the reason. */
-function stateOf(node: NodeStatus): string {
-  if (node.ready && node.stopping === undefined) return 'degraded';
-  // The state (`stopping`, `joining` or `refused`) is also the name of the field that holds the reason.
-  const state = unreadyState(node);
-  return `${state}, ${node[state]}`;
-}
-
-/** Used memory as a share of the limit. */
-function describeMemory({ kind, usedBytes, limitBytes }: NodeStatus['memory']): string {
-  const unit = kind === 'heap' ? 'JavaScript heap' : 'memory limit';
-  return `${Math.round((100 * usedBytes) / limitBytes)} % of ${bytes(limitBytes)} ${unit} used`;
-}
-
-/** Memory use by purpose, largest first. Omits parts below 1% of the resident memory. */
-function describeMemoryParts({ parts, rssBytes }: NodeStatus['memory']): string {
-  const large = Object.entries(parts).filter(([, part]) => part >= rssBytes / 100);
-  return large
-    .sort(([, a], [, b]) => b - a)
-    .map(([name, part]) => `${name} ${bytes(part)}`)
-    .join(', ');
-}
-
-function describeValuesOnDisk({ diskBytes }: NodeStatus['memory']): string[] {
-  return diskBytes === 0 ? [] : [`  ${bytes(diskBytes)} of values are on disk, because they do not fit into memory`];
-}
-
-/** The size, evictions and hit rate of the caches. */
-function describeCaches({ caches }: NodeStatus['memory']): string[] {
-  if (caches === undefined) return [];
-  const { values, evicted, hits, misses } = caches;
-  const found = hits + misses === 0 ? '' : `, ${Math.round((100 * hits) / (hits + misses))} % of reads found one`;
-  return [`  caches: ${values} values in ${bytes(caches.bytes)}, ${evicted} evicted${found}`];
-}
-
-/** The size and hit rate of the node's object storage, and the pending uploads to each backing store. */
-function describeObjects({ objects }: NodeStatus): string[] {
-  const { bytesInMemory, bytesOnDisk, hits, misses, uploads } = objects;
-  const found =
-    hits + misses === 0 ? '' : `, ${Math.round((100 * hits) / (hits + misses))} % of reads found theirs here`;
-  const stored = `  objects: ${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${found}`;
-  const pendingUploads = Object.entries(uploads).flatMap(([bucket, { waiting, oldest }]) =>
-    oldest === undefined
-      ? []
-      : [
-          `  ${waiting} ${waiting === 1 ? 'change' : 'changes'} of the bucket ${bucket} ${waiting === 1 ? 'waits' : 'wait'} for its backing store, since ${timeOfDay(oldest)}`,
-        ],
-  );
-  const isUnused = bytesInMemory + bytesOnDisk + misses === 0;
-  return [...(isUnused ? [] : [stored]), ...pendingUploads];
-}
-
-/** Shows open snapshots, because one that was forgotten takes more and more memory. */
-function describeSnapshots({ snapshots }: NodeStatus['memory']): string[] {
-  if (snapshots.open === 0) return [];
-  const { open, oldestSeconds } = snapshots;
-  return [`  ${open} open snapshots take ${bytes(snapshots.bytes)}, the oldest for ${duration(oldestSeconds)}`];
-}
-
-function describeSlowCommands({ slowCommands }: NodeStatus['clients']): string[] {
-  return slowCommands === 0
-    ? []
-    : [`  slow commands since the start: ${slowCommands}; merganser slowlog lists the last ones`];
-}
-
-/**
- * The cluster secrets and the TLS certificate of a node. `secrets` holds only fingerprints, which are safe to print.
- */
-function describeCredentials({ secrets, certificate }: NodeStatus['credentials']): string[] {
-  const lines = secrets.length === 0 ? [] : [`  secret ${secrets.join(' and ')}`];
-  if (certificate === undefined) return lines;
-  const { fingerprint, file, until } = certificate;
-  const source = file === undefined ? 'issued by the node' : `from ${file}`;
-  const lastDay = new Date(until).toISOString().slice(0, 10);
-  return [
-    ...lines,
-    `  certificate ${fingerprint.slice(0, FINGERPRINT_CHARACTERS)}…, ${source}, valid until ${lastDay}`,
-  ];
-}
-
-/** Why this node reaches a peer only through other nodes. That is a remark, and does not count as a problem. */
-function describeRemote({ node, state, dialFailure }: NodeStatus['peers'][number]): string {
-  if (state !== 'remote' || dialFailure === undefined) return '';
-  return `  ${node} is reached through other nodes: ${dialFailure.trouble} (${dialFailure.url})\n`;
-}
-
-/** The release of a node. Early releases do not report it. */
-function releaseOf({ release = 'unknown' }: Partial<NodeStatus>): string {
-  return release;
-}
-
-function describeStorage(storage: NodeStatus['storage']): string {
-  if (storage === undefined) return MEMORY_ONLY;
-  const { folder, fsync, checkpoint } = storage;
-  const writing = checkpoint === undefined ? '' : `, writing a checkpoint (${Math.round(100 * checkpoint)} %)`;
-  return `in ${folder}, ${bytes(storage.bytes)}, fsync ${fsync}${writing}`;
-}
-
-function describeNode(node: DetailedStatus): string {
-  const isHealthy = node.healthy && node.stopping === undefined;
-  const state = isHealthy ? styleText('green', 'healthy') : styleText('yellow', stateOf(node));
-  const summary = [
-    `${node.keys} keys${byType(node.keysByType)}${describeExpiry(node)}`,
-    `${bytes(node.memory.rssBytes)} resident`,
-    describeMemory(node.memory),
-    `${node.clients.connections} clients${describeEditors(node.clients)}`,
-    `up ${duration(node.uptimeSeconds)}`,
-  ];
-  const digest = node.digest === undefined ? '' : `, digest ${node.digest}`;
-  const head = [
-    `${styleText('bold', node.node)} in ${node.region}: ${state}`,
-    `  ${summary.join(', ')}`,
-    `  memory: ${describeMemoryParts(node.memory)}`,
-    `  data ${describeStorage(node.storage)}`,
-    ...describeValuesOnDisk(node.memory),
-    ...describeCaches(node.memory),
-    ...describeObjects(node),
-    ...describeSnapshots(node.memory),
-    ...describeSlowCommands(node.clients),
-    ...(node.maxBandwidth === undefined ? [] : [`  at most ${bytes(node.maxBandwidth)} per second to each peer`]),
-    ...describeCredentials(node.credentials),
-    `  release ${releaseOf(node)}, incarnation ${node.incarnation}, cluster ${node.cluster}${digest}`,
-  ];
-  const problems = node.problems.map((problem) => `  ${styleText('yellow', '!')} ${problem}\n`).join('');
-  return `${head.join('\n')}\n${describePeers(node)}${problems}`;
-}
-
-/** The table of a node's peers, sorted by region and name. */
-function describePeers(node: NodeStatus): string {
-  const byRegion = node.peers.toSorted((a, b) => (`${a.region} ${a.node}` < `${b.region} ${b.node}` ? -1 : 1));
-  const rows = byRegion.map((peer) => [
-    peer.node,
-    peer.region,
-    peer.state === 'live' ? styleText('green', peer.state) : styleText('yellow', peer.state),
-    describeAgreement(peer),
-    describeProgress(peer.sentThrough, peer.sentAgeMs),
-    describeProgress(peer.receivedThrough, peer.receivedAgeMs),
-    peer.state === 'live' || peer.state === 'syncing' ? `${Math.round(peer.rttMs)} ms` : 'unknown',
-    describeTraffic(peer.sentBytes, peer.sentPlainBytes),
-    describeTraffic(peer.receivedBytes, peer.receivedPlainBytes),
-  ]);
-  return (rows.length === 0 ? '  no peers\n' : table(TITLES, rows)) + byRegion.map(describeRemote).join('');
 }
 
 /**

@@ -141,12 +141,12 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   /** The policy (indexes, expiry, backing store) in the options, as an operand; undefined if they contain none. */
   readonly #policy: unknown;
   /**
-   * The write that declares the policy. `#declare` stores its promise in two fields with different lifetimes:
+   * The write that declares the policy. `#declareOnce` stores its promise in two fields with different lifetimes:
    *
-   *   `#declared`     prevents a second declaration; reset by a refusal, so that the next call retries
+   *   `#sentPolicy`   prevents a second declaration; reset by a refusal, so that the next call retries
    *   `declaration`   makes other calls fail with the declaration; reset by `configure`
    */
-  #declared: Promise<void> | undefined;
+  #sentPolicy: Promise<void> | undefined;
 
   /** Errors: BAD_KEY, BAD_ARGUMENT. */
   constructor(calls: Calls, name: string, options: CollectionOptions<T, Input>) {
@@ -155,13 +155,13 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     this.#schema = schema === undefined ? undefined : checkSchema(schema);
     if (Object.values(policy).every((value) => value === undefined)) return;
     const replaces = false;
-    this.#policy = this.#policyOperand(policy, replaces);
-    void this.#declare();
+    this.#policy = this.#encodePolicy(policy, replaces);
+    void this.#declareOnce();
   }
 
   /** The document; undefined if there is none. */
   async get(id: string, options?: CallOptions): Promise<Readonly<T> | undefined> {
-    return documentOf(await this.#withPolicy(() => this.#fieldsOf(id).read<Fields>(Op.map.entries, options)));
+    return documentOf(await this.#withPolicy(() => this.#mapCalls(id).read<Fields>(Op.map.entries, options)));
   }
 
   override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void> {
@@ -314,7 +314,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     const replaces = true;
     return this.promised(() => {
       const checked = checkWriteOptions(options);
-      const operand = this.#policyOperand(policy, replaces);
+      const operand = this.#encodePolicy(policy, replaces);
       // Later writes depend on the new policy only, so a refusal of the earlier declaration must not fail them.
       this.declaration = undefined;
       return this.calls.send(Op.store.declareCollection, checked, operand);
@@ -352,7 +352,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
           'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
         );
       const operand = { name: this.name, query: toSentQuery(query) };
-      void this.#declare();
+      void this.#declareOnce();
       return this.dependentCalls(anyTypeTarget(STORE_TARGET.key)).subscribe(Op.store.find, listener, options, operand);
     });
   }
@@ -361,12 +361,12 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   subscribeDocument(listener: (doc: Readonly<T> | undefined) => void, id: string, options?: CallOptions): Unsubscribe {
     checkFunction('the listener', listener);
     const received = (fields: Fields): void => listener(documentOf(fields));
-    void this.#declare();
-    return withCallerErrors(() => this.#fieldsOf(id).subscribe(Op.map.entries, received, options));
+    void this.#declareOnce();
+    return withCallerErrors(() => this.#mapCalls(id).subscribe(Op.map.entries, received, options));
   }
 
   /** The calls for reading a document as a map. */
-  #fieldsOf(id: string): Calls {
+  #mapCalls(id: string): Calls {
     return this.dependentCalls(newTarget('map', this.keyOf(id)));
   }
 
@@ -376,14 +376,14 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
    * the write as well.
    */
   protected override promised<R>(call: () => Promise<R>): Promise<R> {
-    void this.#declare();
+    void this.#declareOnce();
     return super.promised(call);
   }
 
   /** Runs a read, which rejects if the node refuses the policy. */
   #withPolicy<R>(read: () => Promise<R>): Promise<R> {
     if (this.#policy === undefined) return super.promised(read);
-    return Promise.all([this.#declare(), super.promised(read)]).then(([, value]) => value, throwWithNewStack);
+    return Promise.all([this.#declareOnce(), super.promised(read)]).then(([, value]) => value, throwWithNewStack);
   }
 
   /**
@@ -392,13 +392,13 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
    * The declaration has no timeout, because a program may open its collections while all nodes are unreachable. It uses
    * `durable: 0`, because reads await it: waiting for another region could delay them beyond their own timeouts.
    */
-  #declare(): Promise<void> | undefined {
-    if (this.#policy !== undefined && this.#declared === undefined) {
-      this.#declared = this.calls.write(Op.store.declareCollection, { timeout: Infinity, durable: 0 }, this.#policy);
-      this.declaration = this.#declared;
-      this.#declared.catch(() => (this.#declared = undefined));
+  #declareOnce(): Promise<void> | undefined {
+    if (this.#policy !== undefined && this.#sentPolicy === undefined) {
+      this.#sentPolicy = this.calls.write(Op.store.declareCollection, { timeout: Infinity, durable: 0 }, this.#policy);
+      this.declaration = this.#sentPolicy;
+      this.#sentPolicy.catch(() => (this.#sentPolicy = undefined));
     }
-    return this.#declared;
+    return this.#sentPolicy;
   }
 
   /** Sends a read of this collection. `operand` is a function, so that errors in building it become rejections. */
@@ -410,7 +410,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
-  #policyOperand(policy: CollectionPolicy, replaces: boolean): unknown {
+  #encodePolicy(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
     // Send an infinite `ttl` as null, because Infinity cannot be encoded.
     return toOperand(

@@ -45,7 +45,7 @@ export interface ConnectionEvents {
 type State = 'new' | 'dialling' | 'greeted' | 'accepted' | 'pausing' | 'stopped';
 
 /** Permanent errors: if a node closes the connection with one of them, the client ends without a retry. */
-const FATAL_CODES: ReadonlySet<string> = new Set([
+const FATAL_SESSION_CODES: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
   'SESSION_TAKEN',
   'MALFORMED_MESSAGE',
@@ -56,13 +56,13 @@ const FATAL_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /** Permanent errors of dialling: if every URL fails with one of them, the client ends without a retry. */
-const REFUSAL_CODES: ReadonlySet<string> = new Set(['ORIGIN_REFUSED', 'HOST_REFUSED', 'BAD_ARGUMENT']);
+const FATAL_DIAL_CODES: ReadonlySet<string> = new Set(['ORIGIN_REFUSED', 'HOST_REFUSED', 'BAD_ARGUMENT']);
 /**
- * Replaces REFUSAL_CODES for a client that has never been connected. Once a client has been connected, the three
+ * Replaces FATAL_DIAL_CODES for a client that has never been connected. Once a client has been connected, the three
  * additional errors count as transient, because a proxy can answer in place of the node for a while.
  */
-const FIRST_REFUSAL_CODES: ReadonlySet<string> = new Set([
-  ...REFUSAL_CODES,
+const FATAL_FIRST_DIAL_CODES: ReadonlySet<string> = new Set([
+  ...FATAL_DIAL_CODES,
   'NOT_A_NODE',
   // The browser build (`IN_PAGE`) omits these codes, because browsers do not reveal why a connection failed.
   ...(IN_PAGE ? [] : ['BAD_CERTIFICATE', 'TLS_REQUIRED']),
@@ -91,8 +91,8 @@ export class Connection {
   #parts: Uint8Array[] = [];
   /** The URL of the current connection. While there is none: the URL that the next attempt tries first. */
   #url: string;
-  /** During a move to a nearer node: the previous URL, to fall back to. Cleared when the move succeeds or fails. */
-  #formerUrl: string | undefined;
+  /** The URL to fall back to. Cleared when the move succeeds or fails. */
+  #urlBeforeMove: string | undefined;
   /** The furthest state ever reached. Decides whether `#url` gets a head start, and which errors are permanent. */
   #furthestState: 'new' | 'greeted' | 'accepted' = 'new';
   /** Number of failed attempts since a node last accepted the session. */
@@ -138,7 +138,7 @@ export class Connection {
     const headStart = this.#furthestState === 'new' ? undefined : { url: this.#url, ms: HEAD_START_MS };
     this.#dial = new Dial(this.#urls, this.#settings, headStart, {
       found: (url, socket) => this.#useSocket(url, socket),
-      failed: (errors) => this.#unreachable(errors),
+      failed: (errors) => this.#onDialFailed(errors),
     });
   }
 
@@ -166,7 +166,7 @@ export class Connection {
   welcomed(welcome: Welcome, missing: number): void {
     this.#state = this.#furthestState = 'accepted';
     this.#failures = 0;
-    this.#formerUrl = undefined;
+    this.#urlBeforeMove = undefined;
     this.#nearer.start(this.#url);
     this.#events.connected(this.#url, welcome, missing);
   }
@@ -175,13 +175,13 @@ export class Connection {
   refused(error: MerganserError): void {
     this.#problem = `${error.code}: ${error.message}`;
     // During a move to a nearer node, no error is fatal, because the client can return to its former node.
-    if (this.#formerUrl !== undefined) return;
+    if (this.#urlBeforeMove !== undefined) return;
     // This client's own late HELLO may have caused SESSION_TAKEN, so ignore the error and reconnect. Do so only once:
     // two clones of a process share a session id, and would otherwise take the session from each other for ever.
     if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return void (this.#hasAbandonedHello = false);
     // If the option `token` is a function, it may return a valid token next time.
     const isTokenRefusedForGood = error.code === 'NOT_AUTHENTICATED' && typeof this.#settings.token !== 'function';
-    if (isTokenRefusedForGood || FATAL_CODES.has(error.code)) this.#fail(error);
+    if (isTokenRefusedForGood || FATAL_SESSION_CODES.has(error.code)) this.#fail(error);
   }
 
   #fail(error: MerganserError): void {
@@ -200,8 +200,8 @@ export class Connection {
     this.#socket = socket;
     this.#parts = [];
     socket.events = {
-      received: (bytes) => this.#received(bytes),
-      closed: (reason) => this.#closed(reason),
+      received: (bytes) => this.#onMessage(bytes),
+      closed: (reason) => this.#onClosed(reason),
     };
     this.#heartbeat.start();
     void this.#attach(socket);
@@ -226,7 +226,7 @@ export class Connection {
       oldSocket.ignore();
       oldSocket.close();
       this.#session.detach();
-      this.#formerUrl = this.#url;
+      this.#urlBeforeMove = this.#url;
       return this.#useSocket(url, socket);
     }
     // The move has failed, so the session stays at its node.
@@ -268,18 +268,18 @@ export class Connection {
   }
 
   /** Called when the attempts at all URLs have failed. Gives up if all errors are permanent, or else retries. */
-  #unreachable(errors: readonly MerganserError[]): void {
+  #onDialFailed(errors: readonly MerganserError[]): void {
     // Save the problems of `#dial` before dropping it.
     this.#problem = this.lastProblem;
     this.#dial = undefined;
-    const permanentCodes = this.#furthestState === 'accepted' ? REFUSAL_CODES : FIRST_REFUSAL_CODES;
+    const permanentCodes = this.#furthestState === 'accepted' ? FATAL_DIAL_CODES : FATAL_FIRST_DIAL_CODES;
     const [first] = errors;
     if (first !== undefined && errors.every(({ code }) => permanentCodes.has(code)))
       this.#fail(new MerganserError(first.code, this.#problem));
-    else this.#pause();
+    else this.#scheduleRetry();
   }
 
-  #received(bytes: Uint8Array): void {
+  #onMessage(bytes: Uint8Array): void {
     this.#heartbeat.noteReceived();
     if (this.#state === 'stopped') return;
     try {
@@ -299,31 +299,31 @@ export class Connection {
     socket.ignore();
     socket.abandon();
     this.#problem = reason;
-    this.#closed(reason);
+    this.#onClosed(reason);
   }
 
   /** Cleans up after the connection has ended, chooses the URL to try first, and schedules the next attempt. */
-  #closed(reason: string): void {
+  #onClosed(reason: string): void {
     this.#heartbeat.stop();
     this.#nearer.stop();
     this.#socket = undefined;
     this.#session.detach();
-    const formerUrl = this.#formerUrl;
-    this.#formerUrl = undefined;
+    const urlBeforeMove = this.#urlBeforeMove;
+    this.#urlBeforeMove = undefined;
     if (this.#state === 'accepted') this.#problem = reason;
     else {
       this.#hasAbandonedHello = true;
       // This node has not accepted the session, so prefer another: the node before the move, or else the next URL.
-      this.#url = formerUrl ?? (this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string);
+      this.#url = urlBeforeMove ?? (this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string);
     }
     // The application still considers itself connected during a move, so a failed move counts as a disconnect too.
-    const wasConnected = this.#state === 'accepted' || (this.#state === 'greeted' && formerUrl !== undefined);
+    const wasConnected = this.#state === 'accepted' || (this.#state === 'greeted' && urlBeforeMove !== undefined);
     if (wasConnected) this.#events.disconnected(reason);
-    this.#pause();
+    this.#scheduleRetry();
   }
 
   /** Schedules the next attempt, with exponential backoff. */
-  #pause(): void {
+  #scheduleRetry(): void {
     if (this.#state === 'stopped') return;
     if (this.#state !== 'accepted') this.#failures += 1;
     this.#state = 'pausing';

@@ -101,7 +101,7 @@ export class Database extends KeyWrites {
   /** The collections that were opened without options, by name. */
   readonly #collections = new Map<string, Collection>();
   #state: DatabaseStatus['state'] = 'connecting';
-  #connected: Connected | undefined;
+  #lastConnected: Connected | undefined;
   /** Settles the promise of `start`. Undefined once a node has accepted the session, or the client has ended. */
   #settleStart: ((error?: Error) => void) | undefined;
 
@@ -128,13 +128,13 @@ export class Database extends KeyWrites {
     this.calls = new Calls(this.#session);
     this.#connectLimits = { timeout: settings.connectTimeout, signal: settings.signal };
     this.#connection = new Connection(addresses, this.#session, settings, {
-      connected: (url, welcome, missing) => this.#welcomed(url, welcome, missing),
+      connected: (url, welcome, missing) => this.#onWelcome(url, welcome, missing),
       disconnected: (reason) => {
         this.#state = 'connecting';
         this.#emitter.emit('disconnected', { reason });
       },
       reconnecting: (url, attempt, delayMs) => this.#emitter.emit('reconnecting', { url, attempt, delayMs }),
-      failed: (error) => this.#failed(error),
+      failed: (error) => this.#endAndReport(error),
     });
   }
 
@@ -145,7 +145,7 @@ export class Database extends KeyWrites {
       this.#settleStart = (error) => (error === undefined ? resolve() : reject(error));
       const onTimeout = (ms: number): void => {
         const message = `no node could be reached within ${ms} ms; last: ${this.#connection.lastProblem}`;
-        this.#failed(new MerganserError('CONNECT_FAILED', message));
+        this.#endAndReport(new MerganserError('CONNECT_FAILED', message));
       };
       // The last callback runs if the caller's signal is aborted.
       cancelLimits = limitCall(this.#connectLimits, onTimeout, (reason) => {
@@ -258,7 +258,7 @@ export class Database extends KeyWrites {
     return {
       state: this.#state,
       session: this.#session.name,
-      connected: this.#connected,
+      connected: this.#lastConnected,
       queued: this.#session.queued,
       subscriptions: this.#session.subscriptions,
       lastWrite: lastId,
@@ -301,17 +301,17 @@ export class Database extends KeyWrites {
   }
 
   /** Called each time a node has accepted the session. */
-  #welcomed(url: string, welcome: Welcome, missing: number): void {
+  #onWelcome(url: string, welcome: Welcome, missing: number): void {
     const { node, region, incarnation, isKnown: known } = welcome;
-    this.#connected = { url, node, region, incarnation, known, missing };
+    this.#lastConnected = { url, node, region, incarnation, known, missing };
     this.#state = 'connected';
     this.#settleStart?.();
     this.#settleStart = undefined;
-    this.#emitter.emit('connected', this.#connected);
+    this.#emitter.emit('connected', this.#lastConnected);
   }
 
   /** Ends the client after an error that no further attempt can avoid. */
-  #failed(error: MerganserError): void {
+  #endAndReport(error: MerganserError): void {
     // Reject a pending `start`, or else emit the error. Decide first, because `#end` clears `#settleStart`.
     const report = this.#settleStart ?? ((): void => this.#reportError(error));
     this.#end(error);

@@ -17,7 +17,7 @@
  *   `done` 5   write 5 is complete, although its answer was lost. Write 2 still needs a confirmation of its durability
  *   `done` 4   write 5 is sent again. If a previous node has executed it too, it can count twice (docs/client.md)
  *   `done` 1   the node lacks 3 and 4, which are answered and so never sent again. Write 2 is rejected if a
- *              repetition could overwrite them (`#isOvertaken`)
+ *              repetition could overwrite them (`#isUnsafeToResend`)
  */
 import type { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -105,7 +105,7 @@ export class PendingWrites extends PendingCalls {
     for (const { from, to, code, message } of failures)
       for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);
     const message = 'the connection to the node is lost; the write may be done';
-    this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isOvertaken(write));
+    this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isUnsafeToResend(write));
     this.#noteExecuted(done);
     // `#noteExecuted` only raises the position, but this node may be behind the previous node.
     this.executedUpTo = done;
@@ -117,7 +117,7 @@ export class PendingWrites extends PendingCalls {
   }
 
   /** Whether a write that the new node lacks would do harm if it were repeated there. */
-  #isOvertaken({ id, operation: { code } }: Call): boolean {
+  #isUnsafeToResend({ id, operation: { code } }: Call): boolean {
     // An executed write of a share is already restored through `shareRecord`, so resending it would count it twice.
     if (isShare(code)) return id <= this.executedUpTo;
     // If a later write was already answered, resending this write could overwrite it. Counter increments are safe,

@@ -125,7 +125,7 @@ export class Session implements NodeMessageHandler {
     if (options.exactlyOnce) this.#writes.beginSession();
     this.#sessionReads = new SessionReads({
       request: (code, operands) => this.#request(code, operands),
-      release: (waiting, error) => this.#release(waiting, error),
+      release: (waiting, error) => this.#releaseHeldReads(waiting, error),
     });
     this.#timeouts = new CallTimeouts({
       unanswered: () => this.#unanswered(),
@@ -157,7 +157,7 @@ export class Session implements NodeMessageHandler {
 
   /** Sends HELLO on a new connection. Everything else waits for the welcome. */
   attach(channel: Channel, token?: string): void {
-    if (this.#nodeProcess !== undefined && Date.now() - this.#receivedAt > RENEW_AFTER_MS) this.#renew();
+    if (this.#nodeProcess !== undefined && Date.now() - this.#receivedAt > RENEW_AFTER_MS) this.#renewIfExactlyOnce();
     this.#channel = channel;
     channel.send(this.hello(token));
   }
@@ -327,7 +327,7 @@ export class Session implements NodeMessageHandler {
    */
   #queue(item: Call | Subscription): void {
     this.#scheduleFlush();
-    // While a new node catches up, `keep` holds back reads and subscriptions. `#release` sends them later.
+    // While a new node catches up, `keep` holds back reads and subscriptions. `#releaseHeldReads` sends them later.
     if (item.kind === 'write' || !this.#sessionReads.keep(item)) this.#outbox.push(item, this.#isAccepted);
   }
 
@@ -386,7 +386,7 @@ export class Session implements NodeMessageHandler {
   }
 
   /** With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. */
-  #renew(): void {
+  #renewIfExactlyOnce(): void {
     if (!this.#options.exactlyOnce) return;
     this.#id = randomId();
     this.#nodeProcess = undefined;
@@ -443,13 +443,13 @@ export class Session implements NodeMessageHandler {
     // Ahead of the queue, restore the session's state at the node: its contributions to gauges and presences, its
     // counter sums and its collection policies. These operations are idempotent.
     this.#outbox.repeatShares(channel, this.#writes.repetitions());
-    this.#confirm(channel, executed);
+    this.#confirmExecuted(channel, executed);
   }
 
   /**
    * Queues the items that `#sessionReads` has held back. With an `error`, the reads among them are rejected instead.
    */
-  #release(waiting: readonly (Call | Subscription)[], error: MerganserError | undefined): void {
+  #releaseHeldReads(waiting: readonly (Call | Subscription)[], error: MerganserError | undefined): void {
     const isConnected = true;
     for (const item of waiting) {
       if (item.kind === 'read' && error !== undefined) this.readFailed(item.id, error.code, error.message);
@@ -463,7 +463,7 @@ export class Session implements NodeMessageHandler {
    * 0 is resolved at once. Any other write must still reach the disk or other regions, so request a confirmation from
    * the node. Consecutive writes with the same `durable` share one request.
    */
-  #confirm(channel: Channel, executed: readonly Call[]): void {
+  #confirmExecuted(channel: Channel, executed: readonly Call[]): void {
     for (let i = 0; i < executed.length;) {
       const { id: first, durable } = executed[i] as Call;
       while (executed[i]?.durable === durable) i += 1;
@@ -533,7 +533,7 @@ export class Session implements NodeMessageHandler {
     // resending them would end the next connection as well.
     if (code === 'OVER_BUDGET')
       for (const { sent, id } of this.#reads.all()) if (sent) this.readFailed(id, code, message);
-    if (code === 'SESSION_EXPIRED') this.#renew();
+    if (code === 'SESSION_EXPIRED') this.#renewIfExactlyOnce();
     this.#events.closingError(errorOf(code, message));
   }
 

@@ -6,6 +6,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import type { Database } from '../client/index.js';
+import { CounterBars } from './counter-bars.js';
 import { card, h, setText } from './dom.js';
 import { count, money, weekdayAndTime } from './format.js';
 import { Sparkline } from './sparkline.js';
@@ -27,8 +28,7 @@ const LAST_CALLS_CAP = 100;
 const TRUNK = { max: 480 } as const;
 /** The quantiles of the waiting time that are shown. */
 const WAIT_QUANTILES = [0.5, 0.9, 0.99] as const;
-/** Intervals of the requests for lists of keys, and for the calls per minute. */
-const KEYS_MS = 2_000;
+/** Interval of the requests for the calls per minute. */
 const SERIES_MS = 500;
 
 /** The labels for the codes of call types, which follow TYPE_PREFIX in the keys. */
@@ -74,8 +74,8 @@ export class CallCentre {
 
   constructor(db: Database) {
     this.#db = db;
-    const types = new Bars(db, TYPE_PREFIX, TYPE_NAMES);
-    const outcomes = new Bars(db, OUTCOME_PREFIX, OUTCOME_NAMES);
+    const types = new CounterBars(db, TYPE_PREFIX, TYPE_NAMES);
+    const outcomes = new CounterBars(db, OUTCOME_PREFIX, OUTCOME_NAMES);
     this.element = h(
       'div',
       { class: 'board' },
@@ -131,15 +131,16 @@ export class CallCentre {
     );
   }
 
-  /**
-   * Lists the last calls. The time of the newest call serves as the simulated clock, so this also updates the clock
-   * and, on a new day, subscribes to that day's revenue.
-   */
+  /** The time of the newest call serves as the simulated clock. */
   #showCalls(entries: readonly { readonly at: number; readonly value: string }[]): void {
     this.#newestCallAt = entries.at(-1)?.at ?? this.#newestCallAt;
     this.#rows.replaceChildren(...entries.toReversed().map(({ value }) => callRow(value)));
     if (entries.length === 0) return;
     setText(this.#clock, weekdayAndTime(this.#newestCallAt));
+    this.#followRevenueOfDay();
+  }
+
+  #followRevenueOfDay(): void {
     // The keys of the revenue end with the day as YYMMDD.
     const day = new Date(this.#newestCallAt).toISOString().slice(2, 10).replaceAll('-', '');
     if (day === this.#day) return;
@@ -195,53 +196,4 @@ function busiestAgentsTable(db: Database): HTMLElement {
 function callRow(stamp: string): HTMLElement {
   const [, time = stamp, id = ''] = stamp.split(' ');
   return h('tr', {}, h('td', {}, time), h('td', {}, id === '' ? '' : `call ${id}`));
-}
-
-/**
- * Shows all counters with a common prefix as bars, sorted by value. A counter's name is its key without the prefix, and
- * `labels` maps names to the texts shown.
- */
-class Bars {
-  readonly element: HTMLElement = h('ul', { class: 'bars' });
-  readonly #values = new Map<string, number>();
-  readonly #rows = new Map<string, { row: HTMLElement; bar: HTMLElement; value: HTMLElement }>();
-  readonly #labels: Readonly<Record<string, string>>;
-
-  constructor(db: Database, prefix: string, labels: Readonly<Record<string, string>>) {
-    this.#labels = labels;
-    const readKeys = (): Promise<string[]> => db.keys(prefix);
-    poll(KEYS_MS, readKeys, (keys) => {
-      for (const key of keys) {
-        const name = key.slice(prefix.length);
-        if (this.#values.has(name)) continue;
-        this.#values.set(name, 0);
-        db.counter(key).subscribe((n) => this.#update(name, n));
-      }
-    });
-  }
-
-  /** Stores the new value of a counter, then rescales and reorders all bars. */
-  #update(name: string, n: number): void {
-    this.#values.set(name, n);
-    const highest = Math.max(1, ...this.#values.values());
-    const sorted = [...this.#values].sort(([, a], [, b]) => b - a);
-    for (const [at, [shownName, shownValue]] of sorted.entries()) {
-      const { row, bar, value } = this.#ensureRow(shownName);
-      setText(value, count(shownValue));
-      bar.style.setProperty('--part', String(shownValue / highest));
-      row.style.order = String(at);
-    }
-  }
-
-  /** Returns the elements of a counter's bar, and creates them on first use. */
-  #ensureRow(name: string): { row: HTMLElement; bar: HTMLElement; value: HTMLElement } {
-    const existing = this.#rows.get(name);
-    if (existing !== undefined) return existing;
-    const bar = h('i');
-    const value = h('b', {}, '0');
-    const row = h('li', { 'data-name': name }, h('span', {}, this.#labels[name] ?? name), bar, value);
-    this.#rows.set(name, { row, bar, value });
-    this.element.append(row);
-    return { row, bar, value };
-  }
 }

@@ -160,10 +160,11 @@ export class RegionsCard {
     if (drawn === undefined) return;
     drawn.link = link;
     const action = `${link.cut ? 'Heal' : 'Cut'} ${link.ends.join('–')}`;
-    setAttributes(drawn.group, { class: link.cut ? 'link cut' : isDown ? 'link down' : 'link' });
+    const outage = outageOf(link, isDown);
+    setAttributes(drawn.group, { class: outage === undefined ? 'link' : `link ${outage}` });
     setAttributes(drawn.button, { class: link.cut ? 'cut' : undefined, 'data-cut': String(link.cut) });
     setText(drawn.button.lastElementChild as Element, action);
-    setText(drawn.group.lastElementChild as Element, link.cut ? 'cut' : isDown ? 'down' : `${link.roundTripMs} ms`);
+    setText(drawn.group.lastElementChild as Element, outage ?? `${link.roundTripMs} ms`);
   }
 
   #showRegion({ region, running, calls, lacks, digest }: RegionState): void {
@@ -190,4 +191,9 @@ export class RegionsCard {
     const drawn = [...this.#links.values()][shortcut - 1];
     if (drawn !== undefined) void this.#demo.toggle(drawn.link);
   }
+}
+
+function outageOf(link: LinkState, isDown: boolean): 'cut' | 'down' | undefined {
+  if (link.cut) return 'cut';
+  return isDown ? 'down' : undefined;
 }

@@ -161,20 +161,22 @@ function limitsIn({ down, up }: Row): Limits {
 function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
   const [myGeneration, theirGeneration] = [generationOf(slots, head), generationOf(otherSlots, otherHead)];
   let newHead = theirGeneration > myGeneration ? removeObject(slots, head) : head;
-  const theirs = stateOf(otherSlots, otherHead);
-  // The bounds and rows of an earlier generation are ignored.
-  if (theirs !== undefined && theirGeneration >= myGeneration) {
-    const existing = stateOf(slots, newHead);
-    const mine = existing ?? stateWithoutRows(theirs.bounds);
-    mine.bounds = tightest(mine.bounds, theirs.bounds);
-    for (const [actor, row] of theirs.rows)
-      if (existing === undefined || isOtherRowNewer(actor, slots, newHead, otherSlots, otherHead))
-        mine.rows.set(actor, row);
-    if (existing === undefined) newHead = addObject(slots, newHead, mine);
-  }
+  if (theirGeneration >= myGeneration) newHead = mergeBoundsAndRows(slots, newHead, otherSlots, otherHead);
   // The dots are merged last, because `isOtherRowNewer` compares them.
   newHead = mergeLatest(slots, newHead, localContext, otherSlots, otherHead);
   return setGeneration(slots, newHead, Math.max(myGeneration, theirGeneration));
+}
+
+/** Returns the new head. */
+function mergeBoundsAndRows(slots: Slots, head: number, otherSlots: Slots, otherHead: number): number {
+  const theirs = stateOf(otherSlots, otherHead);
+  if (theirs === undefined) return head;
+  const existing = stateOf(slots, head);
+  const mine = existing ?? stateWithoutRows(theirs.bounds);
+  mine.bounds = tightest(mine.bounds, theirs.bounds);
+  for (const [actor, row] of theirs.rows)
+    if (existing === undefined || isOtherRowNewer(actor, slots, head, otherSlots, otherHead)) mine.rows.set(actor, row);
+  return existing === undefined ? addObject(slots, head, mine) : head;
 }
 
 /** Whether the other state has a later change of the actor than the local one. */

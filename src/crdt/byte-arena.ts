@@ -53,7 +53,7 @@ import { LongStrings } from './long-strings.js';
 import { NO_OWNER, type Relocate } from './relocation.js';
 import { SpilledBytes } from './spilled-bytes.js';
 
-const TWO_32 = 2 ** 32;
+const LENGTH_FACTOR = 2 ** 32;
 /** Number of blocks that one call of `compact` examines. */
 const BLOCKS_PER_CALL = 16;
 /** Strings up to this length are copied byte by byte, which is faster than `set`. */
@@ -92,9 +92,8 @@ export class ByteArena {
   #segments: (Segment | undefined)[] = [];
   #freeIds: number[] = [];
   #segmentBytes = 0;
-  readonly #long = new LongStrings();
-  /** Classes to compact. */
-  readonly #toCompact: SizeClass[] = [];
+  readonly #longStrings = new LongStrings();
+  readonly #classesToCompact: SizeClass[] = [];
   /** The evacuation in progress, which can span many calls of `compact`. */
   #evacuation: Evacuation | undefined;
   // The two ways to move a string: to another block, or to disk. Both return the new reference.
@@ -124,7 +123,7 @@ export class ByteArena {
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
     copyBytes(bytes, start, length, segment.bytes, contentStart(offset));
-    return length * TWO_32 + addressOf(segment, offset);
+    return length * LENGTH_FACTOR + addressOf(segment, offset);
   }
 
   /**
@@ -139,7 +138,7 @@ export class ByteArena {
     const block = segment.words;
     block[offset] = owner;
     for (let i = 0; i * 4 < length; i++) block[offset + HEADER_WORDS + i] = words[start + i] as number;
-    return length * TWO_32 + addressOf(segment, offset);
+    return length * LENGTH_FACTOR + addressOf(segment, offset);
   }
 
   /**
@@ -172,7 +171,7 @@ export class ByteArena {
       return this.store(bytes, start, length, owner);
     }
     copyBytes(bytes, start, length, segment.bytes, contentStart(address & OFFSET_MASK));
-    return length * TWO_32 + address;
+    return length * LENGTH_FACTOR + address;
   }
 
   /**
@@ -193,14 +192,14 @@ export class ByteArena {
     // Both arenas can share the buffer of a long string, because long strings are never changed in place.
     if (!isBlock(reference)) {
       this.sharedBytes += from.lengthOf(reference);
-      return this.#keepLong(from.#long.get(reference), owner);
+      return this.#keepLong(from.#longStrings.get(reference), owner);
     }
     return this.store(from.bufferOf(reference), from.startOf(reference), from.lengthOf(reference), owner);
   }
 
   release(reference: number): void {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).release(reference);
-    if (!isBlock(reference)) return this.#long.release(reference);
+    if (!isBlock(reference)) return this.#longStrings.release(reference);
     const segment = this.segmentOf(reference);
     const { sizeClass } = segment;
     const wasFull = segment.live === segment.capacity;
@@ -213,7 +212,7 @@ export class ByteArena {
 
   /** The buffer that contains a string that is not on disk. The string begins there at `startOf`. */
   bufferOf(reference: number): Uint8Array {
-    return isBlock(reference) ? this.segmentOf(reference).bytes : this.#long.get(reference);
+    return isBlock(reference) ? this.segmentOf(reference).bytes : this.#longStrings.get(reference);
   }
 
   /** Where a string begins in `bufferOf`. */
@@ -222,7 +221,7 @@ export class ByteArena {
   }
 
   lengthOf(reference: number): number {
-    if (isBlock(reference)) return Math.floor(reference / TWO_32);
+    if (isBlock(reference)) return Math.floor(reference / LENGTH_FACTOR);
     return SpilledBytes.isReference(reference) ? SpilledBytes.lengthOf(reference) : this.bufferOf(reference).length;
   }
 
@@ -249,13 +248,13 @@ export class ByteArena {
   /** The cell to whose state the string belongs, or NO_OWNER. Errors: DISK_FAILED. */
   owner(reference: number): number {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).owner(reference);
-    if (!isBlock(reference)) return this.#long.owner(reference);
+    if (!isBlock(reference)) return this.#longStrings.owner(reference);
     return this.segmentOf(reference).words[reference & OFFSET_MASK] as number;
   }
 
   /** Whether `compact` has work to do. */
   get needsCompaction(): boolean {
-    return this.#toCompact.length > 0 || this.excessBytes > 0 || this.#disk?.needsCompaction === true;
+    return this.#classesToCompact.length > 0 || this.excessBytes > 0 || this.#disk?.needsCompaction === true;
   }
 
   /**
@@ -266,7 +265,7 @@ export class ByteArena {
   compact(relocate: Relocate): void {
     if (this.excessBytes > 0) this.#reduceExcess(relocate);
     if (this.#disk?.needsCompaction === true) this.#disk.compact(relocate);
-    const [sizeClass] = this.#toCompact;
+    const [sizeClass] = this.#classesToCompact;
     if (sizeClass === undefined) return;
     if (this.#evacuation === undefined) {
       const segment = closeEmptiestSegment(sizeClass);
@@ -274,7 +273,7 @@ export class ByteArena {
     }
     if (this.#evacuation !== undefined) return this.#evacuate(this.#evacuation, relocate);
     // No further segment of this class is worth emptying.
-    this.#toCompact.shift();
+    this.#classesToCompact.shift();
     sizeClass.isQueued = false;
   }
 
@@ -285,7 +284,7 @@ export class ByteArena {
 
   /** Releases everything at once. */
   clear(): void {
-    this.#long.clear();
+    this.#longStrings.clear();
     const keepsSegments = this.#segmentBytes <= KEPT_BYTES;
     for (const sizeClass of this.#classes)
       if (sizeClass !== undefined && (sizeClass.live > 0 || !keepsSegments)) clearClass(sizeClass, keepsSegments);
@@ -297,7 +296,7 @@ export class ByteArena {
 
   /** Memory in use. */
   get bytes(): number {
-    return this.#segmentBytes + this.#long.bytes;
+    return this.#segmentBytes + this.#longStrings.bytes;
   }
 
   /** The part of `bytes` that new strings can use. */
@@ -319,7 +318,7 @@ export class ByteArena {
   #queueIfSparse(sizeClass: SizeClass): void {
     if (sizeClass.isQueued || !isWorthCompacting(sizeClass)) return;
     sizeClass.isQueued = true;
-    this.#toCompact.push(sizeClass);
+    this.#classesToCompact.push(sizeClass);
   }
 
   /** Moves some strings to disk, and lowers `excessBytes` by the freed memory. Gives up if nothing can be moved. */
@@ -336,7 +335,7 @@ export class ByteArena {
     if (!diskHasRoom) return false;
     if (this.#evacuation === undefined) {
       // Long strings go first. `moveNext` returns false when none is left to move.
-      if (this.#long.moveNext(relocate, this.#toDisk)) return true;
+      if (this.#longStrings.moveNext(relocate, this.#toDisk)) return true;
       const segment = this.#segmentWithLargestBlocks();
       if (segment === undefined) return false;
       closeSegment(segment);
@@ -362,7 +361,7 @@ export class ByteArena {
   /** Stores a long string without copying it, so `bytes` must never change afterwards. Returns its reference. */
   #keepLong(bytes: Uint8Array, owner: number): number {
     if (this.#disk?.isMemoryShort === true) this.excessBytes += bytes.length;
-    return this.#long.add(bytes, owner);
+    return this.#longStrings.add(bytes, owner);
   }
 
   /** Moves some blocks of a segment to other segments or to disk, and releases the segment when it is empty. */
@@ -422,7 +421,7 @@ export class ByteArena {
 
 /** The reference to a string in a block, for callers that keep only its address and know its length. */
 export function referenceTo(address: number, length: number): number {
-  return length * TWO_32 + (address >>> 0);
+  return length * LENGTH_FACTOR + (address >>> 0);
 }
 
 /** Whether the string is in a block, and so neither long nor on disk. */

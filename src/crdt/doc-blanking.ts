@@ -17,7 +17,8 @@ import { ANY_NULL } from '../base/bytes.js';
 import { ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
 import { fromUtf8, utf8 } from '../base/text.js';
 import { scanInSteps } from './doc-checks.js';
-import { addRange, disjoint, type Range } from './doc-encoder.js';
+import { addRange, disjoint } from './doc-encoder.js';
+import type { Range } from './doc-update-writer.js';
 import { UpdateReader } from './doc-flaws.js';
 import { asDeleted, openSequence, type Position, type Sequence, skipOperation, skipPiece } from './doc-operations.js';
 

@@ -94,7 +94,8 @@ export function isInMergeOrder(bytes: Uint8Array): boolean {
   let isInOrder = true;
   const note: OnRange = (client, start, end) => {
     if (client > lastClient || (client === lastClient && start < lastEnd)) isInOrder = false;
-    [lastClient, lastEnd] = [client, end];
+    lastClient = client;
+    lastEnd = end;
   };
   finish(scanOperations(new UpdateReader(bytes), note));
   return isInOrder;
@@ -187,12 +188,12 @@ function checkOperation(struct: DecodedUpdate['structs'][number]): void {
 
 /** Errors: BAD_ARGUMENT if the bytes are not the state vector of a Yjs client: a map from client ids to clocks. */
 export function checkStateVector(bytes: Uint8Array): void {
+  if (!isBytes(bytes)) throw notAStateVector(bytes);
   try {
-    if (isBytes(bytes)) return void Y.decodeStateVector(bytes);
+    Y.decodeStateVector(bytes);
   } catch {
-    // Reported below, like a value that is not a byte array.
+    throw notAStateVector(bytes);
   }
-  throw notAStateVector(bytes);
 }
 
 /**

@@ -9,7 +9,7 @@
  *   flags     one byte: the `HAS_…` bits, and the `Kind` of the content
  *   place     its *origins*: the client and clock of its left and right neighbour at the time of the insertion.
  *             Without origins: its parent (a text, array or map), and for a map the name of the field
- *   content   depends on the kind (`skipContent`)
+ *   content   depends on the kind (`skipContent`); doc-plain-values.ts skips the values in it
  *
  * Each `skip…` function advances the reader, whose bytes are `arr` and whose offset is `pos`. If the function returns a
  * number, that is the memory in bytes that the skipped data would take if decoded.
@@ -23,12 +23,19 @@
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { joinBytes } from '../base/byte-array.js';
-import { ANY_ARRAY, ANY_BYTES, ANY_NULL, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED } from '../base/bytes.js';
-import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../base/limited-decoding.js';
-import { MAX_DOC_DEPTH } from '../base/limits.js';
-import { PROTO } from '../base/storable.js';
-import { fromUtf8, isUtf8, utf8 } from '../base/text.js';
+import { ITEM_BYTES } from '../base/limited-decoding.js';
+import { fromUtf8 } from '../base/text.js';
 import { LAST_NUMBER, UpdateReader } from './doc-flaws.js';
+import {
+  isNextText,
+  type OnJson,
+  skipBytes,
+  skipItems,
+  skipJson,
+  skipOptions,
+  skipText,
+  skipValue,
+} from './doc-plain-values.js';
 
 /** Measured memory of an operation without its content, and of an empty document. */
 export const OPERATION_BYTES = 400;
@@ -68,41 +75,11 @@ const NAMED_TYPES: readonly number[] = [3, 5];
 /** The highest code of a nested type. */
 const LAST_TYPE = 6;
 
-/** Estimates the memory of parsed JSON: each of these characters begins an array, object, field or item. */
-const JSON_BYTES: Readonly<Record<number, number>> = {
-  ['['.charCodeAt(0)]: CONTAINER_BYTES,
-  ['{'.charCodeAt(0)]: CONTAINER_BYTES,
-  [':'.charCodeAt(0)]: FIELD_BYTES,
-  [','.charCodeAt(0)]: ITEM_BYTES,
-};
-
-const [QUOTE, BACKSLASH] = [0x22, 0x5c];
-/** How each bracket changes the nesting depth of a JSON text. */
-const JSON_LEVELS: Readonly<Record<number, number>> = {
-  ['['.charCodeAt(0)]: 1,
-  ['{'.charCodeAt(0)]: 1,
-  [']'.charCodeAt(0)]: -1,
-  ['}'.charCodeAt(0)]: -1,
-};
-
-const TOO_DEEP = `a value that is nested deeper than ${MAX_DOC_DEPTH} levels`;
-/** Yjs overflows the stack long before this depth, so no node has accepted such a value. */
-const UNDECODABLE_DEPTH = 100_000;
-
-/** The replacements of flaws. A field `__proto__` that is undefined has no effect. */
-const UNDEFINED = Uint8Array.of(ANY_UNDEFINED);
-const NULL = Uint8Array.of(ANY_NULL);
-const JSON_NULL = Uint8Array.of('null'.length, ...utf8('null'));
-const EMPTY_OBJECT = Uint8Array.of(ANY_OBJECT, 0);
-const EMPTY_TEXT = Uint8Array.of(0);
-
 /** The identity of an operation: its client (editor), and its position among the operations of that client. */
 export interface Position {
   readonly client: number;
   clock: number;
 }
-
-type OnJson = (text: string) => unknown;
 
 /**
  * Skips an operation, and advances `position` to the next one. Throws if the operation is invalid.
@@ -240,7 +217,7 @@ function skipContent(reader: UpdateReader, kind: number, onJson: OnJson | undefi
       return skipNumbers(reader, 1);
     case Kind.jsonTexts:
       // Yjs writes an undefined item as the text 'undefined', which is not JSON.
-      return skipItems(reader, () => (isNext(reader, 'undefined') ? skipText(reader) : skipJson(reader, onJson)));
+      return skipItems(reader, () => (isNextText(reader, 'undefined') ? skipText(reader) : skipJson(reader, onJson)));
     case Kind.bytes:
     case Kind.text:
       return skipBytes(reader);
@@ -273,140 +250,7 @@ function readClockCount(reader: UpdateReader, kind: number, end: number): number
   return fromUtf8(reader.arr, reader.pos, end).length;
 }
 
-/** Skips a count, followed by that many items. `depth` is the number of arrays and objects around the items. */
-function skipItems(reader: UpdateReader, skipItem: (reader: UpdateReader, depth: number) => number, depth = 0): number {
-  let bytes = 0;
-  for (let left = decoding.readVarUint(reader); left > 0; left--) bytes += ITEM_BYTES + skipItem(reader, depth);
-  return bytes;
-}
-
-/** @param depth the number of arrays and objects around the value */
-function skipValue(reader: UpdateReader, depth: number): number {
-  if (depth >= MAX_DOC_DEPTH && isContainer(reader)) {
-    reader.onFlaw(TOO_DEEP, NULL, () => skipWithoutRecursion(reader));
-    return 0;
-  }
-  switch (decoding.readUint8(reader)) {
-    case ANY_ARRAY:
-      return CONTAINER_BYTES + skipItems(reader, skipValue, depth + 1);
-    case ANY_OBJECT:
-      return CONTAINER_BYTES + skipItems(reader, skipField, depth + 1);
-    case ANY_BYTES:
-      return BYTE_ARRAY_BYTES + skipBytes(reader);
-    case ANY_STRING:
-      return skipText(reader);
-    default:
-      // A number or constant. `readAny` must read its first byte again.
-      reader.pos--;
-      decoding.readAny(reader);
-      return 0;
-  }
-}
-
-/**
- * Skips the name and value of an object's field. `__proto__` is a flaw, because it would set the object's prototype.
- */
-function skipField(reader: UpdateReader, depth: number): number {
-  const isProto = isNext(reader, PROTO);
-  const bytes = FIELD_BYTES + skipText(reader);
-  if (!isProto || reader.arr[reader.pos] === ANY_UNDEFINED) return bytes + skipValue(reader, depth);
-  reader.onFlaw(`a value with a field called ${PROTO}`, UNDEFINED, () => skipWithoutRecursion(reader));
-  return bytes;
-}
-
-/** Skips the options of a subdocument. */
-function skipOptions(reader: UpdateReader): number {
-  const kind = reader.arr[reader.pos];
-  if (kind === ANY_NULL || kind === ANY_UNDEFINED) throw new Error('a subdocument has no options');
-  if (kind === ANY_OBJECT) {
-    reader.pos++;
-    return CONTAINER_BYTES + skipItems(reader, skipOption, 1);
-  }
-  reader.onFlaw('a subdocument whose options are no object', EMPTY_OBJECT, () => skipWithoutRecursion(reader));
-  return 0;
-}
-
-/** Skips one option of a subdocument. The option 'guid' is a flaw, because it would replace the subdocument's id. */
-function skipOption(reader: UpdateReader, depth: number): number {
-  if (!isNext(reader, 'guid')) return skipField(reader, depth);
-  // The repair renames the option to the empty string, because Yjs ignores unknown options.
-  reader.onFlaw('a subdocument with the option guid', EMPTY_TEXT, () => skipText(reader));
-  return skipValue(reader, depth);
-}
-
-/** Skips a value of any depth, and ignores its flaws. */
-function skipWithoutRecursion(reader: UpdateReader): void {
-  // A stack of the open arrays and objects, each with its number of remaining items. Only objects have names.
-  const open = [{ left: 1, hasNames: false }];
-  for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
-    if (open.length > UNDECODABLE_DEPTH) throw new Error(TOO_DEEP);
-    if (inner.left > 0) {
-      inner.left--;
-      if (inner.hasNames) skipText(reader);
-      if (isContainer(reader)) {
-        const hasNames = decoding.readUint8(reader) === ANY_OBJECT;
-        open.push({ left: decoding.readVarUint(reader), hasNames });
-      } else skipValue(reader, 0);
-    } else open.pop();
-  }
-}
-
-/** Whether the next value is an array or an object. */
-function isContainer({ arr, pos }: UpdateReader): boolean {
-  return arr[pos] === ANY_ARRAY || arr[pos] === ANY_OBJECT;
-}
-
-/** Whether the next encoded string equals `text`, which must be ASCII. Does not move the reader. */
-function isNext(reader: UpdateReader, text: string): boolean {
-  const start = reader.pos;
-  let isEqual = decoding.readVarUint(reader) === text.length;
-  for (let i = 0; isEqual && i < text.length; i++) isEqual = reader.arr[reader.pos + i] === text.charCodeAt(i);
-  reader.pos = start;
-  return isEqual;
-}
-
-function skipJson(reader: UpdateReader, onJson: OnJson | undefined): number {
-  const from = reader.pos;
-  const length = skipBytes(reader);
-  // Each level takes at least one byte, so a short text needs no check.
-  if (length > MAX_DOC_DEPTH && isJsonTooDeep(reader.arr.subarray(reader.pos - length, reader.pos))) {
-    reader.pos = from;
-    reader.onFlaw(TOO_DEEP, JSON_NULL, () => skipBytes(reader));
-    return 0;
-  }
-  onJson?.(fromUtf8(reader.arr, reader.pos - length, reader.pos));
-  let bytes = length;
-  for (let at = from; at < reader.pos; at++) bytes += JSON_BYTES[reader.arr[at] as number] ?? 0;
-  return bytes;
-}
-
-/** Whether the nesting exceeds the limit. `JSON.parse` accepts any depth, but `JSON.stringify` would overflow later. */
-function isJsonTooDeep(json: Uint8Array): boolean {
-  let [depth, isInString] = [0, false];
-  for (let at = 0; at < json.length && depth <= MAX_DOC_DEPTH; at++) {
-    const byte = json[at] as number;
-    if (byte === QUOTE) isInString = !isInString;
-    else if (byte === BACKSLASH) at++;
-    else if (!isInString) depth += JSON_LEVELS[byte] ?? 0;
-  }
-  return depth > MAX_DOC_DEPTH;
-}
-
 function skipNumbers(reader: decoding.Decoder, count: number): number {
   for (let left = count; left > 0; left--) decoding.readVarUint(reader);
   return 0;
-}
-
-function skipText(reader: UpdateReader): number {
-  const length = skipBytes(reader);
-  if (!isUtf8(reader.arr, reader.pos - length, reader.pos)) throw new Error('a text is not encoded in UTF-8');
-  return length;
-}
-
-/** Skips a text or byte array. */
-function skipBytes(reader: UpdateReader): number {
-  const length = decoding.readVarUint(reader);
-  if (length > reader.arr.length - reader.pos) throw new Error('unexpected end');
-  reader.pos += length;
-  return length;
 }

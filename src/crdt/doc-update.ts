@@ -17,7 +17,7 @@ import * as Y from 'yjs';
 import { joinBytes } from '../base/byte-array.js';
 import { CONTAINER_BYTES } from '../base/limited-decoding.js';
 import type { Steps } from '../base/steps.js';
-import { encodeNumbers } from './doc-encoder.js';
+import { encodeNumbers } from './doc-update-writer.js';
 import { UpdateReader } from './doc-flaws.js';
 import { openSequence, type Position, type Sequence, skipOperation, skipPiece } from './doc-operations.js';
 

@@ -29,7 +29,8 @@
 import { addObject, cellObject } from './cell-object.js';
 import type { Crdt } from './crdt.js';
 import { markOf, mergeMarks, objectWithMarks, recordChange, recordWrite, type MergeSide } from './deletion-marks.js';
-import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './doc-codec.js';
+import { divide, read, write } from './doc-codec.js';
+import { canonical, canonicalInSteps, canonicalVersion } from './doc-digest.js';
 import {
   addUpdate,
   bytesOf,

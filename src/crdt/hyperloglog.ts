@@ -226,19 +226,20 @@ function estimateFrom(ranks: Int32Array): number {
 }
 
 /**
- * Ertl's σ, the correction for empty registers: σ(x) = x + Σ x^(2^k) · 2^(k−1) for k ≥ 1. Adds terms until the sum `z`
+ * Ertl's σ, the correction for empty registers: σ(x) = x + Σ x^(2^k) · 2^(k−1) for k ≥ 1. Adds terms until the sum
  * stops changing.
  * @param fraction the fraction of registers that are 0
  */
 function sigma(fraction: number): number {
   if (fraction === 1) return Number.POSITIVE_INFINITY;
-  let [x, y, z] = [fraction, 1, fraction];
-  for (let previous = -1; previous !== z; y += y) {
-    x *= x;
-    previous = z;
-    z += x * y;
+  let power = fraction;
+  let sum = fraction;
+  for (let weight = 1; ; weight *= 2) {
+    power *= power;
+    const next = sum + power * weight;
+    if (next === sum) return sum;
+    sum = next;
   }
-  return z;
 }
 
 /**
@@ -247,12 +248,12 @@ function sigma(fraction: number): number {
  */
 function tau(fraction: number): number {
   if (fraction === 0 || fraction === 1) return 0;
-  let [x, y, z] = [fraction, 1, 1 - fraction];
-  for (let previous = -1; previous !== z;) {
-    x = Math.sqrt(x);
-    previous = z;
-    y *= 0.5;
-    z -= (1 - x) * (1 - x) * y;
+  let root = fraction;
+  let sum = 1 - fraction;
+  for (let weight = 0.5; ; weight *= 0.5) {
+    root = Math.sqrt(root);
+    const next = sum - (1 - root) * (1 - root) * weight;
+    if (next === sum) return sum / 3;
+    sum = next;
   }
-  return z / 3;
 }

@@ -55,17 +55,17 @@ export function entryBytes(value: Storable): number {
   return ENTRY_OBJECT_BYTES + (typeof value === 'string' ? utf8Length(value) : NUMBER_BYTES);
 }
 
-/** Encodes the changes that the version vector `since` lacks, or the whole log if `since` is undefined. */
+/** Encodes the changes that the receiver lacks, or the whole log if `receiverHas` is undefined. */
 export function write(
   slots: Slots,
   head: number,
   w: Writer,
   top: VersionVector,
-  since: VersionVector | undefined,
+  receiverHas: VersionVector | undefined,
 ): void {
   const entries = cellObject<LogState>(slots, head)?.entries;
-  const lacking = since === undefined ? entries?.all() : entries?.newerThan(since);
-  writeLogWithEntries(lacking ?? [], slots, head, w, top, since);
+  const lacking = receiverHas === undefined ? entries?.all() : entries?.newerThan(receiverHas);
+  writeLogWithEntries(lacking ?? [], slots, head, w, top, receiverHas);
 }
 
 /** Encodes the log in the format above, but includes only the given entries. */
@@ -75,7 +75,7 @@ function writeLogWithEntries(
   head: number,
   w: Writer,
   top: VersionVector,
-  since: VersionVector | undefined,
+  receiverHas: VersionVector | undefined,
 ): void {
   writeMarks(slots, head, w, top);
   if (isGhost(slots, head)) return;
@@ -83,7 +83,7 @@ function writeLogWithEntries(
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
   w.uint(lift);
-  const lacking = trims.filter(({ dots }) => since?.covers(dots) !== true);
+  const lacking = trims.filter(({ dots }) => receiverHas === undefined || !receiverHas.covers(dots));
   w.uint(lacking.length);
   for (const { below, dots } of lacking) {
     writeId(below, w, top);
@@ -130,13 +130,13 @@ function readDots(r: Reader, context: WireContext): VersionVector {
 export function divide(
   slots: Slots,
   head: number,
-  since: VersionVector | undefined,
+  receiverHas: VersionVector | undefined,
   partBytes: number,
 ): StateParts | undefined {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined || estimateEncodedBytes(state.entries.bytes, state.entries.length) <= partBytes)
     return undefined;
-  const covered = since?.clone() ?? new VersionVector();
+  const covered = receiverHas?.clone() ?? new VersionVector();
   const entries = notCovered(state.entries.partsNewerThan(covered), covered);
   let next = entries.next();
   return {
@@ -235,19 +235,21 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
 export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined || state.entries.bytes <= BYTES_PER_STEP) return undefined;
-  return (function* writeInSteps(): Steps<void> {
-    w.uint(capIn(slots, head, state));
-    let bytes = 0;
-    // `newest` returns immutable chunks, so writes during a pause do not affect the result.
-    for (const chunk of state.entries.newest(state.entries.length))
-      for (const entry of chunk) {
-        writeCanonicalEntry(slots, entry, w);
-        bytes += entry.bytes;
-        if (bytes < BYTES_PER_STEP) continue;
-        bytes = 0;
-        yield;
-      }
-  })();
+  return writeCanonicalInSteps(slots, head, state, w);
+}
+
+function* writeCanonicalInSteps(slots: Slots, head: number, state: LogState, w: Writer): Steps<void> {
+  w.uint(capIn(slots, head, state));
+  let bytes = 0;
+  // `newest` returns immutable chunks, so writes during a pause do not affect the result.
+  for (const chunk of state.entries.newest(state.entries.length))
+    for (const entry of chunk) {
+      writeCanonicalEntry(slots, entry, w);
+      bytes += entry.bytes;
+      if (bytes < BYTES_PER_STEP) continue;
+      bytes = 0;
+      yield;
+    }
 }
 
 /**

@@ -177,14 +177,14 @@ export class Entries {
   removeUpTo(slots: Slots, below: Id | undefined, lastDotOf: (actor: number) => number): void {
     const isBelow = (entry: Entry | undefined): boolean =>
       entry !== undefined && (below === undefined || compareIds(slots, entry, below) < 0);
-    const isRemoved = ({ actor, n }: Entry): boolean => n <= lastDotOf(actor);
+    const isCovered = ({ actor, n }: Entry): boolean => n <= lastDotOf(actor);
     // Fast path: the entries to remove are usually at the front, where no chunk needs to be rebuilt.
-    if (below !== undefined) while (isBelow(this.first) && isRemoved(this.first as Entry)) this.shift();
+    if (below !== undefined) while (isBelow(this.first) && isCovered(this.first as Entry)) this.shift();
     for (let at = 0; isBelow(this.#chunks[at]?.entries[0]);) {
       const chunk = this.#chunks[at] as Chunk;
       const { entries } = chunk;
       const isAffected = cachedLowestDots(chunk).some((dot, actor) => dot <= lastDotOf(actor));
-      const kept = isAffected ? entries.filter((entry) => !isBelow(entry) || !isRemoved(entry)) : entries;
+      const kept = isAffected ? entries.filter((entry) => !isBelow(entry) || !isCovered(entry)) : entries;
       if (kept.length < entries.length) {
         this.#length -= entries.length - kept.length;
         this.#bytes -= bytesOf(entries) - bytesOf(kept);
@@ -214,7 +214,7 @@ export class Entries {
 
   /** Removes and returns the first entry. The list must not be empty. */
   shift(): Entry {
-    const { entries } = this.#ownedChunk(0);
+    const { entries } = this.#writableChunk(0);
     const first = entries.shift() as Entry;
     if (entries.length === 0) this.#removeFirstChunk();
     this.#length--;
@@ -238,7 +238,7 @@ export class Entries {
       this.addAll(slots, [entry], lastArrival);
       return;
     }
-    const chunk = this.#ownedChunk(lastIndex);
+    const chunk = this.#writableChunk(lastIndex);
     chunk.entries.push(entry);
     chunk.dots?.raise(entry.actor, entry.n);
     chunk.lowestDots = undefined;
@@ -324,7 +324,7 @@ export class Entries {
   }
 
   /** Returns the chunk at the index for modification. A shared chunk is first replaced by a copy. */
-  #ownedChunk(at: number): Chunk {
+  #writableChunk(at: number): Chunk {
     const chunk = this.#chunks[at] as Chunk;
     if (!chunk.isShared) return chunk;
     return (this.#chunks[at] = {

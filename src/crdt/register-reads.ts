@@ -34,7 +34,7 @@ import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 const MAX_DECODED_BYTES = 4096;
 
 /** Reused by each call, so that reads allocate less. */
-const draft = new Writer();
+const scratchWriter = new Writer();
 const primitive = new EncodedPrimitive();
 
 /** The value of the write that wins; undefined if there is none. */
@@ -135,9 +135,12 @@ export function shows(slots: Slots, head: number, expected: Storable): boolean {
   const r = readerOf(slots, slot);
   readHeader(r);
   if (isEncoded) return compareBytes(r.rest(), expected.encoded) === 0;
-  draft.restart();
-  writeValue(draft, expected);
-  return r.left === draft.length && compareBytes(r.rest(), draft.buffer.subarray(0, draft.length)) === 0;
+  scratchWriter.restart();
+  writeValue(scratchWriter, expected);
+  return (
+    r.left === scratchWriter.length &&
+    compareBytes(r.rest(), scratchWriter.buffer.subarray(0, scratchWriter.length)) === 0
+  );
 }
 
 /** Whether the register shows the value that is encoded in `expected`, from `start` to `end`. */

@@ -136,13 +136,12 @@ export class Slots {
   /** The memory of the cells' records, which contain the home slots. */
   #records: CellRecords;
   /** The segments of the pool. */
-  #values: Float64Array[] = [];
-  /** Int32 views of the segments in `#values`. */
-  #words: Int32Array[] = [];
+  #poolValues: Float64Array[] = [];
+  /** Int32 views of the segments in `#poolValues`. */
+  #poolWords: Int32Array[] = [];
   /** The number of slots for which the pool has memory. */
   #capacity = 0;
-  /** The first slot number that was never used. */
-  #end = 1;
+  #firstNeverUsed = 1;
   /** Head of the free list of pool slots, which are linked through NEXT. */
   #firstFree = NO_SLOT;
 
@@ -365,7 +364,7 @@ export class Slots {
 
   /** Drops all content at once, so that these slots can be reused for the next frame. */
   clear(): void {
-    this.#end = 1;
+    this.#firstNeverUsed = 1;
     this.#firstFree = NO_SLOT;
     this.pairs.clear();
     this.objects.clear();
@@ -415,14 +414,14 @@ export class Slots {
   /** The segment with the Int32 fields of a slot. */
   #wordsOf(slot: number): Int32Array {
     const segment =
-      slot >= HOME ? this.#records.words[(slot - HOME) >>> RECORDS_BITS] : this.#words[slot >>> POOL_BITS];
+      slot >= HOME ? this.#records.words[(slot - HOME) >>> RECORDS_BITS] : this.#poolWords[slot >>> POOL_BITS];
     return segment as Int32Array;
   }
 
   /** The segment with the value of a slot. */
   #valuesOf(slot: number): Float64Array {
     const segment =
-      slot >= HOME ? this.#records.values[(slot - HOME) >>> RECORDS_BITS] : this.#values[slot >>> POOL_BITS];
+      slot >= HOME ? this.#records.values[(slot - HOME) >>> RECORDS_BITS] : this.#poolValues[slot >>> POOL_BITS];
     return segment as Float64Array;
   }
 
@@ -446,8 +445,8 @@ export class Slots {
       this.#firstFree = this.next(free);
       return free;
     }
-    if (this.#end >= this.#capacity) this.#grow();
-    return this.#end++;
+    if (this.#firstNeverUsed >= this.#capacity) this.#grow();
+    return this.#firstNeverUsed++;
   }
 
   /** Marks a home slot as vacant, or puts a pool slot on the free list. */
@@ -461,23 +460,23 @@ export class Slots {
   }
 
   #addSegment(memory: ArrayBuffer): void {
-    this.#values.push(new Float64Array(memory));
-    this.#words.push(new Int32Array(memory));
+    this.#poolValues.push(new Float64Array(memory));
+    this.#poolWords.push(new Int32Array(memory));
     this.#capacity += memory.byteLength / SLOT_BYTES;
     assert(this.#capacity <= HOME, 'slots of the pool have numbers below HOME');
   }
 
   /** The first segment starts small and is copied while it grows; later segments have full size. */
   #grow(): void {
-    const first = this.#words[0] as Int32Array;
+    const first = this.#poolWords[0] as Int32Array;
     if (first.byteLength === SEGMENT_BYTES) {
       this.#addSegment(new ArrayBuffer(SEGMENT_BYTES));
       return;
     }
-    this.#values.length = 0;
-    this.#words.length = 0;
+    this.#poolValues.length = 0;
+    this.#poolWords.length = 0;
     this.#capacity = 0;
     this.#addSegment(new ArrayBuffer(Math.min(first.byteLength * 4, SEGMENT_BYTES)));
-    (this.#words[0] as Int32Array).set(first);
+    (this.#poolWords[0] as Int32Array).set(first);
   }
 }

@@ -71,7 +71,7 @@ export class SpilledBytes {
   /** The page that `compact` is emptying, over several calls. */
   #compactingPage: Page | undefined;
   /** The offset of the next record to examine in `#compactingPage`. */
-  #cursor = 0;
+  #compactedTo = 0;
   /** Length of the records whose strings are in use, in bytes. */
   #liveBytes = 0;
   /**
@@ -159,7 +159,7 @@ export class SpilledBytes {
   compact(relocate: Relocate): void {
     if (this.#compactingPage === undefined) {
       this.#compactingPage = this.#emptiestPage();
-      this.#cursor = 0;
+      this.#compactedTo = 0;
     }
     const page = this.#compactingPage;
     if (page === undefined) return;
@@ -169,9 +169,9 @@ export class SpilledBytes {
       if (!(error instanceof MerganserError)) throw error;
       // The page cannot be read, so skip the rest of it. Compaction runs before each write to the store, so rethrowing
       // would make unrelated writes fail. This way, only reads of this page's strings fail.
-      this.#cursor = page.filledBytes;
+      this.#compactedTo = page.filledBytes;
     }
-    if (this.#cursor < page.filledBytes && page.liveBytes > 0) return;
+    if (this.#compactedTo < page.filledBytes && page.liveBytes > 0) return;
     this.#compactingPage = undefined;
     if (page.liveBytes === 0) this.#freePage(page);
     else page.isImmovable = true;
@@ -179,14 +179,14 @@ export class SpilledBytes {
 
   /** Errors: DISK_FAILED. */
   #moveNextRecords(page: Page, relocate: Relocate): void {
-    for (let left = RECORDS_PER_CALL; left > 0 && this.#cursor < page.filledBytes && page.liveBytes > 0; left--) {
-      const position = page.number * PAGE_BYTES + this.#cursor;
+    for (let left = RECORDS_PER_CALL; left > 0 && this.#compactedTo < page.filledBytes && page.liveBytes > 0; left--) {
+      const position = page.number * PAGE_BYTES + this.#compactedTo;
       const header = headerIn(this.#readFile(position, HEADER_BYTES));
       const length = header.getUint32(LENGTH_OFFSET);
       const reference = referenceTo(position, length);
       const hasMoved = relocate(header.getUint32(OWNER_OFFSET), reference, this.#copyToCurrentPage);
       if (hasMoved) this.release(reference);
-      this.#cursor += recordSize(length);
+      this.#compactedTo += recordSize(length);
     }
   }
 
@@ -209,17 +209,17 @@ export class SpilledBytes {
     const current = this.#current;
     if (current !== undefined && current.filledBytes + size <= PAGE_BYTES) return current;
     if (current !== undefined && !this.#flush(current)) this.#unwritten.push(current);
-    const page = this.#freePages.pop() ?? {
-      number: this.#pages.length,
-      memory: undefined,
-      filledBytes: 0,
-      liveBytes: 0,
-      isImmovable: false,
-    };
-    if (page.number === this.#pages.length) this.#pages.push(page);
+    const page = this.#freePages.pop() ?? this.#appendPage();
     page.memory = this.#spareBuffer ?? new Uint8Array(PAGE_BYTES);
     this.#spareBuffer = undefined;
-    return (this.#current = page);
+    this.#current = page;
+    return page;
+  }
+
+  #appendPage(): Page {
+    const page = { number: this.#pages.length, memory: undefined, filledBytes: 0, liveBytes: 0, isImmovable: false };
+    this.#pages.push(page);
+    return page;
   }
 
   /** Writes a page to the file and releases its buffer. Returns false if the write failed. */

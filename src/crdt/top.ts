@@ -37,10 +37,10 @@ const MIN_ITEM_BYTES = 3;
 /** `canonicalInSteps` yields each time it has encoded this many bytes of items, as measured by `itemBytes`. */
 const BYTES_PER_STEP = 64 << 10;
 
-/** Encodes a table with the items that changed after the dot `since`. */
-function writeTable(table: Table, w: Writer, since: number): void {
+/** Encodes a table with the items that changed after `sinceDot`. */
+function writeTable(table: Table, w: Writer, sinceDot: number): void {
   writeHeader(table, w);
-  const changed = [...table.values()].filter(({ dot }) => dot > since);
+  const changed = [...table.values()].filter(({ dot }) => dot > sinceDot);
   w.uint(changed.length);
   for (const tracked of changed) writeItem(tracked, w);
 }
@@ -178,21 +178,22 @@ function* piecesOf(tables: readonly TableCopy[], pieceBytes: number): Generator<
 
 /** Encodes a large state for digests, over several steps. Returns undefined if one step is enough. */
 function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
-  if (bytesOf(slots, head) <= BYTES_PER_STEP) return undefined;
-  return (function* writeInSteps(): Steps<void> {
-    let bytes = 0;
-    for (const { actor, header, items } of copyTables(slots, head)) {
-      writeActor(slots, actor, w);
-      writeHeader(header, w);
-      for (const tracked of yield* sortInSteps(items, byName)) {
-        writeItem(tracked, w);
-        bytes += itemBytes(tracked.item);
-        if (bytes < BYTES_PER_STEP) continue;
-        bytes = 0;
-        yield;
-      }
+  return bytesOf(slots, head) <= BYTES_PER_STEP ? undefined : writeCanonical(slots, head, w);
+}
+
+function* writeCanonical(slots: Slots, head: number, w: Writer): Steps<void> {
+  let bytes = 0;
+  for (const { actor, header, items } of copyTables(slots, head)) {
+    writeActor(slots, actor, w);
+    writeHeader(header, w);
+    for (const tracked of yield* sortInSteps(items, byName)) {
+      writeItem(tracked, w);
+      bytes += itemBytes(tracked.item);
+      if (bytes < BYTES_PER_STEP) continue;
+      bytes = 0;
+      yield;
     }
-  })();
+  }
 }
 
 /**

@@ -76,8 +76,8 @@ export const NO_EXPIRY: ExpiryLimits = { own: Number.NEGATIVE_INFINITY, others: 
 export function expiryLimits(slots: Slots, head: number, actor: number, start: number, now: number): ExpiryLimits {
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return NO_EXPIRY;
-  const opensBucket = state.contributions.get(actor)?.sums.has(start) !== true;
-  if (!opensBucket) return NO_EXPIRY;
+  const hasBucket = state.contributions.get(actor)?.sums.has(start) ?? false;
+  if (hasBucket) return NO_EXPIRY;
   const keep = keepIn(state) ?? DEFAULT_KEEP_MS;
   const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
@@ -100,7 +100,7 @@ export function expiryLimits(slots: Slots, head: number, actor: number, start: n
 function dropVisible(slots: Slots, head: number, state: WindowState, belowOf: (actor: number) => number): void {
   for (const [actor, contribution] of state.contributions) {
     const below = belowOf(actor);
-    if (contribution.oldest < below) applyDrop(contribution, { below, dot: slots.dot(slots.find(head, actor)) });
+    if (contribution.oldest < below) applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
   }
 }
 
@@ -165,14 +165,16 @@ export function buckets(slots: Slots, head: number, from: number, to: number): M
 export function* bucketsInSteps(slots: Slots, head: number, from: number, to: number): Steps<Map<number, number>> {
   const sumsByStart = new Map<number, number>();
   // Keep exact totals for the buckets beyond the safe integers, because another actor's sum may bring them back.
-  let large: Map<number, ExactSum> | undefined;
+  let exactSums: Map<number, ExactSum> | undefined;
   let visited = 0;
   for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? []) {
     for (const [start, { n }] of sums) {
       if (start >= from && start < to) {
-        const sum = addExactly(large?.get(start) ?? sumsByStart.get(start) ?? 0, n);
-        if (typeof sum === 'bigint') (large ??= new Map()).set(start, sum);
-        else large?.delete(start);
+        const sum = addExactly(exactSums?.get(start) ?? sumsByStart.get(start) ?? 0, n);
+        if (typeof sum === 'bigint') {
+          exactSums ??= new Map();
+          exactSums.set(start, sum);
+        } else exactSums?.delete(start);
         sumsByStart.set(start, clamp(sum));
       }
       if (++visited % BUCKETS_PER_STEP === 0) yield;

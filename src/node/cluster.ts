@@ -127,7 +127,7 @@ export class ClusterAdmin {
     const { own, divergence, evictions } = this.#membership;
     const { refusal } = this;
     const problems = refusal === undefined ? [] : [refusal];
-    const opponent = evictions.conflict(this.#driver.now());
+    const opponent = evictions.mutuallyEvictedNode(this.#driver.now());
     if (opponent !== undefined) {
       const cause = `${own.node} and ${opponent} have evicted each other, so they exchange no data`;
       problems.push(`EVICTED: ${cause}. Decide which one stays, and restart the other one without data`);
@@ -174,7 +174,7 @@ export class ClusterAdmin {
   }
 
   /** Records why the node could not leave, so that `problems` reports it for a while. */
-  leaveFailed(message: string): void {
+  noteLeaveFailure(message: string): void {
     this.#leaveFailure = { message, at: this.#driver.now() };
   }
 
@@ -185,14 +185,14 @@ export class ClusterAdmin {
   logDataAtRisk(isDataSafe: boolean): void {
     const { unsynced } = this.#membership;
     const { vv } = this.#store.replica;
-    const lacking = membersLacking(this.#membership, vv);
+    const lacking = describeLacking(this.#membership, vv);
     if (!isDataSafe) this.#log.error({ lacking, unsynced }, 'stopping although no other running node has all data');
     else if (lacking.length > 0) this.#log.warn({ lacking, unsynced }, 'stopping before every member has all data');
   }
 }
 
 /** Describes each member that lacks writes up to `vv`, with the number of these writes: `us-1: 3 (not linked)`. */
-export function membersLacking(membership: Membership, vv: VersionVector): string[] {
+export function describeLacking(membership: Membership, vv: VersionVector): string[] {
   return membership.members
     .membersLacking(vv)
     .map(({ node, dots, linked }) => `${node}: ${dots}${linked ? '' : ' (not linked)'}`);

@@ -114,7 +114,7 @@ export class DelayedLink {
   cut(mode: CutMode = 'reset', heading?: Heading): void {
     this.#state = mode;
     this.#silentHeading = mode === 'silence' ? heading : undefined;
-    if (mode === 'reset') this.#reset();
+    if (mode === 'reset') this.#resetConnections();
     else for (const connection of this.#connections) this.#applySilence(connection);
     // This cut replaces the previous one, so a silent direction may be open again. Let its waiting sockets connect.
     this.#connectWaiting();
@@ -163,7 +163,7 @@ export class DelayedLink {
   /** Closes all ports and connections. */
   async close(): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
-    this.#reset();
+    this.#resetConnections();
     await Promise.all(closed);
   }
 
@@ -193,8 +193,8 @@ export class DelayedLink {
     const far = connect({ host: '127.0.0.1', port: route.targetPort, allowHalfOpen: true, noDelay: true });
     far.on('error', ignore);
     const connection = new Connection(near, far, route.heading, this.#properties, {
-      beforeDelivery: (bytes) => this.#countDelivered(bytes),
-      onBreak: () => this.#reset(),
+      beforeDelivery: (bytes) => this.#carryUntilBreak(bytes),
+      onBreak: () => this.#resetConnections(),
       closed: () => this.#connections.delete(connection),
     });
     this.#connections.add(connection);
@@ -202,7 +202,7 @@ export class DelayedLink {
   }
 
   /** Returns how many of `bytes` may pass before the break set by `breakAfter`, and adds them to `#carriedBytes`. */
-  #countDelivered(bytes: number): number {
+  #carryUntilBreak(bytes: number): number {
     const carried = Math.min(bytes, this.#breakAt - this.#carriedBytes);
     this.#carriedBytes += carried;
     return carried;
@@ -214,7 +214,7 @@ export class DelayedLink {
   }
 
   /** Resets all connections, including the waiting ones, and cancels a pending break. */
-  #reset(): void {
+  #resetConnections(): void {
     this.#breakAt = Number.POSITIVE_INFINITY;
     for (const connection of this.#connections) connection.reset();
     for (const socket of this.#waiting.keys()) resetSocket(socket);

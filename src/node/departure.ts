@@ -26,7 +26,7 @@ import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
 import type { Member } from '../sync/membership/member.js';
 import type { Replicator } from '../sync/replicator.js';
 import type { Driver } from './driver.js';
-import { membersLacking } from './cluster.js';
+import { describeLacking } from './cluster.js';
 import type { NodeLog } from './log.js';
 import type { Waits } from './waits.js';
 
@@ -64,7 +64,7 @@ export class Departure {
   /** When the present wait last logged its reason. */
   #loggedAt = Number.NEGATIVE_INFINITY;
   /** When `#decideWait` last saw a receiver that was catching up. */
-  #transferSeenAt = Number.NEGATIVE_INFINITY;
+  #catchUpSeenAt = Number.NEGATIVE_INFINITY;
   /** The reason why the node still runs, for logs and status. */
   waitReason: string | undefined;
 
@@ -93,7 +93,7 @@ export class Departure {
       this.waitReason = isSafe ? undefined : this.#decideWait(handover, vv, timeouts);
       if (this.waitReason === undefined) return true;
       if (!handover.isDone && this.#tryStartLogInterval())
-        log.info({ lacking: membersLacking(replicator.membership, vv) }, this.waitReason);
+        log.info({ lacking: describeLacking(replicator.membership, vv) }, this.waitReason);
       return false;
     });
     return isSafe;
@@ -162,7 +162,7 @@ export class Departure {
   }
 
   /**
-   * Applies the timeouts in the header, and updates `#transferSeenAt`. Returns the reason to keep waiting, or undefined
+   * Applies the timeouts in the header, and updates `#catchUpSeenAt`. Returns the reason to keep waiting, or undefined
    * to give up.
    */
   #decideWait({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
@@ -170,13 +170,13 @@ export class Departure {
     const waitedMs = this.#now() - requestedAt;
     const lacking = receivers.filter(({ acknowledged }) => !acknowledged.covers(vv));
     const catchingUp = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
-    if (catchingUp.length > 0) this.#transferSeenAt = this.#now();
+    if (catchingUp.length > 0) this.#catchUpSeenAt = this.#now();
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
     if (catchingUp.length > 0)
       return `handing over data to ${names(catchingUp)} beyond the timeout, because no member has confirmed all of it`;
     // After a transfer, grant a grace period of `absentMs`. Either the transfer is complete and the receiver's
     // confirmation is in flight, or the link has broken and the receiver needs time to reconnect.
-    const isInGracePeriod = waitedMs < transferMs && this.#now() - this.#transferSeenAt < absentMs;
+    const isInGracePeriod = waitedMs < transferMs && this.#now() - this.#catchUpSeenAt < absentMs;
     const someReceiverHasAll = receivers.length > lacking.length;
     if (isInGracePeriod && someReceiverHasAll) return `handing over data to ${names(receivers)}`;
     // No receiver is worth waiting for, so only an absent member can still take the data.

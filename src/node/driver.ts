@@ -81,10 +81,8 @@ export class Driver implements TransportEvents {
   #nextNotification: NodeJS.Immediate | undefined;
   /** The next part of work that is too large for one step. */
   #nextLargeWork: NodeJS.Immediate | undefined;
-  /** The number of cells that are merged in one slice. */
-  #sliceCells = FIRST_SLICE_CELLS;
-  /** When the last step began. */
-  #steppedAt = Number.NEGATIVE_INFINITY;
+  #cellsPerSlice = FIRST_SLICE_CELLS;
+  #lastStepBeganAt = Number.NEGATIVE_INFINITY;
   /** The shortest time between the beginnings of two steps, in milliseconds. */
   #pauseMs = 0;
   /** Set by `hurry`: the member from which the next step requests an immediate acknowledgement. */
@@ -134,17 +132,17 @@ export class Driver implements TransportEvents {
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
     this.#idleTimer?.refresh();
-    this.#steppedAt = performance.now();
+    this.#lastStepBeganAt = performance.now();
     this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
     this.#carryOutOutputs();
     journal?.step();
-    const tookMs = performance.now() - this.#steppedAt;
+    const tookMs = performance.now() - this.#lastStepBeganAt;
     this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
-    this.#cleanupPace.noteStep(this.#steppedAt);
+    this.#cleanupPace.noteStep(this.#lastStepBeganAt);
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
@@ -157,7 +155,7 @@ export class Driver implements TransportEvents {
   /** Schedules a step for the end of the current pause, unless a step is already scheduled. */
   wake(): void {
     if (this.#immediateStep !== undefined || this.#delayedStep !== undefined || this.#isStopped) return;
-    const wait = this.#steppedAt + this.#pauseMs - performance.now();
+    const wait = this.#lastStepBeganAt + this.#pauseMs - performance.now();
     if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
     else this.#delayedStep = setTimeout(() => this.step(), wait);
   }
@@ -236,7 +234,7 @@ export class Driver implements TransportEvents {
    * vector. Later calls return true once this node has all writes in that vector.
    */
   hasCaughtUpWith(node: string): boolean {
-    const result = this.#options.replicator.barriers.hasCaughtUpWith(node);
+    const result = this.#options.replicator.barriers.pollCatchUpWith(node);
     this.#carryOutOutputs();
     return result;
   }
@@ -375,7 +373,7 @@ export class Driver implements TransportEvents {
   #runFrameSlices(foregroundMs: number): void {
     const { replicator, store } = this.#options;
     const began = performance.now();
-    for (let hasTime = true; hasTime;) {
+    for (;;) {
       if (store.replica.hasDeferredWork) this.#mergeSlice();
       else replicator.advance(this.now());
       // Send after each slice, so that the transport can signal backpressure before the next slice is encoded.
@@ -383,17 +381,18 @@ export class Driver implements TransportEvents {
       if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
       const elapsedMs = performance.now() - began;
       const budgetMs = shareOfLargeFrames(foregroundMs, replicator.hasUrgentTransfer);
-      hasTime = elapsedMs + SLICE_MS <= budgetMs;
+      const fitsAnotherSlice = elapsedMs + SLICE_MS <= budgetMs;
+      if (!fitsAnotherSlice) return;
     }
   }
 
   /** Merges the next slice of a large frame. The number of cells adapts to the time that the last slice took. */
   #mergeSlice(): void {
     const began = performance.now();
-    const hasMore = this.#options.store.replica.runDeferredWork(this.#sliceCells);
+    const hasMore = this.#options.store.replica.runDeferredWork(this.#cellsPerSlice);
     const took = performance.now() - began;
-    if (took > SLICE_MS) this.#sliceCells = Math.max(1, Math.floor(this.#sliceCells / 2));
-    else if (took < SLICE_MS / 3 && hasMore) this.#sliceCells *= 2;
+    if (took > SLICE_MS) this.#cellsPerSlice = Math.max(1, Math.floor(this.#cellsPerSlice / 2));
+    else if (took < SLICE_MS / 3 && hasMore) this.#cellsPerSlice *= 2;
     // Messages that waited for the merge are applied now.
     if (!hasMore) this.#options.replicator.advance(this.now());
   }

@@ -82,13 +82,11 @@ export class Endpoints implements Transport {
   #listener: Listener | undefined;
   /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
-  /** Serves reads and writes over HTTP. */
-  #data: DataRequests | undefined;
+  #httpData: DataRequests | undefined;
   #redis: RedisClients | undefined;
   /** The links to peers; undefined until `#loadTransport` is first called. */
-  #transport: WebSocketTransport | undefined;
-  /** The in-flight requests of `fetchEvictions`. */
-  readonly #orderRequests = new OrderRequests();
+  #peerTransport: WebSocketTransport | undefined;
+  readonly #evictionFetches = new OrderRequests();
 
   constructor(host: EndpointsHost) {
     this.#host = host;
@@ -106,27 +104,27 @@ export class Endpoints implements Transport {
 
   /** The state of the connections to the nodes that this one was configured to join. */
   seeds(): SeedStatus[] {
-    return this.#transport?.dialler.seeds() ?? [];
+    return this.#peerTransport?.dialler.seeds() ?? [];
   }
 
   /** Why this node cannot connect to a peer with these addresses; undefined if no attempt has failed. */
   dialFailure(addresses: readonly string[]): DialFailure | undefined {
-    return this.#transport?.dialler.failureAt(addresses);
+    return this.#peerTransport?.dialler.failureAt(addresses);
   }
 
   /** Recently refused connections, for the operator. */
   refusals(): string[] {
-    return [...(this.#transport?.refusals.recent() ?? []), ...(this.#listener?.problems() ?? [])];
+    return [...(this.#peerTransport?.refusals.recent() ?? []), ...(this.#listener?.problems() ?? [])];
   }
 
   /** The reason why another node of the cluster and this one cannot link, if they tried recently. */
   get recentLinkRefusal(): Refusal | undefined {
-    return this.#transport?.refusals.exclusion;
+    return this.#peerTransport?.refusals.exclusion;
   }
 
   /** The address of a node that has recently dialled this node because it remembers this node as a member. */
   get diallingMember(): string | undefined {
-    return this.#transport?.refusals.diallingMember;
+    return this.#peerTransport?.refusals.diallingMember;
   }
 
   /** Starts serving clients, peers and HTTP on the listener. */
@@ -142,7 +140,7 @@ export class Endpoints implements Transport {
     const redis = new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
     this.#listener = listener;
     this.#gateway = gateway;
-    this.#data = data;
+    this.#httpData = data;
     this.#redis = redis;
     listener.serve({
       ...source,
@@ -262,20 +260,20 @@ export class Endpoints implements Transport {
 
   /** Sets the addresses to dial besides the seeds. Addresses that are not in `urls` are no longer dialled. */
   async dialMembers(urls: ReadonlySet<string>): Promise<void> {
-    if (urls.size > 0 || this.#transport !== undefined) (await this.#loadTransport()).dialler.dialMembers(urls);
+    if (urls.size > 0 || this.#peerTransport !== undefined) (await this.#loadTransport()).dialler.dialMembers(urls);
   }
 
   send(link: number, bytes: Uint8Array): void {
-    this.#transport?.send(link, bytes);
+    this.#peerTransport?.send(link, bytes);
   }
 
   close(link: number, code: string, message: string): void {
-    this.#transport?.close(link, code, message);
+    this.#peerTransport?.close(link, code, message);
   }
 
   /** The address that this node has dialled for a link; undefined if the other node has dialled it. */
   dialledUrl(link: number): string | undefined {
-    return this.#transport?.dialledUrl(link);
+    return this.#peerTransport?.dialledUrl(link);
   }
 
   /**
@@ -298,7 +296,7 @@ export class Endpoints implements Transport {
     const { access, driver, log } = this.#host;
     const seed = this.dialledUrl(link);
     if (seed === undefined) return;
-    const orders = await this.#orderRequests
+    const orders = await this.#evictionFetches
       .fetch(seed, access)
       .catch((error: Error) => log.debug({ seed, trouble: error.message }, 'cannot fetch the evictions of a seed'));
     if (orders !== undefined) driver.changeMembership(({ evictions }, now) => evictions.carryOutAll(orders, now));
@@ -306,12 +304,12 @@ export class Endpoints implements Transport {
 
   /** Records that the data of the peer at this link has arrived. */
   noteSynced(link: number): void {
-    this.#transport?.noteSynced(link);
+    this.#peerTransport?.noteSynced(link);
   }
 
   /** Records why this node or the peer closed the link. */
   noteRefusal(link: number, code: string, message: string): void {
-    this.#transport?.noteRefusal(link, code, message);
+    this.#peerTransport?.noteRefusal(link, code, message);
   }
 
   /** Sends clients the changes since the last step. */
@@ -332,14 +330,14 @@ export class Endpoints implements Transport {
   /** Disconnects all clients, which then connect elsewhere. */
   disconnectClients(): void {
     this.#gateway?.stop();
-    this.#data?.stop();
+    this.#httpData?.stop();
     this.#redis?.stop();
   }
 
   /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
   suspendClients(): void {
     this.#gateway?.refuseClients();
-    this.#data?.endStreams();
+    this.#httpData?.endStreams();
     this.#redis?.stop();
   }
 
@@ -349,13 +347,13 @@ export class Endpoints implements Transport {
 
   /** Opens no further links to peers. */
   refusePeers(): void {
-    this.#transport?.retire();
+    this.#peerTransport?.retire();
   }
 
   /** Closes all connections to peers. */
   async disconnectPeers(): Promise<void> {
-    this.#orderRequests.cancelAll();
-    await this.#transport?.stop(CLOSE_TIMEOUT_MS);
+    this.#evictionFetches.cancelAll();
+    await this.#peerTransport?.stop(CLOSE_TIMEOUT_MS);
   }
 
   /** Accepts no more connections. Resolves once all connections are closed and the address is free. */
@@ -368,15 +366,15 @@ export class Endpoints implements Transport {
 
   /** Removes the `maxBandwidth` limit, so that a stopping node can hand over its data in time. */
   liftBandwidthLimit(): void {
-    this.#transport?.liftBandwidthLimit();
+    this.#peerTransport?.liftBandwidthLimit();
   }
 
   async #loadTransport(): Promise<WebSocketTransport> {
     const { WebSocketTransport } = await import('./peers/websocket-transport.js');
     const { driver, log, options, access } = this.#host;
     const { maxBandwidth } = options;
-    this.#transport ??= new WebSocketTransport(driver, realTimers, log, { maxBandwidth, credentials: access });
-    return this.#transport;
+    this.#peerTransport ??= new WebSocketTransport(driver, realTimers, log, { maxBandwidth, credentials: access });
+    return this.#peerTransport;
   }
 }
 

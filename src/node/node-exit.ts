@@ -12,7 +12,7 @@
  * `#close` has four phases:
  *
  *   1. `#secureDataWhileServing` announces the stop, saves the data, and sends the clients to other nodes
- *   2. `#endWrites` makes the last writes, and *fences* the store: it refuses all further writes
+ *   2. `#endWritesForClose` makes the last writes, and *fences* the store: it refuses all further writes
  *   3. the objects are handed over, the data is saved again, and the node closes its links with a goodbye message
  *   4. `#releaseResources` closes the data folder and the sockets
  *
@@ -33,7 +33,7 @@ import { MerganserError } from '../base/error.js';
 import type { HandoverOptions } from '../objects/slice-handover.js';
 import { within } from '../objects/within.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../sync/membership/member-table.js';
-import { membersLacking, type MemberStatus } from './cluster.js';
+import { describeLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
@@ -107,7 +107,7 @@ export class NodeExit {
 
   /** Whether the node is being closed or drained, or was. A leave counts once the node refuses its clients. */
   get hasBegun(): boolean {
-    return (this.#closing ?? this.#draining) !== undefined || this.#refusesClients;
+    return this.isClosing || this.#draining !== undefined || this.#refusesClients;
   }
 
   /** Whether the node waits for its last uploads before it ends. node.ts then pauses the background work on objects. */
@@ -120,7 +120,7 @@ export class NodeExit {
     const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;
     if (waitReason !== undefined) return waitReason;
     if (this.#lateLeaveFailure !== undefined) return this.#lateLeaveFailure;
-    if (this.#isDrained) return this.#isOtherServing ? DRAINED : DRAINED_AND_ALONE;
+    if (this.#isDrained) return this.#hasServingPeer ? DRAINED : DRAINED_AND_ALONE;
     return this.hasBegun ? 'closing connections' : undefined;
   }
 
@@ -142,7 +142,7 @@ export class NodeExit {
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
     const { stopMs } = this.#options;
     const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
-    await this.#endWrites(closedError);
+    await this.#endWritesForClose(closedError);
     // Transfer the objects only after the last writes, because a service manager may kill the process during a long
     // transfer.
     if (areObjectsAtRisk) await this.#rescueObjects();
@@ -192,7 +192,7 @@ export class NodeExit {
    * Makes the last writes, which keep this node's rights to bounded counters usable. Then refuses further writes with
    * `error`.
    */
-  async #endWrites(error: MerganserError): Promise<void> {
+  async #endWritesForClose(error: MerganserError): Promise<void> {
     const { digests, engine, waits } = this.#parts;
     waits.rejectPending();
     digests.stop();
@@ -233,7 +233,7 @@ export class NodeExit {
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   async drain(timeoutMs: number): Promise<void> {
     this.checkOpen();
-    if (this.#draining === undefined) this.#requireOtherServing();
+    if (this.#draining === undefined) this.#requireServingPeer();
     this.#draining ??= this.#drain(timeoutMs);
     return this.#draining;
   }
@@ -258,10 +258,10 @@ export class NodeExit {
       if (missing > 0 && !isOnDisk)
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
-      this.#requireOtherServing();
+      this.#requireServingPeer();
     } catch (error) {
       this.#draining = undefined;
-      this.#withdrawExit();
+      this.#correctAnnouncement();
       throw error;
     }
     await this.#redirectClients();
@@ -269,13 +269,13 @@ export class NodeExit {
   }
 
   /** Whether some other member is neither down nor about to end. It need not be linked at this moment. */
-  get #isOtherStaying(): boolean {
+  get #hasStayingPeer(): boolean {
     const { members, table } = this.#parts.replicator.membership;
     return [...members.others()].some(({ node, down }) => !down && !isEnding(table.get(node) as MemberRow));
   }
 
   /** Whether a linked member can take this node's clients. A node that serves only its embedding application cannot. */
-  get #isOtherServing(): boolean {
+  get #hasServingPeer(): boolean {
     const { admin, replicator } = this.#parts;
     const takesClients = ({ node }: MemberStatus): boolean =>
       !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
@@ -283,8 +283,8 @@ export class NodeExit {
   }
 
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
-  #requireOtherServing(): void {
-    if (this.#isOtherServing) return;
+  #requireServingPeer(): void {
+    if (this.#hasServingPeer) return;
     const others = this.#parts.admin.members().filter(({ linked }) => linked);
     // A member that is `alive` but takes no clients is an embedded node without an address.
     const names = others
@@ -303,7 +303,7 @@ export class NodeExit {
    * number of slices that no other node has confirmed, which is 0 without `force`
    */
   async leave(timeoutMs: number, force: boolean, onLeft?: (undeliveredSlices: number) => void): Promise<void> {
-    const { admin, driver, engine, objects, replicator, waits } = this.#parts;
+    const { admin, driver, endpoints, objects, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
     this.#activeLeaves++;
@@ -313,19 +313,16 @@ export class NodeExit {
     // A bucket has no successor if it has pending uploads that no remaining node could take over.
     if (!force && objects.bucketsWithoutSuccessor.length > 0) {
       const behind = await this.#uploadBacklog(driver.now() + timeoutMs);
-      this.#checkUploaded(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
+      this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
     }
     await this.#awaitReceiverOfRights(force);
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
-    this.#parts.endpoints.liftBandwidthLimit();
+    endpoints.liftBandwidthLimit();
     await this.#redirectClients();
     await this.#finishUploads(driver.now() + timeoutMs);
-    if (!force) this.#checkUploaded(objects.bucketsWithoutSuccessor);
-    driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
-    engine.rights.handOver();
-    engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
-    this.#flushChanges();
+    if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
+    this.#endWritesForLeave();
     let undeliveredSlices = 0;
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');
@@ -336,6 +333,15 @@ export class NodeExit {
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
   }
 
+  /** Gives up the uploads and the rights of a leaving node, and fences its store. */
+  #endWritesForLeave(): void {
+    const { driver, engine } = this.#parts;
+    driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
+    engine.rights.handOver();
+    engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
+    this.#flushChanges();
+  }
+
   /**
    * One pass of `leave`: waits until a remaining member has all current data, and then copies the objects. With
    * `force`, ignores a timeout and skips the objects. Errors: TIMEOUT.
@@ -343,8 +349,7 @@ export class NodeExit {
   async #runLeavePass(timeoutMs: number, force: boolean, method: CopyMethod): Promise<void> {
     const { departure, driver, objects } = this.#parts;
     const timeouts = { requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs };
-    const isLeaving = true;
-    const isHandedOver = await departure.handOver(timeouts, isLeaving);
+    const isHandedOver = await departure.handOver(timeouts, /* isLeaving */ true);
     if (force) return;
     if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
     // `isForGood` excludes receivers that may soon end themselves.
@@ -359,7 +364,7 @@ export class NodeExit {
   }
 
   /** Fails the leave with TIMEOUT if `bucketsBehind`, the buckets that only this node can upload, is not empty. */
-  #checkUploaded(bucketsBehind: readonly string[]): void {
+  #failLeaveIfBehind(bucketsBehind: readonly string[]): void {
     if (bucketsBehind.length === 0) return;
     const buckets = bucketsBehind.join(', ');
     const remedy = 'see merganser failed-uploads, start another node with the same --objects, or use --force';
@@ -407,14 +412,14 @@ export class NodeExit {
     this.#activeLeaves--;
     const isStillEnding = this.isClosing || this.#activeLeaves > 0;
     if (!isStillEnding) this.#hasBegunLastUploads = false;
-    this.#withdrawExit();
-    this.#parts.admin.leaveFailed(message);
+    this.#correctAnnouncement();
+    this.#parts.admin.noteLeaveFailure(message);
     throw new MerganserError('TIMEOUT', message);
   }
 
   #describeFailedHandover(timeoutMs: number): string {
     const { engine, replicator } = this.#parts;
-    const lacking = membersLacking(replicator.membership, engine.replica.vv);
+    const lacking = describeLacking(replicator.membership, engine.replica.vv);
     if (lacking.length > 0)
       return `no other member received all data within ${timeoutMs} ms; missing transactions: ${lacking.join(', ')}`;
     const hasTemporary = [...replicator.membership.table.all()].some(
@@ -429,7 +434,7 @@ export class NodeExit {
    * Corrects this node's state in the member table after a failed drain or leave. The node stays `leaving` if another
    * `leave` is running, returns to `stopping` if it is also drained, and returns to normal if no exit has begun.
    */
-  #withdrawExit(): void {
+  #correctAnnouncement(): void {
     if (this.#activeLeaves > 0) return;
     const { driver } = this.#parts;
     if (this.#draining !== undefined)
@@ -515,7 +520,7 @@ export class NodeExit {
   async #rescueObjects(): Promise<void> {
     const { data, stopMs } = this.#options;
     // An operator who stops a whole cluster without disks means to discard its data.
-    const isLossIntended = data === undefined && !this.#isOtherStaying;
+    const isLossIntended = data === undefined && !this.#hasStayingPeer;
     const slices = await this.#handOverObjectsOrWarn({ timeoutMs: stopMs, longestMs: stopMs === 0 ? 0 : ONLY_COPY_MS });
     // The node may have been evicted during the transfer, which gives up its data as well.
     if (slices === 0 || isLossIntended || hasLeftOrWasEvicted(this.#parts.replicator.membership.own)) return;
@@ -537,11 +542,11 @@ export class NodeExit {
     // The failure may be transient, such as a broken connection or a busy receiver. `retryUntil` starts as infinity, so
     // that there is at least one retry; the first iteration sets the real limit.
     let retryUntil = Number.POSITIVE_INFINITY;
-    while (undeliveredSlices > 0 && this.#isOtherStaying && driver.now() < retryUntil) {
+    while (undeliveredSlices > 0 && this.#hasStayingPeer && driver.now() < retryUntil) {
       retryUntil = Math.min(retryUntil, driver.now() + Math.min(timeoutMs, RETRY_WINDOW_MS));
       await pause(RETRY_PAUSE_MS);
       // Keep the last count if the other members have gone meanwhile: without receivers, `handOver` would return 0.
-      if (!this.#isOtherStaying) break;
+      if (!this.#hasStayingPeer) break;
       undeliveredSlices = await objects.handOver({ ...options, longestMs: deadline - driver.now() });
     }
     if (undeliveredSlices > 0)
@@ -561,7 +566,7 @@ export class NodeExit {
   async #keepObjectsReadable(deadline: number): Promise<void> {
     const { driver, objects, replicator } = this.#parts;
     const { copies, log } = this.#options;
-    if (copies === 1 || !this.#isOtherServing || hasLeftOrWasEvicted(replicator.membership.own)) return;
+    if (copies === 1 || !this.#hasServingPeer || hasLeftOrWasEvicted(replicator.membership.own)) return;
     const timeoutMs = Math.min(Math.max(deadline - driver.now(), LAST_WRITES_MS), ONLY_COPY_MS);
     const ended = new AbortController();
     const copied = objects.copyToOthers({ timeoutMs, isForGood: true, signal: ended.signal }).catch(String);

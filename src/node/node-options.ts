@@ -1,5 +1,5 @@
 /** The options of an embedded node, and their defaults. The server reads them from its settings (cli/settings). */
-import { checkDuration, checkOptions, isPlainObject, wrongArgument } from '../base/argument.js';
+import { checkDuration, checkOptions, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_NODE_MS } from '../base/limits.js';
@@ -29,7 +29,27 @@ import { allowedHost } from './http/hosts.js';
 import { allowedOrigin } from './http/origins.js';
 import { type NodeLog, silentLog } from './log.js';
 import { defaultMaxMemory } from './memory/budgets.js';
-import { FSYNC_POLICIES, type FsyncPolicy } from './storage/fsync-policy.js';
+import type { FsyncPolicy } from './storage/fsync-policy.js';
+import {
+  ADDRESS,
+  BYTES,
+  COUNT,
+  FSYNC,
+  FUNCTION,
+  FUNCTIONS,
+  isOfKind,
+  type Kind,
+  LOG,
+  MILLISECONDS,
+  NUMBER,
+  PORT,
+  SECRET,
+  SECRET_TEXT,
+  SWITCH,
+  TEXT,
+  TEXTS,
+  TTLS,
+} from './option-kinds.js';
 
 export interface NodeOptions {
   /** The region of the node. `durable` counts regions. */
@@ -180,65 +200,6 @@ export interface NodeEnd {
   /** Number of own writes that no other node is known to have. */
   readonly unsynced: number;
 }
-
-/** The expected type of an option's value, with its validator. */
-interface Kind {
-  /** Completes the error `OPTION is …`. */
-  readonly description: string;
-  accepts(this: void, value: unknown): boolean;
-  /** Whether errors must not show the value. */
-  readonly isSecret?: true;
-}
-
-const TEXT: Kind = { description: 'a string', accepts: (value) => typeof value === 'string' };
-const TEXTS: Kind = {
-  description: 'an array of strings',
-  accepts: (value) => Array.isArray(value) && value.every(TEXT.accepts),
-};
-const SECRET: Kind = {
-  description: 'a string, or an array of strings',
-  accepts: (value) => TEXT.accepts(value) || TEXTS.accepts(value),
-  isSecret: true,
-};
-const SECRET_TEXT: Kind = { ...TEXT, isSecret: true };
-const NUMBER: Kind = { description: 'a number', accepts: (value) => typeof value === 'number' };
-const BYTES: Kind = { description: 'a number of bytes', accepts: (value) => typeof value === 'number' && value >= 0 };
-const COUNT: Kind = {
-  description: 'a whole number from 1 on',
-  accepts: (value) => Number.isInteger(value) && (value as number) >= 1,
-};
-const PORT: Kind = {
-  description: 'a port, from 1 to 65535',
-  accepts: (value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 65_535,
-};
-/** Accepts everything, because `checkDuration` checks the value and reports its range. */
-const MILLISECONDS: Kind = { description: 'a number of milliseconds', accepts: () => true };
-const SWITCH: Kind = { description: 'true or false', accepts: (value) => typeof value === 'boolean' };
-const FUNCTION: Kind = { description: 'a function', accepts: (value) => typeof value === 'function' };
-const FUNCTIONS: Kind = {
-  description: 'an object with functions',
-  accepts: (value) => isPlainObject(value) && Object.values(value).every(FUNCTION.accepts),
-};
-const LOG: Kind = {
-  description: 'an object with the methods of pino',
-  accepts: (value) =>
-    Object.keys(silentLog).every((method) => typeof Reflect.get(value as object, method) === 'function'),
-};
-const FSYNC: Kind = {
-  description: `${FSYNC_POLICIES.slice(0, -1).join(', ')} or ${FSYNC_POLICIES.at(-1)}`,
-  accepts: (value) => (FSYNC_POLICIES as readonly unknown[]).includes(value),
-};
-const TTLS: Kind = {
-  description: "an object like { 'session:': 1_800_000 }, in milliseconds",
-  accepts: (value) => isPlainObject(value) && Object.values(value).every((ttl) => typeof ttl === 'number' && ttl > 0),
-};
-const ADDRESS: Kind = {
-  description: 'HOST:PORT, or a port',
-  accepts: (value) =>
-    TEXT.accepts(value) ||
-    NUMBER.accepts(value) ||
-    (isPlainObject(value) && TEXT.accepts(value.host) && NUMBER.accepts(value.port)),
-};
 
 const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   region: TEXT,
@@ -393,13 +354,5 @@ function checkKinds(options: NodeOptions): void {
   for (const [name, max] of Object.entries(MAX_NODE_MS)) {
     const value = options[name as keyof typeof MAX_NODE_MS];
     if (value !== undefined) checkDuration(name, value, max);
-  }
-}
-
-function isOfKind(kind: Kind, value: unknown): boolean {
-  try {
-    return kind.accepts(value);
-  } catch {
-    return false; // Reading a revoked proxy throws.
   }
 }

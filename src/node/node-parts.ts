@@ -6,7 +6,7 @@
  *   driver       runs the engine and the replicator in *steps*: after changes, and on a timer. It sends their messages
  *   endpoints    the connections to clients, editors and other nodes, and HTTP
  *   dataFolder   the data on disk. It receives changes in the same format as other nodes
- *   objects      the object storage (src/objects)
+ *   objects      the object storage (src/objects), connected in create-objects.ts
  *   memory       frees memory, or refuses writes, while it is short
  *
  * Most other parts serve the methods of `MerganserNode`. The constructor creates the parts in the order of their
@@ -21,12 +21,9 @@
  *   `hasServed`     whether a member has finished joining, and so has received the data of the cluster
  *   backing store   an external object store, such as S3, to which a bucket is uploaded
  */
-import { MerganserError } from '../base/error.js';
-import { Objects } from '../objects/objects.js';
+import type { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
-import { hashText } from '../base/hash.js';
-import { isEnding } from '../sync/membership/member-table.js';
-import { isDownFor, type Member } from '../sync/membership/member.js';
+import { isDownFor } from '../sync/membership/member.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 import { Replicator } from '../sync/replicator.js';
 import { AccessControl } from './access/access-control.js';
@@ -35,22 +32,15 @@ import { Tokens } from './access/tokens.js';
 import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
 import { checkName, type ListenAddress } from './config.js';
+import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
-import { SharedFreshWait } from './shared-fresh-wait.js';
 import { Driver } from './driver.js';
 import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import {
-  backingRequestLimit,
-  connectionBudget,
-  connectionLimit,
-  ghostBudget,
-  keyBudget,
-  transferBudget,
-} from './memory/budgets.js';
+import { connectionBudget, connectionLimit, ghostBudget, keyBudget, transferBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -66,7 +56,6 @@ import { handleEvent } from './replicator-events.js';
 import type { DialFailure, DialledPeer } from './status.js';
 import { Backups } from './storage/backups.js';
 import type { Folder } from './storage/disk.js';
-import { SliceExchange } from './slice-exchange.js';
 import { StoredData } from './storage/stored-data.js';
 import { realTimers } from './timers.js';
 import { describeTransfer } from './transfer-progress.js';
@@ -87,9 +76,6 @@ export interface NodeResources {
   /** The object storage: where the bytes of objects are. The data of keys is in `folder`. */
   readonly storage: OpenedStorage;
 }
-
-/** How long the write of an object waits until another node or the disk has its metadata. */
-const SAVE_TIMEOUT_MS = 10_000;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -171,7 +157,7 @@ export class NodeParts {
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
     this.access = new AccessControl({ credentials, tokens, timers: realTimers, log });
-    this.objects = this.#makeObjects(storage);
+    this.objects = createObjects(this, options, storage);
     this.endpoints = new Endpoints({
       store: engine,
       objects: this.objects,
@@ -245,7 +231,7 @@ export class NodeParts {
 
   /** Why dialling a peer has failed. Undefined if the peer is connected, or if no attempt has failed. */
   #dialFailure({ node, link }: PeerStatus): DialFailure | undefined {
-    const { addresses = [] } = this.replicator.membership.table.get(node) ?? {};
+    const addresses = this.replicator.membership.table.get(node)?.addresses ?? [];
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
@@ -311,119 +297,6 @@ export class NodeParts {
     const { region } = this.#options;
     const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: this.peers() });
     return new History(realTimers, Date.now, measure);
-  }
-
-  #makeObjects(storage: OpenedStorage): Objects {
-    const { node } = this.engine.replica;
-    const { copies, region, log } = this.#options;
-    // Exchanges the bytes of objects with other nodes, in slices over HTTP. Only their metadata is replicated.
-    const cluster = new SliceExchange({
-      self: node,
-      others: () =>
-        this.#runningMembers().map((other) => ({
-          name: other.node,
-          incarnation: other.incarnation,
-          isNear: other.region === region,
-          isJoining: !this.replicator.membership.hasServed(other.node),
-          mayEnd: this.#mayEnd(other),
-        })),
-      addressesOf: (name) => this.#addressesOf(name),
-      canUpload: (name, bucket) => this.replicator.membership.hasServed(name) && this.#hasBackingStore(name, bucket),
-      access: this.access,
-      onFailure: (address, cause) => log.warn({ address, cause }, 'objects cannot be exchanged with a node'),
-    });
-    // `freshWait.wait` waits until this node has all writes that the reachable members have now, or until a timeout.
-    const freshWait = new SharedFreshWait({ catchUp: (options) => this.waits.catchUp(options) });
-    return new Objects({
-      store: this.engine,
-      ...storage,
-      cluster,
-      copies,
-      // The name of any other member that has a backing store for the bucket.
-      memberBacking: (bucket) =>
-        [...this.replicator.membership.members.others()].find((other) => this.#hasBackingStore(other.node, bucket))
-          ?.node,
-      maxBackingRequests: backingRequestLimit(),
-      now: Date.now,
-      saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
-      hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
-      isReady: () => this.readiness.isReady,
-      // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
-      caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
-      caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
-      // Returns a function that tells whether all members have received the writes that this node has now.
-      trackDelivery: () => {
-        const vv = this.engine.replica.vv.clone();
-        return () => this.replicator.membership.members.membersLacking(vv).length === 0;
-      },
-      recordFailed: (error) => this.internalErrors.reportTask(error),
-      uploadFailed: (bucket, key, { code, message }) =>
-        log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
-      orderUnprotected: (bucket, key, cause) =>
-        log.warn(
-          { bucket, key, cause },
-          'changes go to a backing store without a condition, and can replace later ones',
-        ),
-    });
-  }
-
-  #hasBackingStore(node: string, bucket: string): boolean {
-    return this.replicator.membership.table.get(node)?.buckets?.includes(hashOfBucket(bucket)) === true;
-  }
-
-  /** The addresses of another node. If this node has dialled the present link, that address comes first. */
-  #addressesOf(name: string): readonly string[] {
-    const { membership } = this.replicator;
-    const { addresses = [] } = membership.table.get(name) ?? {};
-    const link = membership.members.get(name)?.linkId;
-    const dialled = link === undefined ? undefined : this.endpoints.dialledUrl(link);
-    return dialled === undefined ? addresses : [dialled, ...addresses];
-  }
-
-  /** Whether the member is unknown or about to end, so that it cannot be relied on to keep copies of objects. */
-  #mayEnd({ node }: Member): boolean {
-    const row = this.replicator.membership.table.get(node);
-    return row === undefined || isEnding(row);
-  }
-
-  /** The other nodes that are up, as far as this one knows. */
-  #runningMembers(): Member[] {
-    return [...this.replicator.membership.members.others()].filter(
-      ({ down, stoppedAt }) => !down && stoppedAt === undefined,
-    );
-  }
-
-  /**
-   * Resolves with true once another node or the disk has all writes of this node so far. Resolves with false if there
-   * is nowhere to save them: no disk, and no link to a member that has finished joining.
-   * Errors: TIMEOUT, SHUTTING_DOWN.
-   * @param isBackground true if no client is waiting. The writes are then sent in the next regular step, not at once
-   */
-  async #waitUntilSaved(isBackground: boolean): Promise<boolean> {
-    // `dot` is the number of this node's last write.
-    const { dot, replica } = this.engine;
-    const linked = (): Member[] => this.#runningMembers().filter(({ linkId }) => linkId !== undefined);
-    const isSaved = (): boolean =>
-      linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) ||
-      this.driver.isOnDisk?.(dot) === true;
-    // `isOnDisk` is undefined without a data folder. Members that are still joining do not count, because they
-    // acknowledge nothing until they have all data.
-    const hasNowhereToSave = (): boolean =>
-      this.driver.isOnDisk === undefined && !linked().some(({ node }) => this.replicator.membership.hasServed(node));
-    const isOver = (): boolean => isSaved() || hasNowhereToSave();
-    const nearest = linked().find(({ region }) => region === this.#options.region) ?? linked()[0];
-    // `wake` schedules a regular step. `hurry` sends at once, and requests an immediate acknowledgement from `nearest`.
-    if (isBackground || nearest === undefined) this.driver.wake();
-    else this.driver.hurry(nearest);
-    this.driver.requestSync();
-    await this.waits.waitUntilSent(isOver, SAVE_TIMEOUT_MS);
-    if (isOver()) return isSaved();
-    const mayBeDone = true;
-    throw new MerganserError(
-      'TIMEOUT',
-      `after ${SAVE_TIMEOUT_MS} ms no other node and no disk has the object`,
-      mayBeDone,
-    );
   }
 
   #makeDriver(): Driver {
@@ -514,7 +387,7 @@ export class NodeParts {
     for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
     this.#awaitedMembers.forget();
     this.driver.changeMembership((_, now) => membership.announceServing(now));
-    const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
+    const areAllMembersUp = runningMembers(this).length === [...membership.members.others()].length;
     // Defer these tasks to a later turn, because this method runs inside a step of the driver.
     realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
     realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
@@ -547,9 +420,4 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;
-}
-
-/** The member table lists buckets by this hash instead of by name, to keep its rows small. */
-function hashOfBucket(bucket: string): number {
-  return hashText(bucket) >>> 0;
 }

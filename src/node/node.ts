@@ -96,7 +96,7 @@ export class MerganserNode {
    * @internal
    */
   async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
-    const { endpoints, driver, readiness, replicator } = this.#parts;
+    const { endpoints, driver, replicator } = this.#parts;
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
@@ -105,17 +105,17 @@ export class MerganserNode {
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
-    // Start the remaining background work.
-    this.#parts.access.watch();
-    this.#exit.stopObjects = runObjectStorage(
-      this.#parts.objects,
-      this.#parts.internalErrors,
-      () => this.#mayRunObjectWork,
-    );
-    readiness.begin();
-    this.#parts.history.start();
+    this.#startBackgroundWork();
     // A node that is alone becomes ready in its first step.
     driver.step();
+  }
+
+  #startBackgroundWork(): void {
+    const { access, history, internalErrors, objects, readiness } = this.#parts;
+    access.watch();
+    this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
+    readiness.begin();
+    history.start();
   }
 
   /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
@@ -155,8 +155,10 @@ export class MerganserNode {
   get joiningReason(): string | undefined {
     if (this.#exit.isClosing) return undefined;
     if (this.#parts.readiness.isReady) return this.#parts.readiness.lateTransfer;
-    const { folder, read: readFraction = 1 } = this.storage ?? {};
-    return readFraction < 1 ? `reading ${folder} (${Math.floor(100 * readFraction)} %)` : this.#parts.readiness.reason;
+    const { storage } = this;
+    if (storage?.read !== undefined && storage.read < 1)
+      return `reading ${storage.folder} (${Math.floor(100 * storage.read)} %)`;
+    return this.#parts.readiness.reason;
   }
 
   /**

@@ -51,30 +51,16 @@
  */
 import { performance } from 'node:perf_hooks';
 import { type ErrorCode, MerganserError } from '../base/error.js';
-import type { PeerStatus } from '../sync/peer-status.js';
 import type { MemberStatus } from './cluster.js';
+import { describeLostSender, LateTransfers, type PeerProgress } from './late-transfers.js';
+import { MAX_ATTEMPTS, phaseOf } from './seed-phase.js';
 import { isRedundant, type SeedStatus } from './status.js';
 import type { Timers } from './timers.js';
 
-/** After this many attempts, a seed counts as unreachable. */
-const MAX_ATTEMPTS = 3;
 /** Interval at which a changed `reason` is logged. */
 const LOG_MS = 3_000;
-/** `noteLateSuppliers` examines all peers, so it runs at most once in this interval. */
-const LATE_CHECK_MS = 500;
 /** The states in which a member that has become ready still serves. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
-/**
- * These refusals count like a failed connection: the seed is stopping, or its address led to this node itself and may
- * lead to another one next time.
- */
-const UNREACHABLE_CODES: ReadonlySet<string> = new Set(['PEER_LEFT', 'SELF_LINK']);
-/**
- * A seed that knows a later incarnation of this node refuses the first attempt with this code. The node then takes a
- * higher number and dials again.
- */
-const RETRIED_CODE = 'STALE_INCARNATION';
-
 /** The reason why another node and this one do not link. */
 export interface Refusal {
   readonly code: ErrorCode;
@@ -87,36 +73,22 @@ export interface Refusal {
  */
 type Blocker = string | Refusal;
 
-/**
- * The replication status of another member. Its `state` is `syncing` while this node lacks writes that the peer had
- * when the link opened, and `live` afterwards. `arriving` is the progress of a bulk transfer from the peer, if any.
- */
-export type JoiningPeer = Pick<PeerStatus, 'node' | 'state' | 'arriving'>;
 /** A row of the gossiped member table. Here, `state` is the membership state, such as `alive` or `suspect`. */
 export type JoiningMember = Pick<MemberStatus, 'node' | 'state'>;
 
-export interface ReadinessOptions {
+export interface ReadinessOptions extends PeerProgress {
   readonly timers: Timers;
   /** How long to wait for unreachable seeds, and for a stalled transfer if another member has handed over its data. */
   readonly joinMs: number;
   /** How long to wait for members that knew this node before its restart, and may dial it. */
   readonly returnMs: number;
   readonly seeds: () => readonly SeedStatus[];
-  /** All other members, linked or not. */
-  readonly peers: () => readonly JoiningPeer[];
   /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
   /** Whether this node has all data that a linked member had when this function was first called for that member. */
   readonly hasCaughtUpWith: (node: string) => boolean;
   /** Whether this node has started with own data. */
   readonly hasOwnData: () => boolean;
-  /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
-  readonly membersAhead: () => readonly string[];
-  /**
-   * Whether the member started before this node, and before every process that wrote this node's data. Such an *older*
-   * member may have data from before this node's start.
-   */
-  readonly predatesData: (node: string) => boolean;
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
   /** Publishes whether this node may still find a member with data, or has found one. */
@@ -133,8 +105,6 @@ export interface ReadinessOptions {
   readonly buildsIndexes: () => boolean;
   /** Describes this node's lack of memory. Undefined if it has memory for writes, or if another member is full too. */
   readonly soleMemoryShortage: () => string | undefined;
-  /** The progress of the data transfer; undefined if there is none. */
-  readonly transfer: () => string | undefined;
   /** Called with each new reason, at most every few seconds, until the node is ready. */
   readonly log: (reason: string) => void;
   /** Called once, with the seeds that the node is not linked to. */
@@ -150,12 +120,7 @@ export class Readiness {
   #isSearching = true;
   /** Whether a serving member has sent all its data. Stays true if that member is lost afterwards. */
   #isSupplied = false;
-  /** For `lateTransfer`: the older members that have sent all their data since this node became ready. */
-  readonly #finishedLateSenders = new Set<string>();
-  /** When `noteLateSuppliers` last examined the peers. */
-  #lateCheckAt = Number.NEGATIVE_INFINITY;
-  /** The older members that have begun a bulk transfer after the node became ready, and have not finished it. */
-  readonly #unfinishedLateSenders = new Set<string>();
+  readonly #lateTransfers: LateTransfers;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
@@ -168,45 +133,21 @@ export class Readiness {
 
   constructor(options: ReadinessOptions) {
     this.#options = options;
+    this.#lateTransfers = new LateTransfers(options);
   }
 
   get isReady(): boolean {
     return this.#readyAt !== Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Describes a *late transfer* in progress; undefined if there is none. It happens when this node took itself for the
-   * first node and became ready without data, and an older member appears afterwards. Example: `eu` was paused while
-   * `us` restarted. `us` keeps serving, but reports itself as not ready until the data of `eu` has arrived.
-   */
+  /** Describes data that still arrives after this node became ready without any (late-transfers.ts), or undefined. */
   get lateTransfer(): string | undefined {
-    const { membersAhead, peers, predatesData, transfer } = this.#options;
-    if (!this.#beganEmpty) return undefined;
-    const sender = peers().find(
-      ({ node, state }) => state === 'syncing' && !this.#finishedLateSenders.has(node) && predatesData(node),
-    );
-    if (sender !== undefined) return transfer() ?? `waiting for the data of ${sender.node}`;
-    // No transfer is running. Look for a transfer that was interrupted while its sender still had writes to send.
-    const lost = [...this.#unfinishedLateSenders].find(
-      (node) => predatesData(node) && membersAhead().includes(node) && !this.#peersThatSentAll().has(node),
-    );
-    return lost && describeLostSender(lost);
+    return this.#beganEmpty ? this.#lateTransfers.describe() : undefined;
   }
 
-  /**
-   * Records which late transfers have begun and which are complete, so that `lateTransfer` does not mistake an ordinary
-   * reconnect for another late transfer. Called after each step of the driver once the node is ready.
-   */
+  /** Called after each step of the driver once the node is ready. */
   noteLateSuppliers(now: number): void {
-    if (!this.#beganEmpty || now - this.#lateCheckAt < LATE_CHECK_MS) return;
-    this.#lateCheckAt = now;
-    for (const { node, state, arriving } of this.#options.peers()) {
-      if (this.#finishedLateSenders.has(node) || !this.#options.predatesData(node)) continue;
-      if (state === 'live') {
-        this.#finishedLateSenders.add(node);
-        this.#unfinishedLateSenders.delete(node);
-      } else if (arriving !== undefined) this.#unfinishedLateSenders.add(node);
-    }
+    if (this.#beganEmpty) this.#lateTransfers.noteProgress(now);
   }
 
   /** Whether the node became ready without data from a member or its disk. */
@@ -446,43 +387,4 @@ export class Readiness {
     this.#options.ready(this.#options.seeds().filter((seed) => !seed.synced && !isRedundant(seed)));
     this.#settleWaiters(undefined);
   }
-}
-
-function describeLostSender(node: string): string {
-  const remedy = `restore the link, or start ${node} again`;
-  const lastResort = `If its data is gone for good, run merganser evict ${node} at this node`;
-  return `the link to ${node} was lost before its data had arrived: ${remedy}. ${lastResort}`;
-}
-
-/** The state of the connection to a seed. */
-type SeedPhase =
-  /** All its data has arrived. */
-  | 'sentAll'
-  /** The connection was closed, because the two nodes have another one. */
-  | 'duplicate'
-  /** It is connected, and not all its data has arrived yet. */
-  | 'sending'
-  /** It accepts connections, and has not answered on them. */
-  | 'unanswered'
-  /** It does not accept links yet, usually because it reads its data folder. */
-  | 'starting'
-  /** No attempt has succeeded so far: the connection failed or broke, or ended with one of UNREACHABLE_CODES. */
-  | 'unreachable'
-  /** It has refused this node with RETRIED_CODE. */
-  | 'retrying'
-  /** It has stopped answering on a link. It may only be busy, so it counts neither as unreachable nor as refusing. */
-  | 'timedOut'
-  /** The seed refuses this node, or this node refuses the seed. */
-  | 'refused';
-
-function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus): SeedPhase {
-  if (synced) return 'sentAll';
-  // This is checked before `state`, because the duplicate connection counts as connected while it closes.
-  if (code === 'DUPLICATE_LINK') return 'duplicate';
-  if (state === 'connected') return 'sending';
-  if (isSilent) return 'unanswered';
-  if (code === 'NOT_READY') return 'starting';
-  if (code === undefined || UNREACHABLE_CODES.has(code)) return 'unreachable';
-  if (code === RETRIED_CODE && failures < MAX_ATTEMPTS) return 'retrying';
-  return code === 'PEER_SILENT' ? 'timedOut' : 'refused';
 }

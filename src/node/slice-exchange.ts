@@ -75,9 +75,9 @@ export class SliceExchange implements Cluster {
   readonly #options: SliceExchangeOptions;
   readonly #agents = { plain: new Agent(KEEP_ALIVE), encrypting: new HttpsAgent(KEEP_ALIVE) };
   /** The silent addresses, each with the time of its last timeout or probe. */
-  readonly #silent = new Map<string, number>();
+  readonly #silentAt = new Map<string, number>();
   /** The addresses whose failure was reported. */
-  readonly #failing = new Set<string>();
+  readonly #reportedAddresses = new Set<string>();
 
   constructor(options: SliceExchangeOptions) {
     this.self = options.self;
@@ -96,17 +96,17 @@ export class SliceExchange implements Cluster {
   /** Whether all addresses of a node are silent. Also starts the probes that are due. */
   isSilent(node: string): boolean {
     return (
-      this.#silent.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilentAndProbe(address))
+      this.#silentAt.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilentAndProbe(address))
     );
   }
 
   /** Returns whether an address is silent, and probes it if that is due. */
   #checkSilentAndProbe(address: string): boolean {
-    const since = this.#silent.get(address);
+    const since = this.#silentAt.get(address);
     if (since === undefined) return false;
     if (performance.now() - since >= PROBE_MS) {
-      this.#silent.set(address, performance.now());
-      // Probe in the background. Any response, even "not found", removes the address from `#silent`.
+      this.#silentAt.set(address, performance.now());
+      // Probe in the background. Any response, even "not found", removes the address from `#silentAt`.
       this.#requestAddress(address, { name: PROBE_SLICE, method: 'GET' }).catch(() => undefined);
     }
     return true;
@@ -139,7 +139,8 @@ export class SliceExchange implements Cluster {
     // cluster without a secret makes one attempt.
     for (const fingerprint of secret?.fingerprints ?? [undefined]) {
       // The secrets may have been reloaded during the previous attempt.
-      const wasRemoved = fingerprint !== undefined && secret?.fingerprints.includes(fingerprint) === false;
+      const wasRemoved =
+        fingerprint !== undefined && secret !== undefined && !secret.fingerprints.includes(fingerprint);
       if (wasRemoved) continue;
       const body = encryptSlice(secret, name, pieces, fingerprint);
       const receipt = await this.#tryAddresses(node, { name, method: 'PUT', body });
@@ -184,7 +185,7 @@ export class SliceExchange implements Cluster {
     const controller = new AbortController();
     const timer = setTimeout(() => {
       this.#reportFailure(address, 'it does not answer; check its --advertise');
-      this.#silent.set(address, performance.now());
+      this.#silentAt.set(address, performance.now());
       controller.abort();
     }, SILENCE_MS).unref();
     const deadline = performance.now() + MAX_EXTENSION_MS;
@@ -196,11 +197,11 @@ export class SliceExchange implements Cluster {
     try {
       const request = { method, agent, body, signal: controller.signal, authorise, onInterim: noteProgress };
       const answer = await sendToNode(url, request, () => access.peerTls);
-      this.#silent.delete(address);
+      this.#silentAt.delete(address);
       const content = await contentOf(answer, noteProgress);
       const isRefused = answer.statusCode === 401 || answer.statusCode === 403;
       if (isRefused) this.#reportFailure(address, content?.toString('utf8', 0, MAX_CAUSE_BYTES) ?? 'it refuses');
-      else this.#failing.delete(address);
+      else this.#reportedAddresses.delete(address);
       return answer.statusCode === 200 ? content : undefined;
     } catch (error) {
       // Do not report an abort: either the caller has cancelled, or the timer has already reported the timeout.
@@ -213,8 +214,8 @@ export class SliceExchange implements Cluster {
   }
 
   #reportFailure(address: string, cause: string): void {
-    if (!this.#failing.has(address)) this.#options.onFailure?.(address, cause);
-    this.#failing.add(address);
+    if (!this.#reportedAddresses.has(address)) this.#options.onFailure?.(address, cause);
+    this.#reportedAddresses.add(address);
   }
 }
 

@@ -6,7 +6,7 @@
  */
 import { describeValue } from '../base/argument.js';
 import { MAX_MEMBERS } from '../base/limits.js';
-import type { ObjectsStatus } from '../objects/status.js';
+import type { ObjectsStatus, QueueStatus } from '../objects/status.js';
 import type { Membership } from '../sync/membership/membership.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import type { MemberStatus } from './cluster.js';
@@ -67,15 +67,7 @@ const LATE_UPLOAD_MS = 60_000;
  */
 function objectProblems(status: ObjectsStatus, now: number): string[] {
   const { uploads, copyProblem, storeProblem, bytesProblem, uploadProblem } = status;
-  const problems = Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
-    if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
-    const reason =
-      problem === undefined
-        ? ''
-        : `, ${waiting === 1 ? 'that of' : 'among them'} ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
-    const [changes, are] = waiting === 1 ? ['change', 'is'] : ['changes', 'are'];
-    return `BACKING_STORE_FAILED: ${waiting} ${changes} of the bucket ${bucket} since ${timeOfDay(oldest)} ${are} not in its backing store yet${reason}`;
-  });
+  const problems = Object.entries(uploads).flatMap(([bucket, queue]) => uploadQueueProblems(bucket, queue, now));
   if (storeProblem !== undefined) problems.push(`BACKING_STORE_FAILED: ${storeProblem}`);
   if (uploadProblem !== undefined)
     problems.push(`BACKING_STORE_FAILED: ${uploadProblem}; start a node with the earlier --objects`);
@@ -85,6 +77,17 @@ function objectProblems(status: ObjectsStatus, now: number): string[] {
       `NO_SECOND_COPY: this node cannot keep its share of the objects, so some may have too few copies: ${copyProblem}`,
     );
   return problems;
+}
+
+function uploadQueueProblems(bucket: string, queue: QueueStatus, now: number): string[] {
+  const { waiting, failedKey, problem } = queue;
+  const oldest = queue.oldest ?? now;
+  if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
+  const [changes, are, which] = waiting === 1 ? ['change', 'is', 'that of'] : ['changes', 'are', 'among them'];
+  const subject = `${waiting} ${changes} of the bucket ${bucket} since ${timeOfDay(oldest)}`;
+  const line = `BACKING_STORE_FAILED: ${subject} ${are} not in its backing store yet`;
+  if (problem === undefined) return [line];
+  return [`${line}, ${which} ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`];
 }
 
 /** A linked peer that is further behind than this is reported. */

@@ -11,9 +11,9 @@ import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Copies, isDurable, unreachableDurability } from './clients/durability.js';
 import { ON_DISK } from '../protocol/request.js';
 import type { Engine } from '../store/engine.js';
-import { readableNameOf, type ReadableName } from '../store/cell-path.js';
 import type { TokenDot } from '../store/tokens/dot-codec.js';
 import type { Barrier } from '../sync/replication/barrier.js';
+import { readableNameOf, type ReadableName } from '../store/cell-path.js';
 import type { ComparisonResult } from '../sync/scrub/comparison.js';
 import { type RequestedComparison, readable } from '../sync/scrub/scrub.js';
 
@@ -74,7 +74,7 @@ export const RIGHTS_MS = 2_000;
 /** The retry interval of a write that lacks rights. */
 export const RIGHTS_RETRY_MS = 10;
 /** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
-const BARRIER_MS = 500;
+const BARRIER_INTERVAL_MS = 500;
 /** The number of different cells that a verification lists. */
 const MAX_NAMES = 100;
 const UNFINISHED: ComparisonResult = {
@@ -90,7 +90,7 @@ const MAX_MISSING = 5;
 /** The codes of the errors that waits create themselves. */
 const OWN_CODES: ReadonlySet<string> = new Set(['TIMEOUT', 'LOST_WRITES', 'SHUTTING_DOWN']);
 
-interface Waiting {
+interface PendingWait {
   /** Called after each step of the driver. Returns whether the wait is over. An exception rejects the wait. */
   readonly attempt: () => boolean;
   readonly succeed: () => void;
@@ -100,7 +100,7 @@ interface Waiting {
 export class Waits {
   readonly #store: Engine;
   readonly #replication: Replication;
-  readonly #waiting = new Set<Waiting>();
+  readonly #pending = new Set<PendingWait>();
   #isClosed = false;
 
   constructor(store: Engine, replication: Replication) {
@@ -123,7 +123,7 @@ export class Waits {
       // If the process that made a missing write has ended, the write may be lost. `coverage` can decide that only from
       // the current version vectors of all members, so request them with a barrier.
       const mayBeLost = covered === 'not yet' && coverage.lacksWriteOfEndedIncarnation;
-      if (mayBeLost && performance.now() - requestedAt >= BARRIER_MS) {
+      if (mayBeLost && performance.now() - requestedAt >= BARRIER_INTERVAL_MS) {
         requestedAt = performance.now();
         if (barrier !== undefined) this.#replication.endBarrier(barrier);
         barrier = this.#replication.beginBarrier();
@@ -206,7 +206,8 @@ export class Waits {
    */
   async waitUntilSent(attempt: () => boolean, timeoutMs: number): Promise<void> {
     const isMerging = (): boolean => this.#store.replica.overlay !== undefined;
-    for (let leftMs = timeoutMs; ;) {
+    let leftMs = timeoutMs;
+    for (;;) {
       const began = performance.now();
       let wasMerging = false;
       await this.waitUntil(() => {
@@ -253,12 +254,12 @@ export class Waits {
 
   /** Checks all conditions; called after each step. */
   check(): void {
-    for (const waiting of this.#waiting) runAttempt(waiting.attempt, waiting);
+    for (const waiting of this.#pending) settleIfOver(waiting.attempt, waiting);
   }
 
   /** Rejects the present waits because the node stops. */
   rejectPending(): void {
-    for (const { fail } of this.#waiting) fail(stoppingError());
+    for (const { fail } of this.#pending) fail(stoppingError());
   }
 
   /** Like `rejectPending`, but also rejects later waits, because the stopped driver no longer checks conditions. */
@@ -287,16 +288,16 @@ export class Waits {
         onTimeout(timeoutMs);
         return true;
       };
-      const timer = setTimeout(() => runAttempt(giveUp, waiting), timeoutMs);
+      const timer = setTimeout(() => settleIfOver(giveUp, waiting), timeoutMs);
       const interval =
-        intervalMs === undefined ? undefined : setInterval(() => runAttempt(attempt, waiting), intervalMs);
+        intervalMs === undefined ? undefined : setInterval(() => settleIfOver(attempt, waiting), intervalMs);
       const cleanUp = (): void => {
-        this.#waiting.delete(waiting);
+        this.#pending.delete(waiting);
         clearTimeout(timer);
         clearInterval(interval);
         removeAbortListener?.();
       };
-      const waiting: Waiting = {
+      const waiting: PendingWait = {
         // A wait with its own interval ignores `check`. It is registered only so that `rejectPending` can reject it.
         attempt: interval === undefined ? attempt : () => false,
         succeed: () => {
@@ -308,7 +309,7 @@ export class Waits {
           reject(reason);
         },
       };
-      this.#waiting.add(waiting);
+      this.#pending.add(waiting);
       const removeAbortListener = signal && onAbort(signal, () => waiting.fail(signal.reason));
     }).catch(rethrowWithCallerStack);
   }
@@ -344,7 +345,7 @@ function describeMissing(missing: readonly TokenDot[]): string {
 }
 
 /** Ends a wait if the attempt succeeds or throws. */
-function runAttempt(attempt: () => boolean, { succeed, fail }: Waiting): void {
+function settleIfOver(attempt: () => boolean, { succeed, fail }: PendingWait): void {
   try {
     if (attempt()) succeed();
   } catch (error) {

@@ -6,7 +6,7 @@
  *
  * Usually a client does not wait for the store (write-behind). A write or deletion then goes through these steps:
  *
- *   1. objects.ts writes a *change record* (records.ts), and answers the client. Readers see this record, and ignore
+ *   1. `Objects` writes a *change record* (records.ts), and answers the client. Readers see this record, and ignore
  *      the store. The record replicates to all nodes, and names the *uploader*: the node that takes the next steps
  *   2. `noteChange` puts the key into the upload queue (upload-queue.ts)
  *   3. the queue calls `#attemptUpload`, which sends the change unless the store has a later one (write-order.ts)
@@ -14,7 +14,7 @@
  *
  * If the uploader is lost, another node continues with step 2 (`takeOver`). In a partition, both sides upload.
  *
- * In these cases, objects.ts lets the client wait for the store:
+ * In these cases, object-writes.ts lets the client wait for the store:
  *
  *   the bucket is write-through                                 `uploadAndWait`, after step 1
  *   no disk and no other node has the record                    `uploadAndWait`, after step 1
@@ -45,7 +45,7 @@ import { within } from './within.js';
 import { withTimestamp, WriteOrder } from './write-order.js';
 
 /** How long a client waits for another node to upload a change. */
-const OTHER_UPLOADER_MS = 30_000;
+const OTHER_UPLOADER_TIMEOUT_MS = 30_000;
 
 export interface BackedBucketOptions extends BackedCacheOptions {
   /** Whether writes are acknowledged only when the store has them. */
@@ -92,7 +92,7 @@ export class BackedBucket {
   /** The calls of `writeDirectly` in flight. `isOvertaken` is set if another change of the same key finishes first. */
   readonly #directWrites = new Set<{ readonly key: string; isOvertaken: boolean }>();
   /** The callers that wait for another uploader. All are resumed when any change record is written or deleted. */
-  #waitingForOthers: (() => void)[] = [];
+  #changeWaiters: (() => void)[] = [];
   /** Aborted by `stop`. */
   readonly #closed = new AbortController();
 
@@ -246,7 +246,8 @@ export class BackedBucket {
       madeAt === undefined ? this.cache.recordOf(key)?.timestamp : undefined,
       this.tombstones.timestampOf(key),
     ];
-    return Math.max(madeAt ?? this.#node.records.nextTimestamp(), ...known.map((timestamp = 0) => timestamp + 1));
+    const latestKnown = Math.max(...known.map((timestamp) => timestamp ?? 0));
+    return Math.max(madeAt ?? this.#node.records.nextTimestamp(), latestKnown + 1);
   }
 
   // Step 2: choosing the uploader.
@@ -269,7 +270,7 @@ export class BackedBucket {
     }
     const isUploaded = change === undefined && isReady;
     if (isUploaded) this.#dropCachedUnlessFromUpload(key);
-    this.#resumeWaiting();
+    this.#resumeChangeWaiters();
   }
 
   /**
@@ -280,9 +281,9 @@ export class BackedBucket {
     if (this.cache.recordOf(key)?.uploader === undefined) this.cache.drop(key);
   }
 
-  #resumeWaiting(): void {
-    const waiting = this.#waitingForOthers;
-    this.#waitingForOthers = [];
+  #resumeChangeWaiters(): void {
+    const waiting = this.#changeWaiters;
+    this.#changeWaiters = [];
     for (const resume of waiting) resume();
   }
 
@@ -339,7 +340,7 @@ export class BackedBucket {
    * version.
    */
   async #sendChange(key: string, change: ChangeRecord, signal: AbortSignal): Promise<BackedRecord | undefined> {
-    const { timestamp = this.#nextTimestamp(key) } = change;
+    const timestamp = change.timestamp ?? this.#nextTimestamp(key);
     if (isDeletion(change)) {
       await this.#orderedWrites.delete(key, timestamp, signal, (deleted) => this.tombstones.add(key, deleted));
       return undefined;
@@ -422,7 +423,7 @@ export class BackedBucket {
 
   /** Resolves once the store has the present version of an object, or a later one. Errors: BACKING_STORE_FAILED. */
   async uploadAndWait(key: string): Promise<void> {
-    const deadline = performance.now() + OTHER_UPLOADER_MS;
+    const deadline = performance.now() + OTHER_UPLOADER_TIMEOUT_MS;
     for (let change = this.#changeOf(key); change !== undefined; change = this.#changeOf(key)) {
       if (this.#isUploader(key, change)) {
         if (!this.#queue.has(key)) this.#queue.add(key, change.modified);
@@ -432,7 +433,7 @@ export class BackedBucket {
         if (isStillUploader) return;
       } else {
         // The other node deletes the change record after its upload.
-        const anyRecordChanged = new Promise<void>((resolve) => this.#waitingForOthers.push(resolve));
+        const anyRecordChanged = new Promise<void>((resolve) => this.#changeWaiters.push(resolve));
         if ((await within(deadline - performance.now(), anyRecordChanged)) === 'timeout')
           throw toBackingError(new Error(`${change.uploader} has not written ${key} yet; its status says why`));
       }

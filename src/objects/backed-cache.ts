@@ -16,7 +16,6 @@
  *
  * Invariant: an answer of the store becomes a record only if this node has learnt of no change since the request.
  */
-import { hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
@@ -29,16 +28,15 @@ import { expectChecksum } from './expected-checksum.js';
 import type { BlobSource } from './fetches.js';
 import { KnownObjects } from './known-objects.js';
 import { withChecksumOfKey } from './named-blobs.js';
-import type { ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
+import type { ListOptions, ObjectPage, Purpose } from './object-store.js';
 import type { BackedRecord, Records } from './records.js';
 import { type Blob, checkBlobSize } from './slices/slice.js';
 import { within } from './within.js';
-import { timestampIn, withoutTimestamp } from './write-order.js';
+import { withoutTimestamp } from './write-order.js';
+import { toBackedRecord } from './backed-record.js';
 
 /** How long a reader waits for a validation. After this time, the reader receives the stale record. */
 const VALIDATION_TIMEOUT_MS = 1_000;
-/** The prefix of checksum headers. The cluster does not upload these headers to the store. */
-const CHECKSUM_HEADER_PREFIX = 'x-amz-checksum-';
 
 export interface BackedCacheOptions {
   readonly bucket: string;
@@ -106,8 +104,9 @@ export class BackedCache {
    */
   replace(key: string, record: BackedRecord | undefined): void {
     const { records } = this.#storage;
-    const isWritten = record && records.tryWrite(() => records.backed(this.#options.bucket, key).set(record));
-    if (isWritten !== true) this.drop(key);
+    const isWritten =
+      record !== undefined && records.tryWrite(() => records.backed(this.#options.bucket, key).set(record));
+    if (!isWritten) this.drop(key);
   }
 
   /** Deletes the backed record if it still refers to this blob, whose bytes are damaged or gone from the store. */
@@ -142,7 +141,7 @@ export class BackedCache {
    */
   outdateRequests(key: string): void {
     this.#outdateValidation(key);
-    for (const read of this.#uncachedReads) read.isOutdated ||= read.key === key;
+    for (const read of this.#uncachedReads) if (read.key === key) read.isOutdated = true;
   }
 
   #outdateValidation(key: string): void {
@@ -172,7 +171,7 @@ export class BackedCache {
     if (cached === undefined) {
       onUnknown?.();
       const wantsBytes = purpose !== 'describe';
-      return this.#validate(key, cached, wantsBytes);
+      return this.#validate(key, /* cached */ undefined, wantsBytes);
     }
     const local = this.#known.use(key);
     const age = ageOf(cached, local.checkedAt);
@@ -256,11 +255,10 @@ export class BackedCache {
     let content: BackedContent | undefined;
     try {
       if (wantsBytes) content = await backing.read(key, /* start */ 0, /* etag */ undefined, controller.signal);
-      else info = await backing.info(key, controller.signal);
-      info ??= content?.info;
+      info = wantsBytes ? content?.info : await backing.info(key, controller.signal);
       // If the key itself is a checksum (content addressing), verify the bytes against the key. The store's checksum
       // would also match wrong bytes that another program has written.
-      info &&= withChecksumOfKey(bucket, key, info);
+      if (info) info = withChecksumOfKey(bucket, key, info);
       if (info !== undefined) checkBlobSize(info.size);
       // Verify an empty object here. Other objects are verified while their bytes are read (blob-checks.ts).
       if (info?.size === 0 && !(await matchesEmptyBody(info)))
@@ -387,28 +385,6 @@ export class BackedCache {
   }
 }
 
-/** The backed record for the store's description of an object. Returns `cached` itself if nothing has changed. */
-function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord | undefined): BackedRecord {
-  const { key, size, etag, modified, md5, checksum } = info;
-  // The cluster stores the timestamp of each change in a header, to order its writes (write-order.ts). Move it to a
-  // field of the record, so that clients do not see it.
-  const headers = withoutTimestamp(info.headers);
-  const timestamp = timestampIn(info.headers);
-  const validated = { checked: Date.now(), ...(timestamp !== undefined && { timestamp }) };
-  if (etag === cached?.backedEtag && size === cached.size) {
-    // The bytes are unchanged, but the headers may differ, because the ETag does not cover them. Keep the cached
-    // checksum headers, which the store never receives.
-    const allHeaders = { ...checksumsIn(cached.headers), ...headers };
-    const hasNewTimestamp = timestamp !== undefined && timestamp !== cached.timestamp;
-    const isUnchanged = !hasNewTimestamp && isDeepStrictEqual(allHeaders, { ...cached.headers });
-    return isUnchanged ? cached : { ...cached, headers: allHeaders, ...validated };
-  }
-  // Derive the id from the version, so that all nodes choose the same id and can read the blob from each other.
-  const id = hash('sha256', JSON.stringify([bucket, key, etag, size])).slice(0, 32);
-  const blobs = [{ id, size, ...(md5 !== undefined && { md5 }), ...(checksum !== undefined && { checksum }) }];
-  return { size, etag, modified, headers, backedEtag: etag, blobs, ...validated };
-}
-
 /** Whether the checksum in `info` matches an empty body. Also true if there is no checksum that can be verified. */
 async function matchesEmptyBody(info: BackedInfo): Promise<boolean> {
   const expected = await expectChecksum(
@@ -420,10 +396,6 @@ async function matchesEmptyBody(info: BackedInfo): Promise<boolean> {
   );
   await expected?.update(Buffer.alloc(0));
   return (await expected?.matches()) !== false;
-}
-
-function checksumsIn(headers: StoredHeaders): StoredHeaders {
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(CHECKSUM_HEADER_PREFIX)));
 }
 
 /** Milliseconds since a record was written or, if that is later, since this node validated it at `checkedAt`. */

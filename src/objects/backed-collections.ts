@@ -13,26 +13,8 @@
  *
  * `save` queues documents directly, and waits for step 4. `fresh` and `load` go the other way (`#loadDocument`).
  *
- * Each saved document has a *saved record*: a replicated register with the checksum of the content that the bucket has
- * received. It is written in one transaction with the object's metadata. So every node can find the unsaved documents,
- * even after another node has crashed. A hash of the key chooses the one node that saves a document: its *owner*.
- *
- * If nodes write a saved record concurrently, it keeps all their *versions*. `#isUnsaved` decides as follows:
- *
- *   document   versions of its saved record               result
- *   exists     all have the document's checksum           saved
- *   exists     none, or one has another checksum          unsaved: write the object
- *   gone       none, or only deletion markers             saved
- *   gone       one shows a possible expiry or eviction    saved: the object stays
- *   gone       otherwise                                  unsaved: delete the object
- *
- * Example: two regions change different fields of a document while they cannot reach each other, and each saves its
- * result. When they meet again, the merged document has the checksum of neither, and is saved once more.
- *
- * Saving a deletion leaves a *deletion marker* (a tombstone) as the saved record. Example: `us` deletes a document and
- * its object, while `eu` updates and saves the document. The update survives, but `us` may have deleted its object. The
- * saved record now has two versions, the marker and the checksum from `eu`, so the document is saved again. The owner
- * removes a marker once all members have received it (`forgetDeletions`).
+ * Every node can find the unsaved documents by their *saved records* (saved-records.ts), even after another node has
+ * crashed. A hash of the key chooses the one node that saves a document: its *owner*.
  *
  * Long work shares the event loop through a `Turn`, a time slice of a few milliseconds: `isOver` tells when to pause,
  * `next` pauses, and `run` drives a generator with such pauses. `objectAt` serialises a document at once. A *large*
@@ -76,6 +58,7 @@ import {
 } from './document-objects.js';
 import { OldDocuments } from './old-documents.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
+import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
@@ -92,8 +75,6 @@ const PAGE_SIZE = 1000;
 const CONCURRENCY = 16;
 /** Backpressure: while a bucket has more pending uploads, each save waits for its upload, to bound the memory. */
 const MAX_UPLOADS = 1000;
-/** A checksum that no document has. */
-const NO_MD5 = '';
 
 /** Callbacks for `Storage.change`. It calls both when it writes the metadata of a document's object. */
 export interface DocumentSave {
@@ -132,6 +113,7 @@ interface Restore {
 
 export class BackedCollections {
   readonly #storage: Storage;
+  readonly #savedRecords: SavedRecords;
   /** The bucket of each collection that has one. */
   #buckets = new Map<string, string>();
   /** The unsaved documents, by bucket. */
@@ -156,7 +138,7 @@ export class BackedCollections {
   /** A fingerprint of the other nodes at the last `#updateNodes`. When it changes, documents may have new owners. */
   #nodesFingerprint = '';
   /** All nodes that are up. Owners are chosen among them if a bucket has no entry in `#uploaders`. */
-  #nodes: readonly string[] = [];
+  #upNodes: readonly string[] = [];
   /** By bucket: the nodes that can upload to it, among which the owners of its documents are chosen. */
   readonly #uploaders = new Map<string, readonly string[]>();
   /** The last call of `queueUnsaved`. The calls run one after the other. */
@@ -169,6 +151,7 @@ export class BackedCollections {
 
   constructor(storage: Storage) {
     this.#storage = storage;
+    this.#savedRecords = new SavedRecords(storage);
     this.#markers = new Deliveries(storage);
     for (const [bucket, backed] of storage.backed)
       this.#places.set(bucket, new StorePlaces(bucket, backed, storage.records));
@@ -238,7 +221,7 @@ export class BackedCollections {
     for await (const keys of this.#keysOf(collection)) await inParallel(keys, saveOne, signal);
     // Save the deletions too. A deleted document has no key, so it is found only by its saved record.
     for await (const [savedIn, key] of this.#savedKeys(`${bucket}/${documentPrefix(collection)}`))
-      if (!isLarge(store, key) && this.#isUnsaved(savedIn, key, objectAt(store, key)))
+      if (!isLarge(store, key) && this.#savedRecords.isUnsaved(savedIn, key, objectAt(store, key)))
         await inParallel([key], saveOne, signal);
     // Wait for the objects that the bucket has received earlier but not yet uploaded.
     await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), signal);
@@ -262,7 +245,7 @@ export class BackedCollections {
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     for (;;) {
       const present = await this.#runInTurns(key, objectAtInSteps(store, key), signal);
-      if (this.#isUnsaved(bucket, key, present)) break;
+      if (this.#savedRecords.isUnsaved(bucket, key, present)) break;
       const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The cluster has a newer change than the backing store, so keep the document.
       if (found === 'changed') break;
@@ -276,7 +259,7 @@ export class BackedCollections {
         arePlacesChecked = true;
         continue;
       }
-      const load = this.#tryReplace(bucket, key, found, this.#savedChecksum(bucket, key));
+      const load = this.#tryReplace(bucket, key, found, this.#savedRecords.checksum(bucket, key));
       const isDone = await this.#runInTurns(key, load, signal);
       if (isDone) break;
     }
@@ -286,7 +269,7 @@ export class BackedCollections {
   /**
    * Replaces a document with `found`, the object from the backing store, unless a client has changed the document.
    * Returns false if the caller must read the object again, because the document was saved or loaded meanwhile.
-   * @param savedAtArrival the result of `#savedChecksum` when `found` arrived
+   * @param savedAtArrival the result of `SavedRecords.checksum` when `found` arrived
    */
   *#tryReplace(bucket: string, key: string, found: StoredObject | undefined, savedAtArrival: string): Steps<boolean> {
     const { store } = this.#storage;
@@ -296,8 +279,8 @@ export class BackedCollections {
       const present = yield* objectAtInSteps(store, key);
       // Wait until a large frame from a peer (`overlay`) is fully merged, because the watch sees only merged changes.
       if (watch !== undefined) while (store.replica.overlay !== undefined) yield LATER;
-      if (savedAtArrival !== this.#savedChecksum(bucket, key)) return false;
-      if (watch?.hasChanged() === true || this.#isUnsaved(bucket, key, present)) return true;
+      if (savedAtArrival !== this.#savedRecords.checksum(bucket, key)) return false;
+      if (watch?.hasChanged() === true || this.#savedRecords.isUnsaved(bucket, key, present)) return true;
       const isUnchanged = found === undefined ? present === undefined : present?.bytes.equals(found.bytes) === true;
       if (!isUnchanged) this.#replaceDocument(bucket, key, found);
       return true;
@@ -316,9 +299,9 @@ export class BackedCollections {
       const loaded = objectAt(store, key);
       // After a recent deletion, the object may be a late upload of an older write, which the bucket will delete again.
       // Record NO_MD5 in that case, so that the loaded document counts as unsaved.
-      const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
+      const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isDeletionMarker);
       const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
-      this.#writeSavedRecord(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
+      this.#savedRecords.write(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
     });
   }
 
@@ -445,7 +428,7 @@ export class BackedCollections {
   #updateNodes(): void {
     const { backed, cluster } = this.#storage;
     this.#nodesFingerprint = describeUploaders(cluster, this.#buckets.values());
-    this.#nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
+    this.#upNodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
     this.#uploaders.clear();
     for (const bucket of this.#buckets.values()) {
       const uploaders = [...(backed.has(bucket) ? [cluster.self] : []), ...otherUploaders(cluster, bucket)];
@@ -513,45 +496,21 @@ export class BackedCollections {
       // Offer the document as a sample for the next check of the backing store.
       this.#places.get(bucket)?.note(key);
       if (!this.#isOwner(bucket, key)) continue;
-      const isExpiryRecorded = this.#recordExpiry(bucket, key);
-      // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `#recordExpiry`
+      const isExpiryRecorded = this.#savedRecords.recordExpiry(bucket, key);
+      // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `recordExpiry`
       // for the other keys.
-      if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
+      if (!isExpiryRecorded || isLarge(store, key) || this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key)))
         this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
-      if (versions.length > 0 && versions.every(isMarker)) this.#markers.add(key, { bucket, versions });
+      if (versions.length > 0 && versions.every(isDeletionMarker)) this.#markers.add(key, { bucket, versions });
     }
-  }
-
-  /**
-   * Copies a document's expiry time and `isCached` flag (it may be evicted) into its saved record. Returns whether the
-   * record is now up to date.
-   *
-   * This must not wait in the queue. If the document expired or was evicted first, `#isUnsaved` would mistake that for
-   * a deletion, and the object would be deleted.
-   */
-  #recordExpiry(bucket: string, key: string): boolean {
-    const { store, records } = this.#storage;
-    // Read the expiry before the type, because the document can expire between the two reads.
-    const expires = store.expiryTime(key);
-    const versions = records.saved(bucket, key).values();
-    const isCached = store.isCached(key);
-    const type = store.type(key);
-    const isCurrent = (record: SavedRecord): boolean =>
-      record.expires === expires && (type !== 'register' || isCached === (record.isCached === true));
-    if (versions.every((record) => isMarker(record) || isCurrent(record))) return true;
-    // The document is gone: only maps and registers can be saved.
-    if (type !== 'map' && type !== 'register') return false;
-    // The new record replaces all concurrent versions. If they disagree, it gets NO_MD5, so the document stays unsaved.
-    const saved = { md5: this.#savedChecksum(bucket, key), isRegister: type === 'register', isCached };
-    return records.tryWrite(() => this.#writeSavedRecord(bucket, key, saved, expires));
   }
 
   /**
    * Whether this node must save a document. Even if no node can upload, one is chosen, so that it reports the error.
    */
   #isOwner(bucket: string, key: string): boolean {
-    return chooseNode(key, this.#uploaders.get(bucket) ?? this.#nodes) === this.#storage.cluster.self;
+    return chooseNode(key, this.#uploaders.get(bucket) ?? this.#upNodes) === this.#storage.cluster.self;
   }
 
   #queueOf(bucket: string): UploadQueue {
@@ -563,40 +522,6 @@ export class BackedCollections {
       );
     this.#queues.set(bucket, queue);
     return queue;
-  }
-
-  /** The checksum on which all versions of a saved record agree; otherwise NO_MD5. */
-  #savedChecksum(bucket: string, key: string): string {
-    const [first, ...others] = this.#storage.records.saved(bucket, key).values();
-    return first !== undefined && others.every(({ md5 }) => md5 === first.md5) ? first.md5 : NO_MD5;
-  }
-
-  /**
-   * Whether a document was changed or deleted since the bucket has received it.
-   * @param object the current document as an object; undefined if the document is gone
-   */
-  #isUnsaved(bucket: string, key: string, object: DocumentObject | undefined): boolean {
-    if (object !== undefined) return object.md5 !== this.#savedChecksum(bucket, key);
-    const { store, records } = this.#storage;
-    const versions = records.saved(bucket, key).values();
-    // The document is gone. Only a deletion must be saved, not an eviction or an expiry. The wall clock and the expiry
-    // clock can differ after a clock jump. To be safe, assume an expiry if either clock has passed the expiry time.
-    const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
-    // A register may have been evicted if its record says so, or if this node has declared a cache for its key.
-    const isInOwnCache = store.replica.caches?.isCacheKey(key) === true;
-    const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
-    const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
-    return !versions.every(isMarker) && !mayBeEvicted && !mayBeExpired;
-  }
-
-  /**
-   * Whether a document that is gone counts as expired only because the wall clock has jumped ahead. Its saved record
-   * then stays: it counts as deleted if the clock is corrected, and as expired if the new time is adopted.
-   */
-  #isExpiryInDoubt(bucket: string, key: string): boolean {
-    const { store, records } = this.#storage;
-    const versions = records.saved(bucket, key).values();
-    return versions.some(({ expires }) => expires !== undefined && store.replica.expiryIndex.isInDoubt(expires));
   }
 
   /** The worker of `#queues`: writes or deletes the object of a document, and updates its saved record. */
@@ -617,8 +542,8 @@ export class BackedCollections {
       madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, content)),
       otherChanges: () =>
         object === undefined
-          ? this.#writeDeletionMarker(bucket, key)
-          : this.#writeSavedRecord(bucket, key, object, expires, origin()),
+          ? this.#savedRecords.writeDeletionMarker(bucket, key)
+          : this.#savedRecords.write(bucket, key, object, expires, origin()),
     });
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
@@ -644,7 +569,7 @@ export class BackedCollections {
   *#prepareSave(bucket: string, key: string, isForced: boolean): Steps<Content | undefined> {
     const { store, records } = this.#storage;
     for (;;) {
-      const savedBefore = this.#savedChecksum(bucket, key);
+      const savedBefore = this.#savedRecords.checksum(bucket, key);
       // Read the expiry before and after the document. If the document expires meanwhile, only the first read has it.
       const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
@@ -655,18 +580,19 @@ export class BackedCollections {
       // update or expiry, or a busy document would never be saved.
       const isDeleted =
         hasVanishedDuringRead && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
-      if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
-      if (object === undefined && this.#isExpiryInDoubt(bucket, key)) {
+      if (isDeleted || savedBefore !== this.#savedRecords.checksum(bucket, key)) continue;
+      if (object === undefined && this.#savedRecords.isExpiryInDoubt(bucket, key)) {
         // Decide at a later `queueUnsaved` whether the document has expired or was deleted.
         this.#toExamine.add(key);
         return undefined;
       }
-      if (this.#isUnsaved(bucket, key, object) || (isForced && object !== undefined)) return { object, expires };
+      if (this.#savedRecords.isUnsaved(bucket, key, object) || (isForced && object !== undefined))
+        return { object, expires };
       // Nothing must be sent. Write the saved record only if it is out of date: each write of the record queues a large
       // document again, so an unconditional write would loop forever.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))
-        this.#writeSavedRecord(bucket, key, object, expires);
+        this.#savedRecords.write(bucket, key, object, expires);
       return undefined;
     }
   }
@@ -684,48 +610,13 @@ export class BackedCollections {
     return result;
   }
 
-  /**
-   * Writes the saved record of a document.
-   * @param object undefined if the document is gone. The record is then deleted, unless it has a deletion marker
-   * @param origin identifies the backing store and the object's version there; by default it stays unchanged
-   */
-  #writeSavedRecord(
-    bucket: string,
-    key: string,
-    object: Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> | undefined,
-    expires: number | undefined,
-    origin?: SavedOrigin,
-  ): void {
-    const register = this.#storage.records.saved(bucket, key);
-    if (object === undefined)
-      return register.values().some(isMarker) ? this.#writeDeletionMarker(bucket, key) : register.delete();
-    const { md5, isRegister, isCached } = object;
-    const { place, timestamp, crc } = origin ?? register.get() ?? {};
-    register.set({
-      md5,
-      ...(isRegister && { isRegister }),
-      ...(isCached && { isCached }),
-      ...(expires !== undefined && { expires }),
-      ...(place !== undefined && { place }),
-      ...(timestamp !== undefined && { timestamp }),
-      ...(crc !== undefined && { crc }),
-    });
-  }
-
-  /** Replaces the saved record of a document with a deletion marker. */
-  #writeDeletionMarker(bucket: string, key: string): void {
-    const { records } = this.#storage;
-    records.saved(bucket, key).set({ md5: NO_MD5, deleted: records.nextTimestamp() });
-  }
-
   /** The keys of a collection, in pages. */
   async *#keysOf(collection: string): AsyncGenerator<readonly string[], void, undefined> {
     const prefix = documentPrefix(collection);
     for (let after: string | undefined = prefix; after !== undefined;) {
       const keys: string[] = await new Turn().run(this.#storage.store.keysInSteps(prefix, after, PAGE_SIZE));
       yield keys;
-      // Undefined after a page that is not full, which ends the loop.
-      after = keys[PAGE_SIZE - 1];
+      after = keys.length < PAGE_SIZE ? undefined : keys[PAGE_SIZE - 1];
       await new Turn().next();
     }
   }
@@ -739,13 +630,9 @@ export class BackedCollections {
         if (turn.isOver) await turn.next();
         yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
       }
-      after = names[PAGE_SIZE - 1];
+      after = names.length < PAGE_SIZE ? undefined : names[PAGE_SIZE - 1];
     }
   }
-}
-
-function isMarker(record: SavedRecord): boolean {
-  return record.deleted !== undefined;
 }
 
 /** Errors: BAD_KEY, KEY_TOO_LONG. */

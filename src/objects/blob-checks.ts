@@ -68,7 +68,7 @@ export class BlobChecks {
   /** The ids of the blobs that have failed a check. */
   readonly #damaged = new Set<string>();
   /** Counts towards MAX_SLICES: the slices of each comparison and 1 for each failed check, since the last reset. */
-  #sliceCount = 0;
+  #rememberedSlices = 0;
   /** The buffers that have passed a check as slice 0 of their blob, for `isCorrect`. */
   readonly #verifiedFirstSlices = new WeakSet<Buffer>();
 
@@ -93,22 +93,16 @@ export class BlobChecks {
     if (this.#isUnverifiable(blob)) return undefined;
     const canHashWholeBlob = readsAllSlices || blob.size <= origin.maxVerifiedBytes;
     if (!canHashWholeBlob) return undefined;
-    const comparison = known ?? { crcs: [], hashed: undefined, state: 'running' };
-    if (known === undefined) {
-      this.#makeRoom(sliceCount(blob));
-      this.#comparisons.set(blob.id, comparison);
-    }
+    const comparison = known ?? this.#beginComparison(blob);
     const compare: SliceCheck = (index, bytes) => this.#checkSlice(blob, comparison, origin, index, bytes);
-    if (readsAllSlices) return compare;
-    // A range reader must wait until the whole blob is hashed. One reader runs `readRest` for all. If that reader
-    // disconnects, the loop lets another reader take over.
-    return async (index, bytes) => {
-      while (comparison.state === 'running' && comparison.crcs.length < sliceCount(blob)) {
-        comparison.reading ??= readRest(comparison, origin, compare).finally(() => (comparison.reading = undefined));
-        await waitUnlessAborted(comparison.reading, origin.signal);
-      }
-      await compare(index, bytes);
-    };
+    return readsAllSlices ? compare : newRangeCheck(blob, comparison, origin, compare);
+  }
+
+  #beginComparison(blob: Blob): Comparison {
+    const comparison: Comparison = { crcs: [], hashed: undefined, state: 'running' };
+    this.#makeRoom(sliceCount(blob));
+    this.#comparisons.set(blob.id, comparison);
+    return comparison;
   }
 
   /** Creates the check for a blob with known, correct CRCs. */
@@ -201,12 +195,26 @@ export class BlobChecks {
 
   /** Accounts for `slices` more slices, and clears all results if the total exceeds MAX_SLICES. */
   #makeRoom(slices: number): void {
-    this.#sliceCount += slices;
-    if (this.#sliceCount <= MAX_SLICES) return;
+    this.#rememberedSlices += slices;
+    if (this.#rememberedSlices <= MAX_SLICES) return;
     this.#comparisons.clear();
     this.#damaged.clear();
-    this.#sliceCount = slices;
+    this.#rememberedSlices = slices;
   }
+}
+
+/**
+ * A range reader must wait until the whole blob is hashed. One reader runs `readRest` for all. If that reader
+ * disconnects, the loop lets another reader take over.
+ */
+function newRangeCheck(blob: Blob, comparison: Comparison, origin: BlobOrigin, compare: SliceCheck): SliceCheck {
+  return async (index, bytes) => {
+    while (comparison.state === 'running' && comparison.crcs.length < sliceCount(blob)) {
+      comparison.reading ??= readRest(comparison, origin, compare).finally(() => (comparison.reading = undefined));
+      await waitUnlessAborted(comparison.reading, origin.signal);
+    }
+    await compare(index, bytes);
+  };
 }
 
 /** Reads the slices that are not hashed yet, and passes them to `compare`. Returns early if the reader disconnects. */

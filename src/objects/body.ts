@@ -1,21 +1,16 @@
 /**
- * Streams the bytes of objects. They are stored as *blobs*, which consist of *slices* of 4 MB. `storeBody` cuts a
- * request body into slices, and `joinSlices` turns slices into a response body. Both need memory for two or three
- * slices, regardless of the length of the body.
+ * Stores a request body as a *blob*, which consists of *slices* of 4 MB. That needs memory for two or three slices,
+ * regardless of the length of the body. join-slices.ts reads blobs.
  */
 import { createHash } from 'node:crypto';
 import { onAbort } from '../base/abort.js';
 import type { MerganserError } from '../base/error.js';
-import type { SliceCheck } from './blob-checks.js';
 import { hashInTurns } from './expected-checksum.js';
-import { countMemory, HeldSlices, type SliceReaders } from './held-memory.js';
+import { countMemory } from './held-memory.js';
 import type { BodyOptions } from './object-store.js';
-import { ArrivingSlice } from './slices/arriving-slice.js';
-import { type Blob, type SentBlob, SLICE_BYTES, sliceCount, sliceName } from './slices/slice.js';
+import { type Blob, type SentBlob, SLICE_BYTES, sliceName } from './slices/slice.js';
 import type { IncomingBody } from './slow-uploads.js';
 
-/** The most bytes that a reader receives at once. */
-export const CHUNK_BYTES: number = 64 << 10;
 /** The first buffer for a body of unknown length. */
 const FIRST_BYTES = 64 << 10;
 
@@ -132,13 +127,13 @@ class Upload implements IncomingBody {
 export async function storeBody(
   { id, node }: Pick<SentBlob, 'id' | 'node'>,
   body: AsyncIterable<Uint8Array>,
-  { size: expected = FIRST_BYTES, checkMd5, signal }: Omit<BodyOptions, 'headers'>,
+  { size: expectedBytes = FIRST_BYTES, checkMd5, signal }: Omit<BodyOptions, 'headers'>,
   sink: BodySink,
 ): Promise<SentBlob> {
   const hash = createHash('md5');
-  /** The number of bytes that have arrived. */
-  let size = 0;
-  const nextBuffer = (): SliceBuffer => new SliceBuffer(Math.max(0, Math.min(SLICE_BYTES, expected - size)));
+  let arrivedBytes = 0;
+  const nextBuffer = (): SliceBuffer =>
+    new SliceBuffer(Math.max(0, Math.min(SLICE_BYTES, expectedBytes - arrivedBytes)));
   let slice = nextBuffer();
   const upload = new Upload(id, sink);
   sink.uploads.add(upload);
@@ -160,7 +155,7 @@ export async function storeBody(
       for (let at = 0; at < chunk.length;) {
         const taken = slice.append(at === 0 ? chunk : chunk.subarray(at));
         at += taken;
-        size += taken;
+        arrivedBytes += taken;
         if (slice.length === SLICE_BYTES) await storeSlice();
       }
     }
@@ -177,7 +172,7 @@ export async function storeBody(
     upload.throwIfEnded();
     const md5 = hash.digest('hex');
     checkMd5?.(md5);
-    return { id, size, md5, node };
+    return { id, size: arrivedBytes, md5, node };
   } catch (error) {
     await upload.discard();
     throw error;
@@ -186,117 +181,4 @@ export async function storeBody(
     sink.uploads.delete(upload);
     stopCounting();
   }
-}
-
-/**
- * Streams the bytes from `start` to `end` (exclusive) of the concatenated blobs, and prefetches one slice. Errors:
- * those of `read` and of the checks, and the abort reason of the signal.
- * @param read returns a slice; an `ArrivingSlice` if its download is still in flight
- * @param readers tracks the slices that the node's readers hold, for memory accounting
- * @param checkFor returns the check for the slices of a blob, if it has one
- */
-export async function* joinSlices(
-  blobs: readonly Blob[],
-  start: number,
-  end: number,
-  signal: AbortSignal,
-  read: (blob: Blob, index: number) => Promise<Buffer | ArrivingSlice>,
-  readers: SliceReaders,
-  checkFor?: (blob: Blob, readsAllSlices: boolean) => SliceCheck | undefined,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  const parts = partsOf(blobs, start, end);
-  const held = new HeldSlices(readers);
-  const readPart = async ({ blob, index }: SlicePart): Promise<Buffer | ArrivingSlice> => {
-    const slice = await read(blob, index);
-    held.add(sliceName(blob.id, index), slice instanceof ArrivingSlice ? slice.bytes : slice);
-    return slice;
-  };
-  const stopCounting = countMemory(signal, () => held.usedBytes);
-  // `next` is the part to yield next, and `reading` is the read of its slice, which is already in flight.
-  let next = parts.next().value;
-  let reading = next && readPart(next);
-  // The check of the current blob, which all its slices share.
-  let checked: { readonly blob: Blob; readonly check: SliceCheck | undefined } | undefined;
-  try {
-    while (next !== undefined && reading !== undefined) {
-      const part = next;
-      const { blob, index } = part;
-      if (checked?.blob !== blob) checked = { blob, check: checkFor?.(blob, part.readsAllSlices) };
-      const slice = await reading;
-      signal.throwIfAborted();
-      next = parts.next().value;
-      reading = next && readPart(next);
-      // Prevents an unhandled rejection. The next `await reading` reports the error, unless the reader ends before.
-      reading?.catch(() => undefined);
-      yield* chunksOf(slice, part, checked.check, signal);
-      held.remove(sliceName(blob.id, index));
-    }
-  } finally {
-    stopCounting();
-    held.close();
-  }
-}
-
-/**
- * Yields a range of a slice, normally after the slice has passed `check`. A slice that is still arriving is streamed at
- * once if it has no check or is read in full. The last bytes are then held back until the check has passed, so that a
- * client never receives a complete answer with wrong bytes.
- */
-async function* chunksOf(
-  slice: Buffer | ArrivingSlice,
-  { index, from, to }: SlicePart,
-  check: SliceCheck | undefined,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  const isArriving = slice instanceof ArrivingSlice;
-  const bytes = isArriving ? slice.bytes : slice;
-  let at = from;
-  const mayStreamEarly = check === undefined || to - from === bytes.length;
-  if (isArriving && mayStreamEarly)
-    for await (const arrived of slice.read(from, to, signal)) {
-      const isLastPiece = at + arrived.length === to;
-      if (isLastPiece) break;
-      at += arrived.length;
-      yield* inChunks(arrived);
-    }
-  else if (isArriving) await slice.waitUntilComplete(signal);
-  if (check !== undefined) await check(index, bytes);
-  yield* inChunks(bytes.subarray(at, to));
-}
-
-/** Splits bytes into small chunks, so that each of many connections that send a slice buffers only a little of it. */
-function* inChunks(bytes: Buffer): Generator<Uint8Array, void, undefined> {
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
-}
-
-/** The bytes from `from` to `to`, which is excluded, within the slice `index` of a blob. */
-interface SlicePart {
-  readonly blob: Blob;
-  readonly index: number;
-  readonly from: number;
-  readonly to: number;
-  /** Whether the reader's whole range touches every slice of this blob. */
-  readonly readsAllSlices: boolean;
-}
-
-/**
- * The parts of slices that make up the bytes from `start` to `end` of the joined blobs. Example: the range from 3 MB to
- * 5 MB of one blob is the last megabyte of slice 0 and the first megabyte of slice 1.
- */
-function* partsOf(blobs: readonly Blob[], start: number, end: number): Generator<SlicePart, undefined, undefined> {
-  let blobStart = 0;
-  for (const blob of blobs) {
-    const startInBlob = Math.max(0, start - blobStart);
-    const endInBlob = Math.min(blob.size, end - blobStart);
-    blobStart += blob.size;
-    if (startInBlob >= endInBlob) continue;
-    const readsAllSlices = startInBlob < SLICE_BYTES && endInBlob > (sliceCount(blob) - 1) * SLICE_BYTES;
-    for (let index = Math.floor(startInBlob / SLICE_BYTES); index < sliceCount(blob); index++) {
-      const sliceStart = index * SLICE_BYTES;
-      if (sliceStart >= endInBlob) break;
-      const from = Math.max(0, startInBlob - sliceStart);
-      yield { blob, index, from, to: Math.min(SLICE_BYTES, endInBlob - sliceStart), readsAllSlices };
-    }
-  }
-  return undefined;
 }

@@ -70,16 +70,19 @@ export class Copies {
   readonly #cluster: Cluster;
   /** The number of owners in each region. */
   readonly #ownerCount: number;
-  readonly #received: (sliceName: string, bytes: Buffer) => Promise<void>;
+  readonly #storeReceived: (sliceName: string, bytes: Buffer) => Promise<void>;
   /** The reads from other nodes that are in flight, by slice name. Concurrent readers of a slice share one read. */
-  readonly #reads = new Map<string, { readonly search: Search; readonly result: Promise<Buffer | undefined> }>();
+  readonly #readsInFlight = new Map<
+    string,
+    { readonly search: Search; readonly result: Promise<Buffer | undefined> }
+  >();
   readonly #closed = new AbortController();
 
   /** @param received called with each slice that another node has sent, before readers receive it */
   constructor(cluster: Cluster, ownerCount: number, received: (sliceName: string, bytes: Buffer) => Promise<void>) {
     this.#cluster = cluster;
     this.#ownerCount = ownerCount;
-    this.#received = received;
+    this.#storeReceived = received;
   }
 
   /** Ends all reads from other nodes. */
@@ -99,11 +102,11 @@ export class Copies {
    */
   receiversOf(blob: Blob, mustStay: boolean): string[] {
     const others = this.#reachable();
-    const staying = others.filter(({ mayEnd = false }) => !mayEnd);
-    const groups = mustStay ? [staying] : [staying, others.filter(({ mayEnd = false }) => mayEnd)];
+    const staying = others.filter(({ mayEnd }) => !mayEnd);
+    const groups = mustStay ? [staying] : [staying, others.filter(({ mayEnd }) => mayEnd)];
     const nodes = groups.flatMap((group) => [
-      ...ranked(blob, namesInRegion(group)),
-      ...ranked(blob, namesElsewhere(group)),
+      ...ownersFirst(blob, namesInRegion(group)),
+      ...ownersFirst(blob, namesElsewhere(group)),
     ]);
     return silentLast(nodes, (node) => this.#cluster.isSilent(node));
   }
@@ -117,7 +120,7 @@ export class Copies {
       this.#cluster.self,
       ...namesInRegion(this.#reachable().filter(({ isJoining }) => isJoining !== true)),
     ];
-    return ranked(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
+    return ownersFirst(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
   }
 
   /**
@@ -128,12 +131,8 @@ export class Copies {
     const wanted = this.#ownerCount - 1;
     const others = this.#reachable();
     const inRegion = namesInRegion(others);
-    return this.#sendTo(
-      ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)),
-      sliceName,
-      bytes,
-      wanted,
-    );
+    const candidates = inRegion.length > 0 ? inRegion : namesElsewhere(others);
+    return this.#sendTo(ownersFirst(blob, candidates), sliceName, bytes, wanted);
   }
 
   /**
@@ -146,7 +145,7 @@ export class Copies {
     if (this.#ownerCount === 1 || others.length === 0) return;
     // If this node is alone in its region, `send` has already tried the other regions.
     const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
-    if ((await this.#sendTo(ranked(blob, untried), sliceName, bytes, 1)) > 0) return;
+    if ((await this.#sendTo(ownersFirst(blob, untried), sliceName, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
     throw new MerganserError('NO_SECOND_COPY', `this node has no disk, and none of the nodes ${names} took the bytes`);
   }
@@ -157,7 +156,7 @@ export class Copies {
    * @param read supplies the bytes; called only if too few nodes have the slice already
    */
   async keepElsewhere(blob: Blob, sliceName: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
-    const nodes = ranked(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
+    const nodes = ownersFirst(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
     // First count the nodes that already have the slice. Then send the missing copies to the nodes that lack it.
     const lacking: string[] = [];
     let wanted = this.#ownerCount;
@@ -204,10 +203,10 @@ export class Copies {
    * because other readers may share it.
    */
   read(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
-    const inFlight = this.#reads.get(sliceName);
+    const inFlight = this.#readsInFlight.get(sliceName);
     if (inFlight === undefined) {
-      const result = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#reads.delete(sliceName));
-      this.#reads.set(sliceName, { search, result });
+      const result = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#readsInFlight.delete(sliceName));
+      this.#readsInFlight.set(sliceName, { search, result });
       return result;
     }
     if (inFlight.search === search || inFlight.search === 'all nodes') return inFlight.result;
@@ -222,7 +221,7 @@ export class Copies {
       const bytes = sealed && unseal(sliceName, sealed);
       if (bytes === undefined) continue;
       // The readers receive the bytes even if this node cannot store them.
-      await this.#received(sliceName, bytes).catch(() => undefined);
+      await this.#storeReceived(sliceName, bytes).catch(() => undefined);
       return bytes;
     }
     return undefined;
@@ -230,9 +229,9 @@ export class Copies {
 
   #sourcesOf(blob: Blob, search: Search): string[] {
     const others = this.#reachable();
-    const inRegion = ranked(blob, namesInRegion(others));
+    const inRegion = ownersFirst(blob, namesInRegion(others));
     if (search === 'owners in this region') return inRegion.slice(0, this.#ownerCount);
-    return [...inRegion, ...ranked(blob, namesElsewhere(others))];
+    return [...inRegion, ...ownersFirst(blob, namesElsewhere(others))];
   }
 }
 
@@ -250,7 +249,7 @@ function namesElsewhere(nodes: readonly OtherNode[]): string[] {
 }
 
 /** Sorts nodes so that the owners of a blob come first: the node that received it, then the others by a hash. */
-function ranked({ id, node }: Pick<Blob, 'id' | 'node'>, names: readonly string[]): string[] {
+function ownersFirst({ id, node }: Pick<Blob, 'id' | 'node'>, names: readonly string[]): string[] {
   const weight = (name: string): number => (name === node ? Infinity : mix(hashText(`${id} ${name}`)) >>> 0);
   return names.toSorted((a, b) => weight(b) - weight(a) || (a < b ? -1 : 1));
 }
@@ -271,5 +270,5 @@ export function describeUploaders(cluster: Cluster, buckets: Iterable<string>): 
 
 /** Chooses one of several nodes for a text. All nodes with the same list make the same choice. */
 export function chooseNode(text: string, nodes: readonly string[]): string | undefined {
-  return ranked({ id: text }, nodes)[0];
+  return ownersFirst({ id: text }, nodes)[0];
 }

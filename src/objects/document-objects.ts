@@ -42,7 +42,7 @@ export function folderOf(collection: string): string {
 
 /** Converts a document key to its object key: `jobs:web/1` becomes `jobs/web%2F1.json`. */
 export function objectKeyOf(key: string): string {
-  const [collection = '', id = ''] = readDocumentKey(key) ?? [];
+  const [collection, id] = splitKey(key);
   return folderOf(collection) + encodeURIComponent(id) + SUFFIX;
 }
 
@@ -61,7 +61,7 @@ export function documentKeyOf(collection: string, objectKey: string): string | u
 export function valueAt(store: Engine, key: string): unknown {
   const type = store.type(key);
   if (type === 'register') return store.register(key).get();
-  const [collection = '', id = ''] = readDocumentKey(key) ?? [];
+  const [collection, id] = splitKey(key);
   return type === 'map' ? store.collection(collection).get(id) : undefined;
 }
 
@@ -69,7 +69,7 @@ export function valueAt(store: Engine, key: string): unknown {
 export function* valueInSteps(store: Engine, key: string): Steps<unknown> {
   const type = store.type(key);
   if (type === 'register') return store.register(key).getInSteps();
-  const [collection = '', id = ''] = readDocumentKey(key) ?? [];
+  const [collection, id] = splitKey(key);
   const read = type === 'map' ? store.collection(collection).getInSteps(id) : undefined;
   // `getInSteps` returns either the document itself, or a generator (`Steps`) that reads it with pauses.
   return isSteps(read) ? yield* read as Steps<unknown> : read;
@@ -101,7 +101,7 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
   const fields = (yield* valueInSteps(store, key)) as Readonly<Record<string, unknown>> | undefined;
   if (fields === undefined) return undefined;
   // Sort the fields as in a JavaScript object, so that the bytes and the checksum equal those from `objectAt`.
-  const names = yield* sortInSteps([...namesOf(fields)], (a, b) => rankOf(a) - rankOf(b));
+  const names = yield* sortInSteps([...namesOf(fields)], (a, b) => propertyRank(a) - propertyRank(b));
   const checksum = newChecksum(/* isRegister */ false);
   const pieces: Buffer[] = [];
   let length = 0;
@@ -117,7 +117,7 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
 }
 
 /** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */
-function rankOf(name: string): number {
+function propertyRank(name: string): number {
   const index = Number(name) >>> 0;
   return `${index}` === name ? index : 2 ** 32 - 1;
 }
@@ -159,7 +159,7 @@ function* inPieces(texts: Iterable<string>): Generator<Buffer, void> {
  * BAD_VALUE, and those of the write.
  */
 export function writeFrom(store: Engine, key: string, { bytes, headers }: StoredObject): void {
-  const [name = '', id = ''] = readDocumentKey(key) ?? [];
+  const [name, id] = splitKey(key);
   const collection = store.collection(name);
   const value = fromJson(parse(store, key, bytes));
   const type = isPlainObject(value) && headers[TYPE_HEADER] !== 'register' ? 'map' : 'register';
@@ -195,4 +195,9 @@ function parse(store: Engine, key: string, bytes: Buffer): unknown {
     if (error instanceof MerganserError) throw error;
     throw new MerganserError('BAD_VALUE', `the object ${objectKeyOf(key)} is not JSON; correct or delete it`);
   }
+}
+
+/** Both parts are empty if the key is not that of a document. */
+function splitKey(key: string): readonly [collection: string, id: string] {
+  return readDocumentKey(key) ?? ['', ''];
 }

@@ -89,7 +89,7 @@ export class Fetches {
   /** Ends all requests. */
   close(): void {
     for (const fetch of [...this.#running.values()].flat())
-      fetch.end(new MerganserError('SHUTTING_DOWN', 'the node is stopping'));
+      fetch.fail(new MerganserError('SHUTTING_DOWN', 'the node is stopping'));
   }
 }
 
@@ -99,41 +99,43 @@ class Fetch {
   readonly #source: BlobSource;
   readonly #storeSlice: SliceReceiver;
   readonly #readers: SliceReaders;
-  /** Aborted by `end`, after a final error or at shutdown. A fetch that ends normally sets `#isOver` instead. */
+  /** Aborted after a final error, or at shutdown. */
   readonly #failure = new AbortController();
   /** The slices that readers want or that have begun to arrive, by index. */
   readonly #slices = new Map<number, ArrivingSlice>();
   /** The slice that arrives now, or is next. */
-  #index: number;
-  /** The highest slice index that a reader wants. */
-  #wanted: number;
+  #arrivingIndex: number;
+  #lastWantedIndex: number;
   /** The offset in the blob of the next byte that arrives. */
   #position: number;
   /** Ends the pause of a request that waits for a reader. */
   #resume: () => void = () => undefined;
   /** Whether the blob is complete, or no reader has wanted the next slice in time. */
-  #isOver = false;
+  #hasFinished = false;
 
   constructor(blob: Blob, index: number, source: BlobSource, storeSlice: SliceReceiver, readers: SliceReaders) {
     this.#blob = blob;
     this.#source = source;
     this.#storeSlice = storeSlice;
     this.#readers = readers;
-    this.#index = index;
-    this.#wanted = index;
+    this.#arrivingIndex = index;
+    this.#lastWantedIndex = index;
     this.#position = index * SLICE_BYTES;
   }
 
   /** Whether the slice arrives now, or soon. */
   willReach(index: number): boolean {
     return (
-      !this.#isOver && !this.#failure.signal.aborted && index >= this.#index && index - this.#index <= MAX_SLICES_AHEAD
+      !this.#hasFinished &&
+      !this.#failure.signal.aborted &&
+      index >= this.#arrivingIndex &&
+      index - this.#arrivingIndex <= MAX_SLICES_AHEAD
     );
   }
 
   /** Makes the request continue up to this slice, and returns the slice. */
   want(index: number): ArrivingSlice {
-    this.#wanted = Math.max(this.#wanted, index);
+    this.#lastWantedIndex = Math.max(this.#lastWantedIndex, index);
     this.#resume();
     return this.#sliceAt(index);
   }
@@ -148,7 +150,7 @@ class Fetch {
   }
 
   /** Aborts the request, and fails the readers of all unfinished slices. */
-  end(reason: MerganserError): void {
+  fail(reason: MerganserError): void {
     for (const slice of this.#slices.values()) slice.fail(reason);
     this.#failure.abort(reason);
     this.#resume();
@@ -156,7 +158,7 @@ class Fetch {
 
   /** Runs until the blob is complete or no reader wants more. Never rejects: errors go to the readers of the slices. */
   async run(): Promise<void> {
-    for (let failures = 0; this.#index < sliceCount(this.#blob);) {
+    for (let failures = 0; this.#arrivingIndex < sliceCount(this.#blob);) {
       const positionBefore = this.#position;
       try {
         const hasAllWanted = await this.#receive();
@@ -168,10 +170,10 @@ class Fetch {
       } catch (error) {
         failures = this.#position > positionBefore ? 1 : failures + 1;
         const mayRetry = failures < MAX_ATTEMPTS && !this.#failure.signal.aborted && !isPermanent(error);
-        if (!mayRetry) return this.end(toBackingError(error));
+        if (!mayRetry) return this.fail(toBackingError(error));
       }
     }
-    this.#isOver = true;
+    this.#hasFinished = true;
   }
 
   /** Makes one attempt, starting at `#position`. Returns false if the answer ended before all wanted bytes arrived. */
@@ -184,8 +186,7 @@ class Fetch {
       const body = await this.#source(this.#position, attempt.signal);
       for await (const chunk of body) {
         signal.throwIfAborted();
-        const mustStop = await this.#appendChunk(chunk);
-        if (mustStop) {
+        if ((await this.#appendChunk(chunk)) === 'abort') {
           attempt.abort();
           return true;
         }
@@ -201,14 +202,14 @@ class Fetch {
   }
 
   /**
-   * Distributes a chunk to the slices. Returns true if the request must be aborted: no reader wants the next slice, or
+   * Distributes a chunk to the slices. The request must be aborted if no reader wants the next slice, or
    * the answer continues beyond the blob. An answer that ends exactly with the blob is not aborted.
    */
-  async #appendChunk(chunk: Uint8Array): Promise<boolean> {
-    if (this.#position === this.#blob.size) return true;
+  async #appendChunk(chunk: Uint8Array): Promise<'continue' | 'abort'> {
+    if (this.#position === this.#blob.size) return 'abort';
     for (let at = 0; at < chunk.length;) {
-      if (this.#position === this.#blob.size) return true;
-      const slice = this.#sliceAt(this.#index);
+      if (this.#position === this.#blob.size) return 'abort';
+      const slice = this.#sliceAt(this.#arrivingIndex);
       const taken = slice.append(chunk.subarray(at));
       at += taken;
       this.#position += taken;
@@ -220,27 +221,30 @@ class Fetch {
       }
       // Store the slice before showing its end, so that a reader that requests it again finds it on this node. If
       // storing fails, the present readers still receive the bytes.
-      await this.#storeSlice(sliceName(this.#blob.id, this.#index), slice.bytes).catch(() => undefined);
+      await this.#storeSlice(sliceName(this.#blob.id, this.#arrivingIndex), slice.bytes).catch(() => undefined);
       slice.show();
-      this.#slices.delete(this.#index);
-      this.#index++;
-      if (!isLast && !(await this.#waitUntilWanted())) return true;
+      this.#slices.delete(this.#arrivingIndex);
+      this.#arrivingIndex++;
+      if (!isLast && !(await this.#waitUntilWanted())) return 'abort';
     }
-    return false;
+    return 'continue';
   }
 
   /** Waits until a reader wants the next slice. Returns false if none does. */
   async #waitUntilWanted(): Promise<boolean> {
     if (this.#failure.signal.aborted) return false;
-    if (this.#wanted >= this.#index) return true;
+    if (this.#lastWantedIndex >= this.#arrivingIndex) return true;
     await new Promise<void>((resolve) => {
-      // The pause ends when `want` or `end` calls `#resume`, or when the timer gives up.
+      // The pause ends when `want` or `fail` calls `#resume`, or when the timer gives up.
       let pausedMs = 0;
       const timer = setTimeout(() => {
         pausedMs += IDLE_MS;
         const keepsWaiting = pausedMs < MAX_PAUSE_MS && this.#hasReaderBehind();
-        if (keepsWaiting) return void timer.refresh();
-        this.#isOver = true;
+        if (keepsWaiting) {
+          timer.refresh();
+          return;
+        }
+        this.#hasFinished = true;
         resolve();
       }, IDLE_MS);
       timer.unref();
@@ -250,12 +254,12 @@ class Fetch {
       };
     });
     this.#resume = () => undefined;
-    return !this.#isOver && !this.#failure.signal.aborted;
+    return !this.#hasFinished && !this.#failure.signal.aborted;
   }
 
   /** Whether a reader is still busy with one of the preceding slices, and so may want the next slice later. */
   #hasReaderBehind(): boolean {
-    for (let index = Math.max(0, this.#index - MAX_SLICES_BEHIND); index < this.#index; index++)
+    for (let index = Math.max(0, this.#arrivingIndex - MAX_SLICES_BEHIND); index < this.#arrivingIndex; index++)
       if (this.#readers.isHeld(sliceName(this.#blob.id, index))) return true;
     return false;
   }

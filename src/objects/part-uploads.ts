@@ -148,7 +148,7 @@ export class PartUploads implements Uploads {
     return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
       // `isAtRisk` makes `complete` wait for the backing store, because only one node has the bytes, in its memory.
-      return this.#writePart(bucket, id, number, { ...record, ...(areBytesUnsaved && { isAtRisk: true }) });
+      return this.#writePart(bucket, id, number, areBytesUnsaved ? { ...record, isAtRisk: true } : record);
     });
   }
 
@@ -188,6 +188,22 @@ export class PartUploads implements Uploads {
         throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived, or was replaced`);
       return record;
     });
+    const object = this.#objectOf(parts, headers, partChecksums);
+    const info = await this.#storage.writeObject(bucket, key, object, {
+      condition,
+      areBytesUnsaved: parts.some(({ isAtRisk }) => isAtRisk),
+      otherChanges: () => this.#deleteRecords(bucket, id, all),
+    });
+    const used = new Set(chosen.map(({ number }) => number));
+    this.#storage.release(all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob));
+    return info;
+  }
+
+  #objectOf(
+    parts: readonly PartRecord[],
+    headers: StoredHeaders,
+    partChecksums: CompleteOptions['partChecksums'],
+  ): ObjectRecord {
     // The size of a record is limited, so a very large object omits details of its blobs.
     const isDetailed = parts.length <= MAX_DETAILED_PARTS;
     const hasRoomForCrcs = parts.reduce((sum, { blob }) => sum + (blob.crcs?.length ?? 0), 0) <= MAX_RECORDED_CRCS;
@@ -200,16 +216,8 @@ export class PartUploads implements Uploads {
         if (!isDetailed) return withoutDetails(blob);
         return hasRoomForCrcs ? blob : withoutCrcs(blob);
       }),
-      ...(isDetailed && partChecksums !== undefined && { partChecksums }),
     };
-    const info = await this.#storage.writeObject(bucket, key, object, {
-      condition,
-      areBytesUnsaved: parts.some(({ isAtRisk }) => isAtRisk),
-      otherChanges: () => this.#deleteRecords(bucket, id, all),
-    });
-    const used = new Set(chosen.map(({ number }) => number));
-    this.#storage.release(all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob));
-    return info;
+    return isDetailed && partChecksums !== undefined ? { ...object, partChecksums } : object;
   }
 
   /**
@@ -235,21 +243,24 @@ export class PartUploads implements Uploads {
   noteRecord(bucket: string, name: string): void {
     const [id = '', number] = name.split('/');
     const upload = this.#records.upload(bucket, id).get();
-    let tracked = this.#tracked.get(`${bucket}/${id}`);
-    if (upload === undefined) {
-      // The upload was completed or aborted.
-      this.#tracked.delete(`${bucket}/${id}`);
-      if (tracked !== undefined) this.#storage.releaseUnused(bucket, tracked.key, [...tracked.blobs.values()]);
-      return;
-    }
-    const blob = number === undefined ? undefined : this.#records.part(bucket, id, Number(number)).get()?.blob;
-    // Only a new or replaced part needs tracking.
+    if (upload === undefined) this.#noteUploadEnded(bucket, id);
+    else if (number !== undefined) this.#notePart(bucket, id, upload.key, Number(number));
+  }
+
+  #noteUploadEnded(bucket: string, id: string): void {
+    const tracked = this.#tracked.get(`${bucket}/${id}`);
+    this.#tracked.delete(`${bucket}/${id}`);
+    if (tracked !== undefined) this.#storage.releaseUnused(bucket, tracked.key, [...tracked.blobs.values()]);
+  }
+
+  #notePart(bucket: string, id: string, key: string, number: number): void {
+    const blob = this.#records.part(bucket, id, number).get()?.blob;
     if (blob === undefined) return;
-    tracked ??= { key: upload.key, blobs: new Map() };
+    const tracked = this.#tracked.get(`${bucket}/${id}`) ?? { key, blobs: new Map<number, Blob>() };
     this.#tracked.set(`${bucket}/${id}`, tracked);
-    const previous = tracked.blobs.get(Number(number));
-    tracked.blobs.set(Number(number), blob);
-    if (previous !== undefined && previous.id !== blob.id) this.#storage.releaseUnused(bucket, upload.key, [previous]);
+    const previous = tracked.blobs.get(number);
+    tracked.blobs.set(number, blob);
+    if (previous !== undefined && previous.id !== blob.id) this.#storage.releaseUnused(bucket, key, [previous]);
   }
 
   /** Deletes the records of parts that one node has received while another one ended their upload. */
@@ -316,7 +327,7 @@ export class PartUploads implements Uploads {
 }
 
 function withoutCrcs({ id, size, md5, node }: Blob): Blob {
-  return { id, size, md5, ...(node !== undefined && { node }) };
+  return node === undefined ? { id, size, md5 } : { id, size, md5, node };
 }
 
 function withoutDetails({ id, size, md5 }: Blob): Blob {

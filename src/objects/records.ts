@@ -13,7 +13,7 @@
  *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
  *   obj/part/BUCKET/ID/NUMBER      one of its parts
- *   obj/saved/BUCKET/KEY           the version of a document that the bucket has received (backed-collections.ts)
+ *   obj/saved/BUCKET/KEY           the version of a document that the bucket has received (saved-records.ts)
  *
  * Names of buckets contain no slash, so names are unambiguous.
  *
@@ -23,7 +23,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
-import { hashText } from '../base/hash.js';
 import { HybridClock } from '../base/hlc.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../base/text.js';
@@ -31,16 +30,14 @@ import type { Engine } from '../store/engine.js';
 import type { Synchronous } from '../store/store.js';
 import type { Register } from '../store/handles/register.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from './object-store.js';
+import { RecordChanges } from './record-changes.js';
 import type { Blob } from './slices/slice.js';
-import { SplitMap } from './slices/split-map.js';
 import { Turn } from './turn.js';
 
 /** The beginning of the names of all records. */
 const ROOT = 'obj';
 /** The number of names that are read from the index at once. */
 const NAMES_PER_PAGE = 500;
-/** The most names in one batch of `#unreported`. Rehashing a single huge `Set` would block the event loop. */
-const BATCH_NAMES = 4096;
 /**
  * The kinds of records that refer to blobs. A blob moves through them only in this order: from a part to the completed
  * object, and then to the object in the backing store. `eachBlob` relies on that.
@@ -71,6 +68,10 @@ export interface Deletion extends UploadPlan {
 }
 
 export type ChangeRecord = ObjectRecord | Deletion;
+
+export function infoOf(key: string, { size, etag, modified, headers }: ObjectRecord): ObjectInfo {
+  return { key, size, etag, modified, headers };
+}
 
 export function isDeletion(record: ChangeRecord): record is Deletion {
   return 'isDeleted' in record;
@@ -134,11 +135,11 @@ type RecordVisitor = (name: string, record: AnyRecord) => void;
 export class Records {
   readonly #store: Engine;
   readonly #steadyTimestamps = new HybridClock(() => this.steadyTime());
-  /** The names of the changed records that `watchObjects` has not reported yet, in batches, oldest first. */
-  readonly #unreported: Set<string>[] = [];
+  readonly #changes: RecordChanges;
 
   constructor(store: Engine) {
     this.#store = store;
+    this.#changes = new RecordChanges(store);
   }
 
   /** Whether the node refuses all writes, because it is stopping or was evicted. */
@@ -168,6 +169,12 @@ export class Records {
     return this.#register(`object/${bucket}/${checkObjectKey(key)}`);
   }
 
+  /** The record of an object that was written to the cluster; undefined if there is none, or it marks a deletion. */
+  writtenObject(bucket: string, key: string): ObjectRecord | undefined {
+    const record = this.object(bucket, key).get();
+    return record === undefined || isDeletion(record) ? undefined : record;
+  }
+
   backed(bucket: string, key: string): Register<BackedRecord> {
     return this.#register(`backed/${bucket}/${checkObjectKey(key)}`);
   }
@@ -192,48 +199,13 @@ export class Records {
   /**
    * Calls `changed` after a record has changed, here or at another node, until the signal is aborted. Many changes are
    * reported over several turns of the event loop, so that clients are served in between. `changed` must not throw.
-   *
-   * Reports pause while a large frame (batch of changes) from a peer is being merged, because the work that they cause
-   * would make the merge many times longer. The merge is urgent: until it ends, the node replicates no writes, and so
-   * cannot acknowledge writes of objects.
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
-    const batches = this.#unreported;
-    // The union of all batches, so that a name is queued only once. `SplitMap` shards the names over 256 maps by one
-    // byte of their hash, which keeps each rehash short.
-    const waiting = new SplitMap<true>((name) => hashText(name) & 0xff);
-    const report = (): void => {
-      const turn = new Turn();
-      for (let names = batches[0]; names !== undefined; names = batches[0]) {
-        for (const name of names) {
-          if (signal.aborted) {
-            batches.splice(0);
-            return;
-          }
-          const isMergingLargeFrame = this.#store.replica.overlay !== undefined;
-          if (turn.isOver || isMergingLargeFrame) {
-            setImmediate(report);
-            return;
-          }
-          const [, kind = '', bucket = '', ...keyParts] = name.split('/');
-          if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
-          names.delete(name);
-          waiting.delete(name);
-        }
-        batches.shift();
-      }
+    const report = (name: string): void => {
+      const [, kind = '', bucket = '', ...keyParts] = name.split('/');
+      if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
     };
-    this.#store.watchReservedNames(ROOT, (name) => {
-      if (signal.aborted || waiting.has(name)) return;
-      waiting.set(name, true);
-      const last = batches.at(-1);
-      // The first name in an empty queue schedules `report`. It cannot run now, because this callback runs in the
-      // middle of a change, when the database must not be used. The microtask lets the node schedule the replication
-      // and acknowledgement of the change first, so that `report` does not delay a waiting client.
-      if (last === undefined) queueMicrotask(() => setImmediate(report));
-      if (last === undefined || last.size >= BATCH_NAMES) batches.push(new Set([name]));
-      else last.add(name);
-    });
+    this.#changes.watch(ROOT, report, signal);
   }
 
   #register<T>(name: string): Register<T> {
@@ -337,9 +309,8 @@ export class Records {
     visitObject?: RecordVisitor,
   ): Promise<void> {
     await this.eachBlob(visit, visitObject);
-    // Batches are reported in order, so wait until the batch that is now the newest has left the queue.
-    const last = this.#unreported.at(-1);
-    while (this.#unreported.some((batch) => batch === last)) await nextTurn();
+    const areReported = this.#changes.barrier();
+    while (!areReported()) await nextTurn();
   }
 
   async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void, visitRecord?: RecordVisitor): Promise<void> {

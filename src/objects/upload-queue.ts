@@ -37,7 +37,7 @@ const REPORT_MS = 1_000;
 
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
-  since: number;
+  unwrittenSince: number;
   /** For `track`: all changes of the key that were added before this `#round` are written. */
   round: number;
   /** The number of consecutive failed attempts. */
@@ -45,7 +45,7 @@ interface Entry {
   /** Whether a failure of the key was reported. */
   isReported: boolean;
   /** Set if the key has changed again since the last attempt began: the time of the first such change. */
-  changedAt: number | undefined;
+  changedAgainAt: number | undefined;
   /** The callers of `uploadAndWait`, oldest first. */
   readonly waiters: ((error: MerganserError | undefined) => void)[];
 }
@@ -110,28 +110,29 @@ export class UploadQueue {
 
   get status(): QueueStatus {
     let oldest: number | undefined;
-    for (const { since } of this.#entries.values()) oldest = Math.min(oldest ?? since, since);
+    for (const { unwrittenSince } of this.#entries.values())
+      oldest = Math.min(oldest ?? unwrittenSince, unwrittenSince);
     const [failedKey, problem] = this.#problems.entries().next().value ?? [];
     return { waiting: this.#entries.size, oldest, failedKey, problem };
   }
 
   /**
    * Adds a key that has changed. A key that is queued already keeps its place.
-   * @param since the time of the change, in milliseconds since 1970
+   * @param changedAt the time of the change, in milliseconds since 1970
    */
-  add(key: string, since: number): void {
+  add(key: string, changedAt: number): void {
     const entry = this.#entries.get(key);
     if (entry !== undefined) {
-      entry.changedAt ??= since;
+      entry.changedAgainAt ??= changedAt;
       return;
     }
     if (this.#stopped.signal.aborted) return;
     this.#entries.set(key, {
-      since,
+      unwrittenSince: changedAt,
       round: this.#round,
       failures: 0,
       isReported: false,
-      changedAt: undefined,
+      changedAgainAt: undefined,
       waiters: [],
     });
     this.#due.add(key);
@@ -217,7 +218,7 @@ export class UploadQueue {
     const { signal } = this.#stopped;
     const waitersAtStart = entry.waiters.length;
     const roundAtStart = this.#round;
-    entry.changedAt = undefined;
+    entry.changedAgainAt = undefined;
     try {
       signal.throwIfAborted();
       await this.#write(key, signal);
@@ -236,13 +237,16 @@ export class UploadQueue {
 
   /** Removes a key that was written, or queues it again if it has changed during the write. */
   #noteSuccess(key: string, entry: Entry, waitersAtStart: number): void {
-    const { changedAt, waiters } = entry;
+    const { changedAgainAt, waiters } = entry;
     this.#problems.delete(key);
     // If the key has changed, callers that arrived during the write may need the new version, so they keep waiting.
-    const satisfiedCount = changedAt === undefined ? waiters.length : waitersAtStart;
+    const satisfiedCount = changedAgainAt === undefined ? waiters.length : waitersAtStart;
     for (const resolve of waiters.splice(0, satisfiedCount)) resolve(undefined);
-    if (changedAt === undefined) return void this.#entries.delete(key);
-    entry.since = changedAt;
+    if (changedAgainAt === undefined) {
+      this.#entries.delete(key);
+      return;
+    }
+    entry.unwrittenSince = changedAgainAt;
     entry.failures = 0;
     this.#due.add(key);
   }

@@ -98,7 +98,7 @@ const COUNT: Operand = {
 const LIMIT: Operand = { ...COUNT, label: 'limit' };
 
 const NUMBER: Operand = { field: 'n', label: 'n', check: (n, label) => checkFinite(label, n), write: writeAny };
-const AT: Operand = { field: 'at', label: 'at', check: checkMoment, write: writeAny };
+const AT: Operand = { field: 'at', label: 'at', check: checkOptionalTime, write: writeAny };
 
 /** Validates the start, end or step of a range. Unlike other numbers, these may be infinite. */
 const checkBound = (n: unknown, label: string): number => checkNumber(label, n);
@@ -143,7 +143,7 @@ const NUMBERS: Operand = {
 const ENTRY_OPTIONS: Operand = {
   ...AT,
   label: 'options',
-  check: (options = {}) => checkMoment(checkOptions(options as { readonly at?: unknown }).at),
+  check: (options = {}) => checkOptionalTime(checkOptions(options as { readonly at?: unknown }).at),
 };
 
 const TEXT: Operand = {
@@ -175,17 +175,16 @@ const AFTER_ELEMENT: Operand = {
   write: writeAny,
 };
 
-/** A Yjs update of a `doc`. */
-const UPDATE: Operand = {
+const YJS_UPDATE: Operand = {
   field: 'value',
   label: 'bytes',
   check: checkBytes,
   write: (writer, bytes) => writer.bytes((bytes as Uint8Array | undefined) ?? new Uint8Array()),
 };
 
-/** Optional bytes. Omitted bytes are encoded as an empty array. */
-const BYTES: Operand = {
-  ...UPDATE,
+/** Omitted bytes are encoded as an empty array. */
+const OPTIONAL_BYTES: Operand = {
+  ...YJS_UPDATE,
   check: (bytes, label) => (bytes === undefined ? undefined : checkBytes(bytes, label)),
 };
 
@@ -228,8 +227,8 @@ export const SHAPES: Readonly<Record<ShapeName, readonly Operand[]>> = {
   // A page of keys.
   page: [{ ...TEXT, label: 'prefix' }, AFTER_KEY, LIMIT],
   element: [ELEMENT],
-  bytes: [BYTES],
-  update: [UPDATE],
+  bytes: [OPTIONAL_BYTES],
+  update: [YJS_UPDATE],
   entry: [VALUE, ENTRY_OPTIONS],
   // A page of the elements of a key.
   names: [AFTER_ELEMENT, LIMIT],
@@ -254,7 +253,6 @@ function checkBytes(bytes: unknown, label: string): Uint8Array {
   );
 }
 
-/** Validates the optional timestamp `at`. */
-function checkMoment(at: unknown): number | undefined {
+function checkOptionalTime(at: unknown): number | undefined {
   return at === undefined ? undefined : checkFinite('at', at);
 }

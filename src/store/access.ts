@@ -96,8 +96,8 @@ export class Access {
    */
   showsExpired = false;
   readonly #watch: Watch;
-  #yjsClients = 0;
-  #sessions = 0;
+  #yjsClientCount = 0;
+  #sessionCount = 0;
 
   constructor(replica: Replica) {
     this.replica = replica;
@@ -132,7 +132,7 @@ export class Access {
     const cell = cells.find(tag, length, NO_PARENT);
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
-    this.#checkType(tag);
+    this.#checkTypeIsKnown(tag);
     // `mutate` will add the default expiry after the write. Check now that the store has room for that cell too.
     if (this.defaultExpiry !== undefined) checkCapacity(cells, CELLS_PER_EXPIRING_KEY);
     const isNameInUse = cell !== NO_CELL || cells.rival !== NO_CELL;
@@ -307,7 +307,7 @@ export class Access {
     if (this.guard.isActive) this.guard.beforeChange(cell);
     const head = replica.cells.head(cell);
     // Check the type at the first write to a cell, because `watch` creates empty cells without that check.
-    if (head === NO_SLOT) this.#checkType(replica.cells.tag(cell));
+    if (head === NO_SLOT) this.#checkTypeIsKnown(replica.cells.tag(cell));
     const { dots } = replica.vv;
     const dot = (dots[replica.self] as number) + 1;
     // Each cell's record has room for one slot, its *home*. If `change` allocates a slot, it uses the home if it is
@@ -371,13 +371,13 @@ export class Access {
   /** A new 32-bit number for a Yjs client, unique with high probability. */
   nextYjsClient(): number {
     const { node, incarnation } = this.replica;
-    const name = utf8(`${node}@${incarnation}#${this.#yjsClients++}`);
+    const name = utf8(`${node}@${incarnation}#${this.#yjsClientCount++}`);
     return hashBytes(name, 0, name.length, YJS_CLIENT_SEED) >>> 0;
   }
 
   /** A short name for a presence session, unique in this process. */
   nextSessionName(): string {
-    return (this.#sessions++).toString(36);
+    return (this.#sessionCount++).toString(36);
   }
 
   // Names with several cells.
@@ -435,7 +435,7 @@ export class Access {
    * Refuses a custom type that some member has not registered, because that member could apply neither this write nor
    * any later frame. Errors: UNKNOWN_TYPE.
    */
-  #checkType(tag: number): void {
+  #checkTypeIsKnown(tag: number): void {
     if (tag < FIRST_REGISTERED_TAG) return;
     const { cluster, node } = this.replica;
     const lacking = cluster.memberWithoutType(tag);

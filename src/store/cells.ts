@@ -160,7 +160,7 @@ export class Cells {
    * returns the new reference, and `| 0` extracts its address.
    */
   readonly #relocateTail: Relocate = (cell, address, move) => {
-    this.#set(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
+    this.#setWord(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
     return true;
   };
   readonly #index = new KeyIndex({
@@ -410,7 +410,7 @@ export class Cells {
 
   /** Frees the tail of a cell. Also compacts the arena a little, so that it shrinks as long names are dropped. */
   #releaseTail(cell: number): void {
-    this.#tails.release(this.#get(cell, TAIL) >>> 0);
+    this.#tails.release(this.#word(cell, TAIL) >>> 0);
     if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
   }
 
@@ -457,7 +457,7 @@ export class Cells {
       this.#adjacentCount--;
     } else this.#index.remove(this.hashOf(cell), cell);
     if (this.keyLength(cell) > INLINE_WORDS * 4) this.#releaseTail(cell);
-    this.#set(cell, META, 0);
+    this.#setWord(cell, META, 0);
     this.#free.add(cell);
   }
 
@@ -535,7 +535,7 @@ export class Cells {
 
   setFlag(cell: number, flag: number, on: boolean): void {
     const meta = this.#meta(cell);
-    this.#set(cell, META, on ? meta | flag : meta & ~flag);
+    this.#setWord(cell, META, on ? meta | flag : meta & ~flag);
   }
 
   isChild(cell: number): boolean {
@@ -556,8 +556,8 @@ export class Cells {
 
   /** Word `i` of the encoded name, little-endian. Word 0 of a child is the number of its parent. */
   keyWord(cell: number, i: number): number {
-    if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.#get(cell, KEY + i);
-    const tail = this.#get(cell, TAIL);
+    if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.#word(cell, KEY + i);
+    const tail = this.#word(cell, TAIL);
     return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE_WORDS - 1)] as number;
   }
 
@@ -575,16 +575,16 @@ export class Cells {
 
   /** The name without the parent number. The result may be a view, which is only valid while the cell exists. */
   keyBytes(cell: number): Uint8Array {
-    const skip = this.isChild(cell) ? PARENT_BYTES : 0;
-    const length = this.keyLength(cell) - skip;
+    const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
+    const length = this.keyLength(cell) - parentBytes;
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const start = (recordAt(cell) + KEY) * 4 + skip;
-    if (length + skip <= INLINE_WORDS * 4) return new Uint8Array(segment.buffer, start, length);
+    const start = (recordAt(cell) + KEY) * 4 + parentBytes;
+    if (length + parentBytes <= INLINE_WORDS * 4) return new Uint8Array(segment.buffer, start, length);
     // Joins the part in the record and the tail.
     const bytes = new Uint8Array(length);
-    const inlineBytes = (INLINE_WORDS - 1) * 4 - skip;
+    const inlineBytes = (INLINE_WORDS - 1) * 4 - parentBytes;
     bytes.set(new Uint8Array(segment.buffer, start, inlineBytes));
-    bytes.set(this.#tails.view(referenceTo(this.#get(cell, TAIL), length - inlineBytes)), inlineBytes);
+    bytes.set(this.#tails.view(referenceTo(this.#word(cell, TAIL), length - inlineBytes)), inlineBytes);
     return bytes;
   }
 
@@ -592,15 +592,15 @@ export class Cells {
   writeName(cell: number, w: Writer): void {
     const length = this.keyLength(cell);
     if (length > INLINE_WORDS * 4) return w.bytes(this.keyBytes(cell));
-    const skip = this.isChild(cell) ? PARENT_BYTES : 0;
+    const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     // The byte offset of the name in the segment.
-    const first = (recordAt(cell) + KEY) * 4 + skip;
-    const at = w.extend(1 + length - skip);
+    const first = (recordAt(cell) + KEY) * 4 + parentBytes;
+    const at = w.extend(1 + length - parentBytes);
     const { buffer } = w;
     // A length byte, then the name. Each byte is shifted out of its little-endian word.
-    buffer[at] = length - skip;
-    for (let i = 0; i < length - skip; i += 1)
+    buffer[at] = length - parentBytes;
+    for (let i = 0; i < length - parentBytes; i += 1)
       buffer[at + 1 + i] = (segment[(first + i) >>> 2] as number) >>> (((first + i) & 3) * 8);
   }
 
@@ -652,11 +652,11 @@ export class Cells {
     return (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + META] as number;
   }
 
-  #set(cell: number, field: number, value: number): void {
+  #setWord(cell: number, field: number, value: number): void {
     (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + field] = value;
   }
 
-  #get(cell: number, field: number): number {
+  #word(cell: number, field: number): number {
     return (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + field] as number;
   }
 

@@ -192,7 +192,10 @@ export class Changes {
   /** Enlarges the open segment, or opens another one if it has its full size. */
   #makeRoom(): void {
     const open = this.#open;
-    if (open.used === SEGMENT_ENTRIES) return void this.seal();
+    if (open.used === SEGMENT_ENTRIES) {
+      this.seal();
+      return;
+    }
     const longer = new Int32Array(Math.min(open.used * GROWTH, SEGMENT_ENTRIES));
     longer.set(open.entries);
     open.entries = longer;

@@ -15,22 +15,21 @@
  */
 import { checkString, checkWhole } from '../base/argument.js';
 import { checkCollectionName } from '../base/collection-name.js';
-import { MerganserError } from '../base/error.js';
+import type { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
-import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
+import { finish, isSteps, LATER, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
-import { counter as counterType } from '../crdt/counter.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { register as registerType } from '../crdt/register.js';
-import { Access, checkCount } from './access.js';
+import { Access } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
-import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
 import { checkPolicy, type CollectionPolicy, restorePolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
 import { checkWriteSize, isLargerThan } from './collections/wide-documents.js';
 import { dataTypeOf } from './data-type.js';
+import { incrementOnce, stateSum, takeOverSums } from './exactly-once.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
 import { digest } from './digest.js';
 import { DocCopies } from './yjs/doc-copies.js';
@@ -48,7 +47,6 @@ import {
   expireIfLive,
   expiryTime,
   expiryVersion,
-  isPastExpiry,
   removeExpiry,
   requestedExpiry,
 } from './expiry/key-expiry.js';
@@ -270,91 +268,18 @@ export class Engine extends Store {
     restorePolicy(this.#access, checkCollectionName(name), checkPolicy(policy));
   }
 
-  // Exactly-once increments. A client session keeps its running sum in an *entry* of its own beside the counter. The
-  // entry also has the number of the session's last write, so a write that is retried at another node counts once.
+  // Exactly-once increments of client sessions. exactly-once.ts explains these methods.
 
-  /**
-   * Adds to a counter on behalf of a client session with `exactlyOnce` (handles/session-sums.ts). Errors: those of
-   * `Counter.increment`; then nothing has changed.
-   * @param write the number of the write in the session
-   */
   incrementOnce(counter: Counter, session: string, write: number, n: number): void {
-    this.#changeSums(counter, session, (sums) => sums.add(session, write, checkCount(n)));
+    incrementOnce(this.#access, counter, session, write, n);
   }
 
-  /**
-   * Sets the sum of a session's increments up to a write. A client reports this sum when it moves to this node, which
-   * may lack some of the increments. If it lacks none, nothing changes. Errors: as `incrementOnce`.
-   * @param isReset whether the session has reset or deleted the counter since. The sum then does not count, but is
-   *   stored, because the session's later increments continue it
-   */
   stateSum(counter: Counter, session: string, write: number, sum: number, isReset = false): void {
-    const sums = new SessionSums(this.#access, counter.key);
-    if (sums.includes(session, write)) return;
-    const writeEntry = (): void => sums.setReportedSum(session, write, checkCount(sum), isReset);
-    if (!isReset) return this.#changeSums(counter, session, writeEntry);
-    // Write only the entry. The session's deletion may still be in flight to this node, and a write to the counter
-    // itself would survive it.
-    this.#access.guard.atomically(writeEntry);
-    // The earlier increments of the session no longer count, so the watchers at this node must read the value again.
-    const { cells, changes } = this.replica;
-    const cell = cells.findKey(counterType.tag, counter.key);
-    if (cell !== NO_CELL && cells.hasFlag(cell, WATCHED)) changes.touch(cell);
+    stateSum(this.#access, counter, session, { write, sum, isReset });
   }
 
-  /** Runs `change` on the session entries of a counter, and treats it as a write to the counter itself. */
-  #changeSums(counter: Counter, session: string, change: (sums: SessionSums) => void): void {
-    const sums = new SessionSums(this.#access, counter.key);
-    const write = (): void => {
-      // Adding 0 has the side effects of an increment: it creates the counter or throws, and notifies the watchers.
-      counter.incrementUnits(0);
-      change(sums);
-    };
-    // A session's first write needs memory for its entry, so it can fail after it has created the counter. A
-    // transaction then undoes that.
-    if (sums.has(session)) write();
-    else this.#access.guard.atomically(write);
-  }
-
-  /**
-   * Moves the sums of an ended session into the counters, as increments of this node, and removes the entries of the
-   * session. Only one node may call this, and only when it has all writes of the session and no node can add more.
-   * Waits until large frames are merged.
-   *
-   * Returns false if it has skipped an expired counter; the caller must then retry later. Another node may be removing
-   * that counter. An increment would survive the removal, and bring the counter back without an expiry.
-   */
-  *takeOverSums(session: string): Steps<boolean> {
-    const { cells, sessionSums } = this.replica;
-    let isComplete = true;
-    let count = 0;
-    for (const sumsCell of sessionSums.keys()) {
-      if (++count % ITEMS_PER_STEP === 0) yield;
-      while (this.replica.overlay !== undefined) yield LATER;
-      // The cell may have been dropped during a `yield`.
-      if (!sessionSums.has(sumsCell)) continue;
-      if (!this.#moveSumIntoCounter(counterOfSums(cells.name(sumsCell)), session)) isComplete = false;
-    }
-    return isComplete;
-  }
-
-  /** `takeOverSums` for one counter. Returns false if the counter was skipped because it has expired. */
-  #moveSumIntoCounter(key: string, session: string): boolean {
-    const access = this.#access;
-    const sums = new SessionSums(access, key);
-    const contribution = sums.contribution(session);
-    if (contribution === undefined) return true;
-    if (contribution !== 0 && isPastExpiry(access, key)) return false;
-    try {
-      access.guard.atomically(() => {
-        sums.removeEntry(session);
-        if (contribution !== 0) access.incrementCell(this.replica.cells.findKey(counterType.tag, key), contribution);
-      });
-    } catch (error) {
-      // A sum that does not fit stays in its entry, where it counts until the counter is reset.
-      if (!(error instanceof MerganserError) || error.code !== 'COUNTER_OVERFLOW') throw error;
-    }
-    return true;
+  takeOverSums(session: string): Steps<boolean> {
+    return takeOverSums(this.#access, session);
   }
 
   /**
@@ -702,7 +627,8 @@ export class Engine extends Store {
   problems(): string[] {
     const { problem } = this.rights;
     const { clock } = this.replica.expiryIndex;
-    const problems = [...(problem === undefined ? [] : [problem]), ...catalogOf(this.#access).problems()];
+    const problems = problem === undefined ? [] : [problem];
+    problems.push(...catalogOf(this.#access).problems());
     const seconds = Math.round(clock.offset / 1000);
     // The wall clock has jumped by `offset`, and another node still reports the time from before the jump.
     if (clock.isContradicted && seconds !== 0) {

@@ -110,9 +110,15 @@ export class Ghosts {
 
   /** Removes and returns the first ghost of the queue, which must not be empty. */
   #dequeue(): number {
-    if (this.#front.length === 0) [this.#front, this.#back] = [this.#back, []];
+    if (this.#front.length === 0) {
+      this.#front = this.#back;
+      this.#back = [];
+    }
     const cell = this.#front[this.#next++] as number;
-    if (this.#next === this.#front.length) [this.#front, this.#next] = [[], 0];
+    if (this.#next === this.#front.length) {
+      this.#front = [];
+      this.#next = 0;
+    }
     return cell;
   }
 
@@ -193,6 +199,6 @@ export class Ghosts {
 
   #keyOrderOf(cell: number): KeyOrder {
     const { cells, keyOrder, reservedKeyOrder } = this.#replica;
-    return !cells.hasFlag(cell, INTERNAL) ? keyOrder : reservedKeyOrder;
+    return cells.hasFlag(cell, INTERNAL) ? reservedKeyOrder : keyOrder;
   }
 }

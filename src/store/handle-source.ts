@@ -32,6 +32,8 @@ import type { Access } from './access.js';
 import { addDataType, type DataType, dataTypeOf, type ShareableHandle } from './data-type.js';
 import * as formats from './export/formats.js';
 import { wholeValue } from './export/formats.js';
+import { mapFormat } from './export/map-format.js';
+import { streamFormat } from './export/stream-format.js';
 import { Bounded, type BoundedOptions } from './handles/bounded.js';
 import { Counter, type CounterOptions } from './handles/counter.js';
 import { Flag } from './handles/flag.js';
@@ -218,7 +220,7 @@ const TYPES: { readonly [Name in BuiltIn]: Omit<Required<DataType<Handles[Name]>
   register: { crdt: register, remove: (handle) => handle.delete(), format: formats.registerFormat },
   set: { crdt: set, remove: (handle) => handle.clear(), format: formats.setFormat },
   list: { crdt: list, remove: (handle) => handle.clear(), format: formats.listFormat },
-  stream: { crdt: stream, remove: (handle) => handle.clear(), format: formats.streamFormat },
+  stream: { crdt: stream, remove: (handle) => handle.clear(), format: streamFormat },
   log: { crdt: log, remove: (handle) => handle.clear(), format: formats.logFormat },
   window: { crdt: window, remove: (handle) => handle.clear(), format: formats.windowFormat },
   bounded: {
@@ -234,7 +236,7 @@ const TYPES: { readonly [Name in BuiltIn]: Omit<Required<DataType<Handles[Name]>
       (handle, value) => (checkBoolean('a flag', value) ? handle.enable() : undefined),
     ),
   },
-  map: { crdt: map, remove: (handle) => handle.clear(), format: formats.mapFormat },
+  map: { crdt: map, remove: (handle) => handle.clear(), format: mapFormat },
   sorted: { crdt: sorted, remove: (handle) => handle.clear(), format: formats.sortedFormat },
   presence: { crdt: presence, remove: (handle) => handle.clear(), format: formats.presenceFormat },
   doc: { crdt: doc, remove: (handle) => handle.delete(), format: formats.docFormat },

@@ -141,15 +141,15 @@ function wasReplaced(
     read(now.slots, now.cells.head(cell)) !== read(before.slots, before.cells.head(originalCell));
   // Setting a register gives it a new timestamp; incrementing it does not.
   if (now.type(cell).name === 'register') return differs((slots, head) => headerOf(slots, shownSlot(slots, head)).time);
-  // In a counter or score, each actor can have a second slot, BASE, with the dot up to which its sum was reset. So the
-  // value was replaced if that dot has changed for any actor, or if the actor's own slot is gone.
-  return actorsInOrder(before.slots, before.cells.head(originalCell)).some((actor) =>
-    differs((slots, head) => {
-      if (slots.find(head, actor) === NO_SLOT) return undefined;
-      const base = slots.find(head, baseKindOf(actor));
-      return base === NO_SLOT ? 0 : slots.dot(base);
-    }),
-  );
+  const actors = actorsInOrder(before.slots, before.cells.head(originalCell));
+  return actors.some((actor) => differs((slots, head) => resetDotOf(slots, head, actor)));
+}
+
+/** The dot up to which an actor's sum in a counter or score was reset; 0 if never, undefined if the sum is gone. */
+function resetDotOf(slots: Slots, head: number, actor: number): number | undefined {
+  if (slots.find(head, actor) === NO_SLOT) return undefined;
+  const base = slots.find(head, baseKindOf(actor));
+  return base === NO_SLOT ? 0 : slots.dot(base);
 }
 
 /** Returns `a - b`. Integers stored as text can have 64 bits, so they are subtracted as bigints. */
@@ -159,15 +159,9 @@ function difference(a: unknown, b: unknown): number {
 
 // Logs and windows, which have no elements, but can be too large to copy again without a pause.
 
-/** By type: adds the later writes of the source to the copy. Returns false if the source must stay. */
-const ADDITIONS: Readonly<Record<string, (access: Access, move: Move) => Steps<boolean>>> = {
-  log: addLaterEntries,
-  window: addLaterSums,
-};
-
 /** Whether `addToCopy` supports a type. */
 export function canAddToCopy(type: TypeName): boolean {
-  return Object.hasOwn(ADDITIONS, type);
+  return type === 'log' || type === 'window';
 }
 
 /**
@@ -178,7 +172,8 @@ export function* addToCopy(access: Access, move: Move): Steps<boolean> {
   const { from, to, snapshot } = move;
   const type = snapshot.typeOf(from);
   if (type === undefined || !canAddToCopy(type)) return false;
-  const isAdded = yield* ADDITIONS[type]?.(access, move) ?? [];
+  const addLaterWrites = type === 'log' ? addLaterEntries : addLaterSums;
+  const isAdded = yield* addLaterWrites(access, move);
   if (!isAdded) return false;
   // Transfer the expiry only if it has changed at the source, and not at the target.
   const [originalExpiry, sourceExpiry] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
@@ -196,7 +191,8 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
   const areLogs = (): boolean => access.typeOf(from) === 'log' && access.typeOf(to) === 'log';
   // A log cursor encodes the writes that a reader has seen. This one selects the entries that the snapshot lacks.
   let cursor = writeCursor({ covered: copied, foreign: [] }, from, access.replica.actors);
-  for (let previousCount = Number.POSITIVE_INFINITY; areLogs();) {
+  let previousCount = Number.POSITIVE_INFINITY;
+  while (areLogs()) {
     const maxBytes = Infinity;
     const page = finish(source.sinceInSteps(cursor, maxBytes));
     const entries = listAll(page.entries);
@@ -211,7 +207,8 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
       if (!areLogs()) return false;
     }
     if (isLast) return true;
-    [cursor, previousCount] = [page.cursor, entries.length];
+    cursor = page.cursor;
+    previousCount = entries.length;
   }
   return false;
 }

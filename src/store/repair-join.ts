@@ -33,9 +33,6 @@ import type { Replica } from './replica.js';
 
 /** The causal context of a replica that has seen no writes. */
 export const EMPTY_CONTEXT: VersionVector = new VersionVector();
-/** Results of a comparison between the local version of some content and the other one. */
-const KEEP_LOCAL = 0;
-const TAKE_OTHER = -1;
 
 /** How to decide between equal dots with different contents (rule 4). */
 export interface RepairOptions {
@@ -138,9 +135,11 @@ export class StateJoin {
       if (otherSlot === NO_SLOT || otherSlots.dot(otherSlot) !== slots.dot(slots.find(mine, actor))) continue;
       const myPart = canonicalOfActor(this.#type, slots, mine, actor);
       const theirPart = canonicalOfActor(this.#type, otherSlots, theirs, actor);
-      let order = myPart.length - theirPart.length;
-      if (order === 0) order = this.#guessWinner(actor, () => compareBytes(myPart, theirPart));
-      if (order >= 0) theirs = removeActor(otherSlots, theirs, actor);
+      const doesLocalWin =
+        myPart.length === theirPart.length
+          ? this.#doesLocalWinGuess(actor, compareBytes(myPart, theirPart))
+          : myPart.length > theirPart.length;
+      if (doesLocalWin) theirs = removeActor(otherSlots, theirs, actor);
       else mine = removeActor(slots, mine, actor);
     }
     return [mine, theirs];
@@ -164,17 +163,18 @@ export class StateJoin {
           );
     if (order === 0) return true;
     const author = actorOfKind(this.#slots.actor(slot));
-    return this.#guessWinner(author, () => order) >= 0;
+    return this.#doesLocalWinGuess(author, order);
   }
 
   /**
    * Rule 4: chooses between two versions of content that `actor` wrote. The replica that writes as `actor` wins. If
-   * neither does, `compare` decides. Returns a negative number if the other replica wins.
+   * neither does, the larger version wins: `order` is positive if that is the local one.
    */
-  #guessWinner(actor: number, compare: () => number): number {
+  #doesLocalWinGuess(actor: number, order: number): boolean {
     const { mayGuess, peer } = this.#options;
-    if (!mayGuess || actor === this.#self) return KEEP_LOCAL;
-    return actor === peer ? TAKE_OTHER : compare();
+    if (!mayGuess || actor === this.#self) return true;
+    if (actor === peer) return false;
+    return order >= 0;
   }
 }
 

@@ -354,7 +354,7 @@ export class Replica {
     const isInternal = isKey && this.cells.isReserved;
     const cell = this.cells.create(tag, length, parent, isInternal ? INTERNAL : 0);
     if (isInternal) for (const notify of this.onReservedChange) notify(cell);
-    if (rival !== NO_CELL) this.#markSameName(this.cells.cellsNamed(length, parent));
+    if (rival !== NO_CELL) this.#linkExpiryAndMarkContested(this.cells.cellsNamed(length, parent));
     // Start a running total if the cell is a map of `exactlyOnce` increments (see `sessionSums`).
     if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
       this.sessionSums.set(cell, new SessionTotal());
@@ -368,7 +368,7 @@ export class Replica {
    * Updates cells that share a name. A key's expiry can be stored in a separate cell of the same name, which is linked
    * to the key. If several other cells remain, they are of different types, and are marked as CONTESTED.
    */
-  #markSameName(cells: readonly number[]): void {
+  #linkExpiryAndMarkContested(cells: readonly number[]): void {
     const expiryCell = cells.find((cell) => this.cells.tag(cell) === expiry.tag);
     const others = cells.filter((cell) => cell !== expiryCell);
     for (const cell of others) {

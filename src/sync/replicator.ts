@@ -480,7 +480,7 @@ export class Replicator {
   /** Continues a handshake that waits until the earlier process of the peer's node has ended (admission.ts). */
   #continueHandshake(link: Link, now: number): void {
     this.#tryPeerInput(link, now, () => {
-      const peerVector = this.#admission.proveIdentity(link, now);
+      const peerVector = this.#admission.trySendProof(link, now);
       if (peerVector !== undefined) this.#startReplication(link, peerVector, now);
     });
   }

@@ -71,7 +71,7 @@ class World<Op> {
   /** Packets in transit, which may be delivered late and more than once. */
   readonly #inTransit: Packet[] = [];
   /** All earlier version vectors of each replica. */
-  readonly #history: VersionVector[][];
+  readonly #pastVectors: VersionVector[][];
   /**
    * For each replica, its history as a chain of deltas. Each delta begins at the version vector where the last ended.
    */
@@ -81,7 +81,7 @@ class World<Op> {
     this.#subject = subject;
     this.#random = random;
     this.#replicas = new Replicas(subject, REPLICA_COUNT);
-    this.#history = this.#replicas.states.map(() => [new VersionVector()]);
+    this.#pastVectors = this.#replicas.states.map(() => [new VersionVector()]);
     this.#deltaChains = this.#replicas.states.map(() => []);
   }
 
@@ -95,7 +95,7 @@ class World<Op> {
     else if (dice < 50) state.vv.raise(OWN_ACTOR, state.vv.get(OWN_ACTOR) + 1);
     else if (dice < 70) this.#inTransit.push(this.#replicas.pack(state, this.#randomBase(state)));
     else if (this.#inTransit.length > 0) this.#deliver(state);
-    (this.#history[state.replica] as VersionVector[]).push(state.vv.clone());
+    (this.#pastVectors[state.replica] as VersionVector[]).push(state.vv.clone());
     if (random.chance(15)) this.#extendDeltaChain(state);
     this.#checkValue(state, 'a replica shows the result of its visible operations');
   }
@@ -165,7 +165,9 @@ class World<Op> {
   #randomBase(state: State): VersionVector | undefined {
     const other = this.#randomReplica();
     if (this.#random.chance(20)) return undefined;
-    const vv = this.#random.chance(50) ? other.vv : this.#random.pick(this.#history[other.replica] as VersionVector[]);
+    const vv = this.#random.chance(50)
+      ? other.vv
+      : this.#random.pick(this.#pastVectors[other.replica] as VersionVector[]);
     return this.#replicas.translate(vv, other.replica, state.replica);
   }
 
@@ -178,7 +180,7 @@ class World<Op> {
     if (this.#random.chance(60)) this.#inTransit.splice(at, 1);
   }
 
-  /** Appends a delta with all changes of the replica since the previous delta in its chain. */
+  /** Appends a delta with all changes of the replica base the previous delta in its chain. */
   #extendDeltaChain(state: State): void {
     const chain = this.#deltaChains[state.replica] as Packet[];
     chain.push(this.#replicas.pack(state, chain.at(-1)?.top ?? new VersionVector()));
@@ -207,12 +209,12 @@ class World<Op> {
    */
   #checkDelta(left: State, right: State): void {
     const presentBase = this.#replicas.translate(left.vv, left.replica, right.replica);
-    const older = this.#random.pick(this.#history[left.replica] as VersionVector[]);
+    const older = this.#random.pick(this.#pastVectors[left.replica] as VersionVector[]);
     const olderBase = this.#replicas.translate(older, left.replica, right.replica);
     const joined = this.#merged(left, right);
-    for (const since of [presentBase, olderBase]) {
+    for (const base of [presentBase, olderBase]) {
       const copy = this.#replicas.copy(left);
-      const delta = this.#replicas.pack(right, since);
+      const delta = this.#replicas.pack(right, base);
       this.#replicas.receive(copy, delta);
       this.#checkEqual('a delta gives the same result as the whole state', copy, joined);
       this.#replicas.receive(copy, delta);

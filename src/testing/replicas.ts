@@ -26,7 +26,7 @@ const NODES = ['mu', 'alpha', 'zeta', 'beta'];
 /** The law that a decoding failure violates; the prefix of its error message. */
 const READABLE = 'other replicas can decode an encoded state';
 /** `canonical` converts this many bytes per call, because the number of arguments of a call is limited. */
-const CHUNK = 4096;
+const BYTES_PER_CALL = 4096;
 /** In its own version vector, each replica is actor 0. */
 const OWN_ACTOR = 0;
 /** These replicas never restart, so each has only one incarnation. */
@@ -44,13 +44,13 @@ export interface State {
   readonly ghostFloor: VersionVector;
 }
 
-/** An encoded state. If `since` is set, it is a delta with only the changes after that version vector. */
+/** An encoded state. If `base` is set, it is a delta with only the changes after that version vector. */
 export interface Packet {
   readonly from: number;
   readonly bytes: Uint8Array;
-  /** The sender's version vector. Like `since`, it uses the sender's actor numbers. */
+  /** The sender's version vector. Like `base`, it uses the sender's actor numbers. */
   readonly top: VersionVector;
-  readonly since: VersionVector | undefined;
+  readonly base: VersionVector | undefined;
   readonly ghostFloor: VersionVector;
 }
 
@@ -135,9 +135,9 @@ export class Replicas<Op> {
   pack(state: State, base?: VersionVector): Packet {
     const w = new Writer();
     const top = state.vv.clone();
-    const since = base?.covers(state.ghostFloor) === true ? base.clone() : undefined;
-    this.subject.crdt.write(state.slots, state.head, w, top, since);
-    return { from: state.replica, bytes: w.finish(), top, since, ghostFloor: state.ghostFloor.clone() };
+    const usableBase = base !== undefined && base.covers(state.ghostFloor) ? base.clone() : undefined;
+    this.subject.crdt.write(state.slots, state.head, w, top, usableBase);
+    return { from: state.replica, bytes: w.finish(), top, base: usableBase, ghostFloor: state.ghostFloor.clone() };
   }
 
   /** Encodes an empty state with the version vector of `state`, as if everything in it had been removed. */
@@ -145,7 +145,7 @@ export class Replicas<Op> {
     const w = new Writer();
     const top = state.vv.clone();
     this.subject.crdt.write(state.slots, NO_SLOT, w, top, undefined);
-    return { from: state.replica, bytes: w.finish(), top, since: undefined, ghostFloor: new VersionVector() };
+    return { from: state.replica, bytes: w.finish(), top, base: undefined, ghostFloor: new VersionVector() };
   }
 
   /** Decodes a packet into the actor numbers of `to`, without merging it. Throws LawBroken if decoding fails. */
@@ -187,7 +187,7 @@ export class Replicas<Op> {
 
   /** Returns whether the replica covers the base of the packet. */
   canApply(into: State, packet: Packet): boolean {
-    return packet.since === undefined || into.vv.covers(this.translate(packet.since, packet.from, into.replica));
+    return packet.base === undefined || into.vv.covers(this.translate(packet.base, packet.from, into.replica));
   }
 
   copy(state: State): State {
@@ -215,6 +215,7 @@ export function canonical(type: Crdt, slots: Slots, head: number): string {
   type.canonical(slots, head, w);
   const bytes = w.finish();
   let text = '';
-  for (let i = 0; i < bytes.length; i += CHUNK) text += String.fromCharCode(...bytes.subarray(i, i + CHUNK));
+  for (let i = 0; i < bytes.length; i += BYTES_PER_CALL)
+    text += String.fromCharCode(...bytes.subarray(i, i + BYTES_PER_CALL));
   return text;
 }

@@ -20,7 +20,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { download } from '../../src/cli/files.js';
+import { download } from '../../src/cli/download.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import type { Objects } from '../../src/objects/objects.js';

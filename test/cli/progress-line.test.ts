@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { contentOf } from '../../src/cli/files.js';
+import { contentOf } from '../../src/cli/upload.js';
 import { ProgressLine } from '../../src/cli/progress-line.js';
 
 function terminal(isTTY: boolean): { out: ConstructorParameters<typeof ProgressLine>[0]; written: string[] } {

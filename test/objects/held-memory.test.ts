@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { joinSlices } from '../../src/objects/body.js';
+import { joinSlices } from '../../src/objects/join-slices.js';
 import { heldBytes, SliceReaders } from '../../src/objects/held-memory.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 

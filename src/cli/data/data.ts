@@ -239,10 +239,9 @@ function send(
   { method, path, body }: DataRequest,
   { at = DEFAULT_ADDRESS, json = false }: DataFlags,
 ): Promise<Response> {
-  const headers = {
-    ...(json && { accept: 'application/json' }),
-    ...(body !== undefined && { 'content-type': 'application/json' }),
-  };
+  const headers: Record<string, string> = {};
+  if (json) headers['accept'] = 'application/json';
+  if (body !== undefined) headers['content-type'] = 'application/json';
   return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
 }
 

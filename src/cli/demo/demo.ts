@@ -40,7 +40,7 @@ export interface DemoReports {
 }
 
 /** Multiplies the number of calls of the real call centre, for a livelier page. */
-const SCALE = 4;
+const CALL_MULTIPLIER = 4;
 /**
  * The traffic writes in steps, at this interval. The slowest link takes 165 ms one way, so connected regions have
  * converged before the next step.
@@ -60,12 +60,11 @@ export class Demo {
   #traffic: Traffic | undefined;
   /** The HTTP server through which the pages read the state and send commands. Set by `start`. */
   #control: Control | undefined;
-  /** The result of the last `#compare`: whether the regions have the same writes and the same data. */
+  /** The result of the last `#compareRegions`: whether the regions have the same writes and the same data. */
   #verdict: Verdict = { state: 'apart', digest: undefined, views: [] };
   /** The last status of each region, including a digest of its data. */
   #readings: ReadonlyMap<string, DetailedStatus> = new Map();
-  /** The report of the last heal. */
-  #healed: HealReport | undefined;
+  #lastHeal: HealReport | undefined;
   /** How many increments were refused, summed over all bursts. */
   #burstRefused = 0;
   #stopping: Promise<void> | undefined;
@@ -76,7 +75,7 @@ export class Demo {
     this.#world = world;
     this.#splits = new Splits({
       world,
-      read: () => this.#readStatus(MEASUREMENT_TIMEOUT_MS),
+      read: () => this.#updateReadings(MEASUREMENT_TIMEOUT_MS),
       healed: (report) => this.#reportHeal(report),
     });
   }
@@ -107,9 +106,9 @@ export class Demo {
       urls: new Map(this.regions.map((region) => [region, this.#world.region(region).url])),
       seed: this.#options.seed,
       speed: this.#options.speed,
-      scale: SCALE,
+      scale: CALL_MULTIPLIER,
       stepMs: STEP_MS,
-      beforeStep: () => this.#compare(),
+      beforeStep: () => this.#compareRegions(),
     });
     // Publish the port of the control server in a replicated register, where the page of every region finds it.
     await this.#traffic
@@ -140,7 +139,7 @@ export class Demo {
         cut: this.#world.isCut(name),
       })),
       apart: this.#splits.apart,
-      healed: this.#healed,
+      healed: this.#lastHeal,
     };
   }
 
@@ -221,12 +220,12 @@ export class Demo {
   }
 
   #reportHeal(report: HealReport): void {
-    this.#healed = report;
+    this.#lastHeal = report;
     this.#reports.healed(report);
   }
 
   /** Reads the status of all regions into `#readings`, and returns it. Omits regions that do not answer in time. */
-  async #readStatus(withinMs: number): Promise<ReadonlyMap<string, DetailedStatus>> {
+  async #updateReadings(withinMs: number): Promise<ReadonlyMap<string, DetailedStatus>> {
     const answers = await Promise.all(
       this.regions.map((region) => readDigest(this.#world.region(region).url, withinMs)),
     );
@@ -235,10 +234,10 @@ export class Demo {
   }
 
   /** Compares the regions before each step of the traffic. */
-  async #compare(): Promise<void> {
+  async #compareRegions(): Promise<void> {
     // Hold back the traffic while a heal is measured, so that new writes do not add to its cost.
     await this.#splits.waitForMeasurement();
-    const readings = await this.#readStatus(COMPARISON_TIMEOUT_MS);
+    const readings = await this.#updateReadings(COMPARISON_TIMEOUT_MS);
     this.#verdict = compare([...readings.values()]);
     // While a link is cut, update `apart`: the duration of the split, and the writes of each region since it began.
     await this.#splits.updateWrites(readings);

@@ -7,16 +7,13 @@
  * through the source's keyspace notifications. A key is *refused* if either server answers its copy with an error; the
  * other keys are still copied.
  */
-import { once as eventOf } from 'node:events';
-import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
-import { checkKnown } from '../../base/known-options.js';
 import { maskedAddress } from '../../node/masked-address.js';
 import { bar, ProgressLine } from '../progress-line.js';
-import { DEFAULT_ADDRESS, portOf, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
+import { DEFAULT_ADDRESS } from '../request.js';
 import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
-import { NoAnswer, timeoutMs } from '../silence.js';
 import { isRefusal, KeyCopier, NOTIFY_SETTING } from './key-copier.js';
+import { checkAddress, connectTo, nodeAsServer, reportOutages, type Server } from './server-connection.js';
 
 export interface RedisFlags {
   /** The address of the Merganser node. */
@@ -27,13 +24,6 @@ export interface RedisFlags {
   readonly functions?: boolean;
 }
 
-/** The pause between two attempts to connect again. */
-const RETRY_MS = 500;
-/**
- * With `--once`, the copy is abandoned when a server has been unreachable for this multiple of `--timeout`. Without
- * `--once`, the command keeps reconnecting until the operator ends it.
- */
-const OUTAGE_FACTOR = 12;
 /** Interval at which the progress line is updated. */
 const REFRESH_MS = 250;
 /** The most refused keys that the report lists. */
@@ -47,61 +37,20 @@ const INCOMPLETE =
 export async function copyFromRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('import');
   checkAddress(server);
-  const { at = DEFAULT_ADDRESS } = flags;
-  await copy([server, {}], [at, await nodeOptions(at)], flags);
+  await copy({ address: server, options: {} }, await nodeAsServer(flags.at ?? DEFAULT_ADDRESS), flags);
 }
 
 /** Errors: those of `checkAddress` and `copy`. */
 export async function copyToRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('export');
   checkAddress(server);
-  const { at = DEFAULT_ADDRESS } = flags;
-  await copy([at, await nodeOptions(at)], [server, {}], flags);
+  await copy(await nodeAsServer(flags.at ?? DEFAULT_ADDRESS), { address: server, options: {} }, flags);
 }
 
 /** Overwrites the command line that "ps" shows to all users, because the Redis URL can contain a password. */
 function hideArguments(command: string): void {
   process.title = `merganser ${command}`;
 }
-
-/**
- * Refuses a Redis URL that selects a database, such as `redis://host/2`. The user would expect only that database to be
- * copied, but the copy replaces keys in all databases. Also refuses unknown query parameters, because ioredis would use
- * them as its options. Errors: BAD_ARGUMENT.
- */
-function checkAddress(server: string): void {
-  if (!URL.canParse(server))
-    throw new MerganserError('BAD_ARGUMENT', 'the address is invalid; it looks like redis://user:password@host:6379');
-  const { pathname, searchParams } = new URL(server);
-  if (pathname.length > 1 || searchParams.has('db'))
-    throw new MerganserError(
-      'BAD_ARGUMENT',
-      'the address names a database, but the command copies all of them; nothing was copied. Omit the number',
-    );
-  checkKnown(Object.fromEntries(searchParams), { family: true, username: true, password: true }, 'parameter');
-}
-
-/** The options of a Redis client for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
-async function nodeOptions(node: string): Promise<Options> {
-  const url = urlOf(node);
-  const { protocol, hostname } = url;
-  const token = tokenInEnvironment();
-  return {
-    // Strip the brackets of an IPv6 address.
-    host: hostname.replaceAll(/[[\]]/g, ''),
-    port: portOf(url),
-    ...(token !== undefined && { password: token }),
-    ...(protocol === 'https:' && { tls: await trustedAuthorities(url) }),
-  };
-}
-
-/** The options of ioredis, without the one that would change the types of its replies. */
-type Options = Omit<RedisOptions, 'replyMapping'>;
-/**
- * One end of the copy. For a Redis server, `address` is a URL with all connection settings, and `options` is empty. For
- * a node, `options` has the settings, and `address` only appears in messages.
- */
-type Server = readonly [address: string, options: Options];
 
 /**
  * Copies all keys, follows changes until a signal arrives, and prints a summary. Sets the exit code to 1 if the copy is
@@ -120,27 +69,19 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   reportOutages(target, to, line, giveUp);
   // Resolves with whether the copy is complete. Watching begins first, so that no change during `copyAll` is missed.
   const transfer = async (): Promise<boolean> => {
-    const isFollowing = !once && (await tryWatch(copier, maskedAddress(from[0])));
+    const isFollowing = !once && (await tryWatch(copier, maskedAddress(from.address)));
     if (functions) await copyFunctions(copier);
     if (!(await copier.copyAll())) return false;
     if (!isFollowing) return true;
     line.clear();
-    const hasRefusedKeys = reportRefused(copier);
-    const advice = hasRefusedKeys
-      ? 'The target lacks the refused keys: remove the cause, and repeat the copy'
-      : 'To switch: stop the clients that write, press Ctrl-C, and only then start them at the new address';
-    process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${advice}\n`);
+    reportFirstCopy(copier);
     return copier.follow();
   };
   try {
     // `transfer` hangs while a server is unreachable. `abandoned` ends the wait with false after `copier.abandon`.
     const isComplete = await Promise.race([transfer(), copier.abandoned]);
     line.clear();
-    const { copied, total, followed } = copier.progress;
-    process.stdout.write(`${copied} of ${total} keys copied, and ${followed} that changed meanwhile\n`);
-    if (!isComplete) process.stderr.write(INCOMPLETE);
-    const hasRefusedKeys = reportRefused(copier);
-    if (hasRefusedKeys || !isComplete) process.exitCode = 1;
+    reportResult(copier, isComplete);
   } catch (error) {
     if (!isRefusal(error)) throw error;
     throw new MerganserError('NOT_ALLOWED', `a server refuses to copy: ${error.message}`);
@@ -159,20 +100,6 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   }
 }
 
-/** Reports a lost connection unless the first attempt restores it. Calls `giveUp` if the outage lasts. */
-function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, giveUp: (() => void) | undefined): void {
-  let [attempts, lostAt] = [0, 0];
-  redis.on('ready', () => (attempts = 0));
-  redis.on('reconnecting', () => {
-    attempts += 1;
-    if (attempts === 1) lostAt = performance.now();
-    else if (attempts === 2) {
-      line.clear();
-      process.stderr.write(`the connection to ${maskedAddress(address)} is lost; connecting again\n`);
-    } else if (performance.now() - lostAt > OUTAGE_FACTOR * timeoutMs()) giveUp?.();
-  });
-}
-
 /**
  * Installs signal handlers, and returns a function that removes them. The first signal stops the copy gracefully, and a
  * second signal abandons it. Signals within `SAME_SIGNAL_MS` count as one, because npm forwards Ctrl-C a second time.
@@ -187,32 +114,6 @@ function stopOnSignals(copier: KeyCopier): () => void {
   // Ignore write errors. After SIGHUP the terminal is gone, and an unhandled error would end the process.
   process.stderr.on('error', () => undefined);
   return onStopSignals(onSignal);
-}
-
-/** Opens a connection that reconnects by itself later. Errors: CONNECT_FAILED, NOT_AUTHENTICATED. */
-async function connectTo([address, options]: Server): Promise<Redis> {
-  // With `maxRetriesPerRequest: null`, commands wait for the reconnect instead of failing.
-  const settings = { ...options, lazyConnect: true, maxRetriesPerRequest: null, retryStrategy: () => RETRY_MS };
-  const isRedisServer = address.startsWith('redis');
-  const redis = isRedisServer ? new Redis(address, settings) : new Redis(settings);
-  let reason = '';
-  redis.on('error', (error: Error) => (reason = error.message));
-  const signal = AbortSignal.timeout(timeoutMs());
-  try {
-    await Promise.race([redis.connect(), eventOf(signal, 'abort').then(() => signal.throwIfAborted())]);
-    return redis;
-  } catch (error) {
-    redis.disconnect();
-    const shown = maskedAddress(address);
-    if (signal.aborted) throw new NoAnswer(shown, timeoutMs());
-    if (/^(?:NOAUTH|WRONGPASS)/.test(reason)) {
-      const remedy = isRedisServer
-        ? 'a user and a password in its address'
-        : 'an access token in MERGANSER_TOKEN; the secret of the cluster does not suffice';
-      throw new MerganserError('NOT_AUTHENTICATED', `${shown} needs ${remedy}`);
-    }
-    throw new MerganserError('CONNECT_FAILED', `${shown} does not answer (${reason || (error as Error).message})`);
-  }
 }
 
 async function copyFunctions(copier: KeyCopier): Promise<void> {
@@ -240,6 +141,23 @@ async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
 function progressText({ progress: { total, visited, followed, pending } }: KeyCopier): string {
   if (visited < total) return `${bar(visited / total)}  ${visited} of ${total} keys`;
   return `${followed} changed keys copied, ${pending} pending`;
+}
+
+function reportFirstCopy(copier: KeyCopier): void {
+  const hasRefusedKeys = reportRefused(copier);
+  const advice = hasRefusedKeys
+    ? 'The target lacks the refused keys: remove the cause, and repeat the copy'
+    : 'To switch: stop the clients that write, press Ctrl-C, and only then start them at the new address';
+  process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${advice}\n`);
+}
+
+/** Prints the summary, and sets the exit code. */
+function reportResult(copier: KeyCopier, isComplete: boolean): void {
+  const { copied, total, followed } = copier.progress;
+  process.stdout.write(`${copied} of ${total} keys copied, and ${followed} that changed meanwhile\n`);
+  if (!isComplete) process.stderr.write(INCOMPLETE);
+  const hasRefusedKeys = reportRefused(copier);
+  if (hasRefusedKeys || !isComplete) process.exitCode = 1;
 }
 
 /** Lists the refused keys. Returns whether there are any. */

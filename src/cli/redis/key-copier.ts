@@ -57,8 +57,7 @@ export class KeyCopier {
   readonly #changed = new Map<number, Set<string>>();
   /** Database → key of a stream → hash of the DUMP that was copied last. `follow` finds changed streams with it. */
   readonly #streamHashes = new Map<number, Map<string, string>>();
-  /** The selected database. */
-  #database = 0;
+  #selectedDatabase = 0;
   /** Wakes `follow`, which waits for the next change. */
   #wakeFollow: (() => void) | undefined;
   /** The value of `NOTIFY_SETTING` at the source before `watch`. `close` restores it. */
@@ -174,9 +173,11 @@ export class KeyCopier {
     await this.#awaitNotifications();
     await this.#copyChanges();
     // Redis sends no notification when a consumer group reads or acknowledges entries. So check all streams once more,
-    // and copy each one whose DUMP has changed. The inner loop only drives the generator.
-    for (const [database, streams] of this.#streamHashes)
-      for await (const _ of this.#copyFromDatabase(database, streams.keys(), streams)) continue;
+    // and copy each one whose DUMP has changed.
+    for (const [database, hashes] of this.#streamHashes) {
+      await this.#select(database);
+      for (const batch of batchesOf(hashes.keys())) await this.#copyBatch(batch, hashes);
+    }
     await this.#awaitNotifications();
     return !this.#hasMissedChanges && this.#changed.size === 0;
   }
@@ -213,20 +214,14 @@ export class KeyCopier {
   async #copyChanges(): Promise<void> {
     const changed = [...this.#changed];
     this.#changed.clear();
-    for (const [database, keys] of changed)
-      for await (const count of this.#copyFromDatabase(database, keys)) this.#followed += count;
-  }
-
-  /** Selects the database, and copies the keys batch by batch. Yields the number of copied keys after each batch. */
-  async *#copyFromDatabase(database: number, keys: Iterable<string>, lastHashes?: Hashes): AsyncGenerator<number> {
-    await this.#select(database);
-    const names = Array.from(keys, (key) => Buffer.from(key, KEY_ENCODING));
-    for (let i = 0; i < names.length; i += KEYS_PER_BATCH)
-      yield await this.#copyBatch(names.slice(i, i + KEYS_PER_BATCH), lastHashes);
+    for (const [database, keys] of changed) {
+      await this.#select(database);
+      for (const batch of batchesOf(keys)) this.#followed += await this.#copyBatch(batch);
+    }
   }
 
   async #select(database: number): Promise<void> {
-    this.#database = database;
+    this.#selectedDatabase = database;
     await Promise.all([this.#source.select(database), this.#target.select(database)]);
   }
 
@@ -243,9 +238,10 @@ export class KeyCopier {
    */
   async #copyKey(key: Buffer, lastHashes?: Hashes): Promise<boolean> {
     const name = key.toString(KEY_ENCODING);
-    const shownName = this.#database === 0 ? key.toString() : `${key.toString()} (database ${this.#database})`;
-    const streams = this.#streamHashes.get(this.#database) ?? new Map<string, string>();
-    this.#streamHashes.set(this.#database, streams);
+    const shownName =
+      this.#selectedDatabase === 0 ? key.toString() : `${key.toString()} (database ${this.#selectedDatabase})`;
+    const streams = this.#streamHashes.get(this.#selectedDatabase) ?? new Map<string, string>();
+    this.#streamHashes.set(this.#selectedDatabase, streams);
     try {
       // Send PTTL after DUMP, so that it reveals a key that has expired or was deleted in between.
       const [dump, ttl] = await Promise.all([this.#source.dumpBuffer(key), this.#source.pttl(key)]);
@@ -269,6 +265,11 @@ export class KeyCopier {
       return false;
     }
   }
+}
+
+function* batchesOf(names: Iterable<string>): Generator<Buffer[]> {
+  const keys = Array.from(names, (name) => Buffer.from(name, KEY_ENCODING));
+  for (let i = 0; i < keys.length; i += KEYS_PER_BATCH) yield keys.slice(i, i + KEYS_PER_BATCH);
 }
 
 /** Whether a server has answered with an error. */

@@ -6,14 +6,12 @@
  * setting to its errors.
  */
 import { DEFAULT_PORT } from '../../base/address.js';
-import { MerganserError } from '../../base/error.js';
 import { MAX_NODE_MS } from '../../base/limits.js';
 import {
   checkAddresses,
   checkBandwidth,
   checkMemory,
   checkName,
-  checkPrefix,
   DEFAULT_CLUSTER,
   DEFAULT_COPIES,
   DEFAULT_DROP_AFTER_MS,
@@ -26,23 +24,23 @@ import {
   DEFAULT_SLOW_MS,
   DEFAULT_STOP_MS,
   type ListenAddress,
-  parseBytes,
   parseListen,
-  parseTime,
-  peerAddress,
 } from '../../node/config.js';
 import { allowedHost } from '../../node/http/hosts.js';
 import { allowedOrigin } from '../../node/http/origins.js';
 import type { NodeOptions } from '../../node/node-options.js';
 import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
-
-/**
- * Matches a comma-separated list of key prefixes that each end in `:` or `/`, such as `cache:,answer/`. It does not
- * match a single prefix that contains a comma, such as `geo:52,13:`.
- */
-const LIST_OF_PREFIXES = /^(?:[^,]+[:/],)+[^,]+[:/]$/;
-/** Matches a comma-separated list of expiry rules, such as `session:=30m,cart:=1d`. */
-const LIST_OF_EXPIRY_RULES = /=[\d.]+(?:ms|[smhd]),/;
+import {
+  addressesIn,
+  bytesIn,
+  countIn,
+  expiryRule,
+  isOn,
+  millisecondsIn,
+  oneOf,
+  portIn,
+  prefixIn,
+} from './option-values.js';
 
 /** The options of the node, plus the logging options of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
@@ -291,7 +289,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'keys that begin like this are a cache: the node may evict their values when its memory is short',
     details: 'See [caches.md](caches.md)',
     withoutValue: 'no values are evicted',
-    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(checkSingleValue(prefix, LIST_OF_PREFIXES))) }),
+    read: (prefixes) => ({ cache: prefixes.map(prefixIn) }),
   },
   {
     name: 'allow-origin',
@@ -386,70 +384,3 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([level]) => ({ logLevel: oneOf(level, ['debug', 'info', 'warn', 'error']) }),
   },
 ];
-
-/** The error for a value of the wrong form. */
-function invalidValue(text: string, expected: string): MerganserError {
-  return new MerganserError('BAD_CONFIG', `"${text}" is not ${expected}`);
-}
-
-function oneOf<Choice extends string>(text: string, choices: readonly Choice[]): Choice {
-  const choice = choices.find((candidate) => candidate === text);
-  if (choice === undefined) throw new MerganserError('BAD_CONFIG', `"${text}" is none of ${choices.join(', ')}`);
-  return choice;
-}
-
-function isOn(text: string): boolean {
-  if (['true', '1', 'yes', 'on'].includes(text)) return true;
-  if (['false', '0', 'no', 'off'].includes(text)) return false;
-  throw new MerganserError('BAD_CONFIG', `"${text}" is neither true nor false`);
-}
-
-function countIn(text: string): number {
-  if (/^[1-9]\d?$/.test(text)) return Number(text);
-  throw invalidValue(text, 'a number from 1 to 99');
-}
-
-function portIn(text: string): number {
-  const port = /^\d{1,5}$/.test(text) ? Number(text) : 0;
-  if (port >= 1 && port <= 65_535) return port;
-  throw invalidValue(text, 'a port, from 1 to 65535');
-}
-
-/** Reads addresses of nodes. The single word `none` stands for an empty list. */
-function addressesIn(urls: readonly string[]): readonly string[] {
-  if (!urls.includes('none')) return urls.map(peerAddress);
-  if (urls.every((url) => url === 'none')) return [];
-  throw new MerganserError('BAD_CONFIG', '"none" cannot be combined with addresses; remove one or the other');
-}
-
-/** Reads a number of milliseconds, or a time with a unit. */
-function millisecondsIn(text: string, max: number): number {
-  const ms = text.trim() === '' ? Number.NaN : (parseTime(text) ?? Number(text));
-  if (ms >= 0 && ms <= max) return ms;
-  throw invalidValue(text, `a number of milliseconds from 0 to ${max}, or a time like 30s`);
-}
-
-/** Reads an amount like `512mb`, in decimal units. @param expected completes the error `"TEXT" is not …` */
-function bytesIn(text: string, expected: string): number {
-  const amount = parseBytes(text);
-  if (amount === undefined) throw invalidValue(text, expected);
-  return amount;
-}
-
-/**
- * Returns `text`, unless it looks like a comma-separated list. Only environment variables are split at commas, so a
- * list in a flag or in the file would silently count as one value. Errors: BAD_CONFIG.
- * @param list matches a text with several values
- */
-function checkSingleValue(text: string, list: RegExp): string {
-  if (!list.test(text)) return text;
-  throw invalidValue(text, 'one value; repeat the option for each, or write an array in merganser.toml');
-}
-
-/** Reads a rule like `session:=30m`: a key prefix, and the default time to live of keys with that prefix. */
-function expiryRule(text: string): readonly [prefix: string, ttl: number] {
-  const equals = checkSingleValue(text, LIST_OF_EXPIRY_RULES).lastIndexOf('=');
-  const ttl = parseTime(text.slice(equals + 1));
-  if (equals >= 0 && ttl !== undefined) return [checkPrefix(text.slice(0, equals)), ttl];
-  throw invalidValue(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');
-}

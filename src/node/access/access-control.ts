@@ -131,7 +131,10 @@ export class AccessControl {
   renewTokens(): void {
     if (this.secret === undefined) return;
     if (this.secret.fingerprints.length > 1) this.tokens.sign();
-    const ended = this.tokens.list().flatMap(({ name, hasEnded }) => (hasEnded ? [name] : []));
+    const ended = this.tokens
+      .list()
+      .filter(({ hasEnded }) => hasEnded)
+      .map(({ name }) => name);
     if (ended.length > 0)
       this.#log.warn(
         { tokens: ended.slice(0, MAX_NAMES), count: ended.length },
@@ -281,7 +284,8 @@ export class AccessControl {
    */
   recheckRequest(request: IncomingMessage, body: string | Uint8Array): void {
     const { authorization = '' } = request.headers;
-    if (this.#requesters.get(request)?.isValid() === false)
+    const requester = this.#requesters.get(request);
+    if (requester !== undefined && !requester.isValid())
       throw new MerganserError('NOT_AUTHENTICATED', 'the credentials of this request have ended meanwhile');
     if (!this.isOpen && isAdministratorProof(authorization)) checkProvenBody(authorization, body);
   }
@@ -299,7 +303,7 @@ export class AccessControl {
    * refused while the node has an old and a new secret. Errors: BAD_INVITATION.
    */
   invite(request: IncomingMessage, ttlMs: number): string {
-    const { fingerprints = [] } = this.secret ?? {};
+    const fingerprints = this.secret?.fingerprints ?? [];
     if (fingerprints.length > 1)
       throw new MerganserError(
         'BAD_INVITATION',
@@ -308,7 +312,7 @@ export class AccessControl {
     const requester = this.#requesters.get(request);
     return this.invitations.create(ttlMs, () => {
       const areSecretsUnchanged = String(this.secret?.fingerprints ?? []) === String(fingerprints);
-      return areSecretsUnchanged && requester?.isValid() !== false;
+      return areSecretsUnchanged && (requester === undefined || requester.isValid());
     });
   }
 

@@ -18,36 +18,19 @@
  * also needs a certificate from that authority, which can be limited to certain node names (`nodesIn`).
  */
 import { X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { MerganserError } from '../../base/error.js';
-import { type ListenAddress, peerAddress } from '../config.js';
+import type { ListenAddress } from '../config.js';
 import type { NodeOptions } from '../node-options.js';
-import { hostsOf, isLoopback } from '../reachability.js';
 import { issueCertificate } from './authority.js';
 import type { CertificateStatus } from '../status.js';
+import { type CertificateSource, fileSource, selfIssuedSource } from './certificate-sources.js';
 import { Dependants } from './dependants.js';
 import type { ClusterSecret } from './secret.js';
 
 /** The TLS server name that the command line requests from a node on its own machine, if it has the secret. */
 export const NODE_NAME = 'node.merganser.internal';
-
-/** In the PEM format. */
-interface PemFiles {
-  readonly cert: string | Buffer;
-  readonly key: string | Buffer;
-  readonly ca?: string | Buffer;
-}
-
-/** Where the certificate comes from: files, or the node itself. */
-interface Source {
-  /** Names of the files that are read. */
-  readonly files: readonly string[];
-  /** Whether all connections need TLS. If not, only the command line uses it. */
-  readonly isRequired: boolean;
-  readPem(): Promise<PemFiles>;
-}
 
 /** The certificates that are in use. */
 interface LoadedCertificates {
@@ -86,13 +69,13 @@ const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 export class Certificates {
   /** Whether mutual TLS is on: other nodes must present a certificate from the authority in `tlsCa`. */
   readonly isMutual: boolean;
-  readonly #source: Source;
+  readonly #source: CertificateSource;
   readonly #secret: ClusterSecret | undefined;
   /** The callbacks that close links to other nodes, grouped by the authority that was trusted when each link opened. */
   readonly #linksByAuthority = new Dependants();
   #loaded: LoadedCertificates;
 
-  private constructor(source: Source, secret: ClusterSecret | undefined, loaded: LoadedCertificates) {
+  private constructor(source: CertificateSource, secret: ClusterSecret | undefined, loaded: LoadedCertificates) {
     this.isMutual = loaded.context.ca !== undefined;
     this.#source = source;
     this.#secret = secret;
@@ -200,52 +183,6 @@ export class Certificates {
   }
 }
 
-/** A source that reads the configured certificate files; undefined if there are none. Errors: BAD_CONFIG. */
-function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Source | undefined {
-  if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return undefined;
-  if (tlsCert === undefined || tlsKey === undefined)
-    throw new MerganserError('BAD_CONFIG', 'a certificate needs both --tls-cert and --tls-key');
-  if (tls === false) throw new MerganserError('BAD_CONFIG', '--no-tls contradicts --tls-cert; remove one of them');
-  return {
-    files: [tlsCert, tlsKey, ...(tlsCa === undefined ? [] : [tlsCa])],
-    isRequired: true,
-    async readPem() {
-      const [cert, key] = await Promise.all([readFile(tlsCert), readFile(tlsKey)]);
-      return { cert, key, ...(tlsCa !== undefined && { ca: await readFile(tlsCa) }) };
-    },
-  };
-}
-
-/**
- * A source that issues certificates from the cluster secret; undefined if the node has no listener or TLS is off. TLS
- * is on by default if the node has a secret. Errors: BAD_CONFIG.
- */
-function selfIssuedSource(
-  { tls, advertise = [], allowHosts = [] }: NodeOptions,
-  secret: ClusterSecret | undefined,
-  listen: ListenAddress | undefined,
-): Source | undefined {
-  const wantsTls = tls ?? secret !== undefined;
-  if (listen === undefined || !wantsTls) return undefined;
-  if (secret === undefined) throw new MerganserError('BAD_CONFIG', 'TLS needs a certificate or a cluster secret');
-  const others = [...allowHosts, ...advertise.map((url) => new URL(peerAddress(url)).hostname)];
-  return {
-    files: [],
-    // By default, a node that only its own machine can reach also accepts plain connections.
-    isRequired: tls ?? !isLoopback(listen.host),
-    async readPem() {
-      // Strip the brackets around IPv6 addresses.
-      const hosts = [...hostsOf(listen), ...others].map((host) => host.replaceAll(/[[\]]/g, ''));
-      return issueCertificate(secret, [...new Set(hosts)].filter(isHost), Date.now());
-    },
-  };
-}
-
-/** Whether a certificate can name this host: an IP address, or a name in ASCII. */
-function isHost(host: string): boolean {
-  return isIP(host) !== 0 || /^[\w.-]+$/.test(host);
-}
-
 function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
   return Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
 }
@@ -287,7 +224,10 @@ export function explainVerification(code: string): string {
 }
 
 /** Reads or issues the certificates, and checks them. Errors: BAD_CERTIFICATE. */
-async function loadCertificates(source: Source, secret: ClusterSecret | undefined): Promise<LoadedCertificates> {
+async function loadCertificates(
+  source: CertificateSource,
+  secret: ClusterSecret | undefined,
+): Promise<LoadedCertificates> {
   const [file] = source.files;
   try {
     const context = { ...(await source.readPem()), ...SECURE_TLS } as const;

@@ -4,19 +4,8 @@
  *
  * The store keeps one record for each token, with the hashes of its texts, under a key that clients cannot read or
  * write. Tokens therefore reach every region as all data does. If regions change a record concurrently, the store keeps
- * all versions, and this file decides what they mean together.
- *
- * A revocation wins over every concurrent change of the same token, so a revoked token cannot return. A new token with
- * the same name has a higher generation. Records of earlier generations are ignored, even if another region has changed
- * the revoked token before it learned of the revocation.
- *
- * A text that has ended never becomes valid again. Each record lists the hashes of its ended texts as tombstones, 43
- * bytes each. If concurrent versions disagree on when a text ends, the earliest time wins. So a region that has not
- * learned of a rotation cannot undo it.
- *
- * Each text is signed with the cluster secret, together with its permissions. Replacing a stolen secret outright
- * therefore ends all tokens, including any that the thief has created. In a planned replacement, nodes have the old and
- * the new secret for a while, and sign the tokens with both (`sign`).
+ * all versions, and token-record.ts decides what they mean together. A text is valid only if it is signed with the
+ * cluster secret (token-signatures.ts).
  *
  * The versions of a record are narrowed down in this order:
  *
@@ -35,46 +24,25 @@ import type { Engine } from '../../store/engine.js';
 import { checkName } from '../config.js';
 import { checkRules, Permissions } from './permissions.js';
 import { type ClusterSecret, constantTimeEqual } from './secret.js';
+import {
+  earliestExpiry,
+  ENDED,
+  generationOf,
+  isTokenRecord,
+  lastGeneration,
+  newestFirstUnlessRevoked,
+  type SignedFields,
+  type TokenRecord,
+  type TokenText,
+} from './token-record.js';
+import { TokenSignatures } from './token-signatures.js';
 
 /** A token's record is stored in a register under a reserved (hidden) key: this prefix plus the token's name. */
 const KEY_PREFIX = 'token/';
 /** The prefix of each text. It lets secret scanners find leaked tokens. */
 const TEXT_PREFIX = 'mgt_';
-/** The capacity of `#verifiedSignatures`. The cache is cleared when it is full. */
-const MAX_CACHED_SIGNATURES = 1000;
-/** The `until` of a text that a record lists as ended: a time in the past. */
-const ENDED = 0;
 /** Longer texts cannot be tokens. */
 const MAX_CHARACTERS = MAX_NAME_BYTES + 64;
-
-/** The stored form of a text, which has only its hash. Times are in milliseconds since 1970. */
-interface TokenText {
-  readonly hash: string;
-  /** The end of its validity; undefined for never. */
-  readonly until?: number;
-  /**
-   * The signatures (HMACs) of the text, one per cluster secret, under the *fingerprint* that identifies that secret.
-   * May be missing if the record was restored from an unsigned backup.
-   */
-  readonly proofs?: Readonly<Record<string, string>> | undefined;
-}
-
-interface TokenRecord {
-  /** The number of earlier, revoked tokens with the same name. Undefined means 0. */
-  readonly generation?: number;
-  /** The permissions, as rules like `read,write:cart/*` (permissions.ts). */
-  readonly allow: readonly string[];
-  /** When the newest text was created. */
-  readonly created: number;
-  /** The token's texts (not cluster secrets), newest first. There are several while the token is rotated. */
-  readonly secrets: readonly TokenText[];
-  /** The hashes of all earlier texts of this name. */
-  readonly ended?: readonly string[];
-  readonly isRevoked?: boolean;
-}
-
-/** The fields that the signature of a text covers, besides the name and the hash. */
-type SignedFields = Pick<TokenRecord, 'allow' | 'generation'>;
 
 /** A token as operators see it. */
 export interface TokenStatus {
@@ -101,14 +69,14 @@ export class Tokens {
   /** The clock against which expiry is checked, in milliseconds since 1970. */
   readonly now: () => number;
   readonly #secret: ClusterSecret | undefined;
-  /** A cache of valid signatures, which saves computing an HMAC for every HTTP request. */
-  readonly #verifiedSignatures = new Set<string>();
+  readonly #signatures: TokenSignatures;
 
   /** @param secret undefined if the node requires no credentials */
   constructor(store: Engine, now: () => number, secret: ClusterSecret | undefined) {
     this.#store = store;
     this.now = now;
     this.#secret = secret;
+    this.#signatures = new TokenSignatures(secret);
   }
 
   /**
@@ -144,7 +112,7 @@ export class Tokens {
     const overlapEnd = created + overlapMs;
     // The texts that have not expired stay valid until the end of the overlap at the latest.
     const earlier = this.#signedTexts(name)
-      .filter(({ until = overlapEnd }) => until > created)
+      .filter(({ until }) => (until ?? overlapEnd) > created)
       .map((previous) => ({ ...previous, until: Math.min(previous.until ?? overlapEnd, overlapEnd) }));
     const { text, hash, proofs } = this.#newText(name, newest);
     const validMs = ttl ?? lifetimeOf(newest.created, newest.secrets[0]?.until);
@@ -162,13 +130,13 @@ export class Tokens {
 
   /** Adds missing signatures, so that every valid token is signed with every current cluster secret. Scans all keys. */
   sign(): void {
-    const { fingerprints = [] } = this.#secret ?? {};
+    const fingerprints = this.#secret?.fingerprints ?? [];
     for (const name of this.#scanNames()) {
       const texts = this.#signedTexts(name);
       const isFullySigned = texts.every(({ proofs = {} }) => fingerprints.every((one) => one in proofs));
       if (isFullySigned) continue;
       const newest = this.#effectiveVersions(name)[0] as TokenRecord;
-      const secrets = texts.map((text) => ({ ...text, proofs: this.#newProofs(name, newest, text.hash) }));
+      const secrets = texts.map((text) => ({ ...text, proofs: this.#signatures.sign(name, newest, text.hash) }));
       this.#write(name, { ...newest, secrets });
     }
   }
@@ -213,7 +181,7 @@ export class Tokens {
     const records = this.#effectiveVersions(name);
     for (const record of records) {
       const text = record.secrets.find((one) => constantTimeEqual(one.hash, hash));
-      if (text === undefined || !this.#isSigned(name, record, text)) continue;
+      if (text === undefined || !this.#signatures.isSigned(name, record, text)) continue;
       const until = earliestExpiry(text, records);
       if (until !== undefined && until <= this.now()) return undefined;
       return { name, hash, until, permissions: new Permissions(`the token ${name}`, record.allow) };
@@ -226,7 +194,7 @@ export class Tokens {
    * one key per cluster secret. The keys are derived on demand and never stored, so a backup does not contain them.
    */
   signers(name: string): { readonly valid: ValidToken; readonly secretKeys: readonly string[] }[] {
-    const { fingerprints = [] } = this.#secret ?? {};
+    const fingerprints = this.#secret?.fingerprints ?? [];
     const hashes = this.#effectiveVersions(name).flatMap(({ secrets }) => secrets.map(({ hash }) => hash));
     return [...new Set(hashes)].flatMap((hash) => {
       const valid = this.valid(name, hash);
@@ -258,7 +226,8 @@ export class Tokens {
   /** Leaves out the versions without a signed text, such as those from an unsigned backup. Revocations stay. */
   #withoutUnsigned(name: string, versions: readonly TokenRecord[]): readonly TokenRecord[] {
     return versions.filter(
-      (record) => record.isRevoked === true || record.secrets.some((text) => this.#isSigned(name, record, text)),
+      (record) =>
+        record.isRevoked === true || record.secrets.some((text) => this.#signatures.isSigned(name, record, text)),
     );
   }
 
@@ -275,10 +244,13 @@ export class Tokens {
    * its signature is valid for the permissions of the newest version, and no version lists it as ended. Its `until` is
    * the earliest one in any version, and may be in the past.
    */
-  #signedTexts(name: string, records = this.#effectiveVersions(name)): TokenText[] {
+  #signedTexts(name: string): TokenText[] {
+    const records = this.#effectiveVersions(name);
     const [newest] = records;
     if (newest === undefined) return [];
-    const texts = records.flatMap(({ secrets }) => secrets).filter((text) => this.#isSigned(name, newest, text));
+    const texts = records
+      .flatMap(({ secrets }) => secrets)
+      .filter((text) => this.#signatures.isSigned(name, newest, text));
     const distinct = texts.filter(({ hash }, i) => texts.findIndex((text) => text.hash === hash) === i);
     return distinct.flatMap((text) => {
       const until = earliestExpiry(text, records);
@@ -287,35 +259,10 @@ export class Tokens {
     });
   }
 
-  /** Whether one of the present secrets has signed this text with these permissions. */
-  #isSigned(name: string, record: SignedFields, { hash, proofs = {} }: TokenText): boolean {
-    const secret = this.#secret;
-    if (secret === undefined) return true;
-    const covered = signedContent(name, record, hash);
-    return secret.fingerprints.some((fingerprint) => {
-      const proof = String(proofs[fingerprint]);
-      const cacheKey = JSON.stringify([fingerprint, proof, covered]);
-      if (this.#verifiedSignatures.has(cacheKey)) return true;
-      if (!secret.isProof(proof, 'access token', covered, fingerprint)) return false;
-      if (this.#verifiedSignatures.size >= MAX_CACHED_SIGNATURES) this.#verifiedSignatures.clear();
-      this.#verifiedSignatures.add(cacheKey);
-      return true;
-    });
-  }
-
-  /** Signs a text with each current cluster secret. */
-  #newProofs(name: string, record: SignedFields, hash: string): TokenText['proofs'] {
-    const secret = this.#secret;
-    if (secret === undefined) return {};
-    const covered = signedContent(name, record, hash);
-    const sign = (fingerprint: string): string => secret.prove('access token', covered, fingerprint);
-    return Object.fromEntries(secret.fingerprints.map((fingerprint) => [fingerprint, sign(fingerprint)]));
-  }
-
   #newText(name: string, record: SignedFields): Omit<TokenText, 'until'> & { readonly text: string } {
     const text = `${TEXT_PREFIX}${name}.${randomBytes(32).toString('base64url')}`;
     const hash = hashOf(text);
-    return { text, hash, proofs: this.#newProofs(name, record, hash) };
+    return { text, hash, proofs: this.#signatures.sign(name, record, hash) };
   }
 
   /** Replaces all concurrent versions with `record`. Every earlier text that `record` omits is added to `ended`. */
@@ -334,53 +281,6 @@ export class Tokens {
     const valid = new Set(record.secrets.map(({ hash }) => hash));
     register.set({ ...record, ended: [...new Set(known)].filter((hash) => !valid.has(hash)) });
   }
-}
-
-/** Whether a value has the form of a record. An unsigned backup can contain any value. */
-function isTokenRecord(value: unknown): boolean {
-  const { generation = 0, allow, created, secrets, ended = [] } = Object(value) as Partial<TokenRecord>;
-  const areStrings = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
-  const isTokenText = (text: unknown): boolean => {
-    const { hash, until = 0, proofs = {} } = Object(text) as Partial<TokenText>;
-    return typeof hash === 'string' && Number.isFinite(until) && areStrings(Object.values(Object(proofs)));
-  };
-  return (
-    areStrings(allow) &&
-    areStrings(ended) &&
-    Array.isArray(secrets) &&
-    secrets.every(isTokenText) &&
-    Number.isFinite(created) &&
-    Number.isSafeInteger(generation)
-  );
-}
-
-/** The earliest end of a text in all versions of its token; undefined for never. */
-function earliestExpiry({ hash }: TokenText, records: readonly TokenRecord[]): number | undefined {
-  if (records.some(({ ended = [] }) => ended.includes(hash))) return ENDED;
-  const texts = records.flatMap(({ secrets }) => secrets).filter((text) => text.hash === hash);
-  const end = Math.min(...texts.map(({ until = Infinity }) => until));
-  return end === Infinity ? undefined : end;
-}
-
-function lastGeneration(records: readonly TokenRecord[]): readonly TokenRecord[] {
-  const last = Math.max(...records.map(generationOf));
-  return records.filter((record) => generationOf(record) === last);
-}
-
-/** The versions of a token, the one with the newest text first; none if one of them revokes it. */
-function newestFirstUnlessRevoked(records: readonly TokenRecord[]): readonly TokenRecord[] {
-  if (records.some(({ isRevoked }) => isRevoked === true)) return [];
-  return records.toSorted((a, b) => b.created - a.created);
-}
-
-function generationOf({ generation = 0 }: SignedFields): number {
-  return generation;
-}
-
-/** The strings that a text's signature covers. Generation 0 is omitted, so records without `generation` stay valid. */
-function signedContent(name: string, record: SignedFields, hash: string): string[] {
-  const generation = generationOf(record);
-  return [name, hash, ...record.allow, ...(generation === 0 ? [] : [`generation ${generation}`])];
 }
 
 /** How long a text is valid; undefined for ever. */

@@ -176,10 +176,8 @@ export function restorePolicy(store: Engine, operation: Operation): void {
   const operand = readCollectionOperand(operation);
   // A missing `ttl` means "never expire" if the client called `configure` (`replaces`), but "unspecified" in a plain
   // declaration. So make the first meaning explicit.
-  store.restorePolicy(operand.name, {
-    ...(operand.replaces && { ttl: Number.POSITIVE_INFINITY }),
-    ...policyIn(operand),
-  });
+  const defaults = operand.replaces ? { ttl: Number.POSITIVE_INFINITY } : {};
+  store.restorePolicy(operand.name, { ...defaults, ...policyIn(operand) });
 }
 
 function policyIn({ indexes = [], unique = [], ttl, backing }: CollectionOperand): CollectionPolicy {

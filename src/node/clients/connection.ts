@@ -100,16 +100,15 @@ export class ClientConnection implements RequestConnection {
   #isPushScheduled = false;
   /** Set by `fail` or `closed`. No further message is executed, although the socket may still be open. */
   #isClosed = false;
-  /** The callback that was passed to `closed`. `#dropWork` calls and clears it. */
+  /** The callback that was passed to `closed`. `#closeAndDropWork` calls and clears it. */
   #onEnded: (() => void) | undefined;
-  /** The arrival time of the message that is being executed; undefined between two messages. */
-  #arrivedAt: number | undefined;
+  /** Undefined between two messages. */
+  #currentMessageArrivedAt: number | undefined;
   /** The time of the last message from the client, or of the last sign of life during long work. */
-  #aliveAt = 0;
+  #lastSignOfLifeAt = 0;
   /** Whether the client has shown a sign of life since the last `probe`. If not, the gateway terminates it. */
   isActive = true;
-  /** The turn of the event loop in which the last message arrived. */
-  #lastTurn = -1;
+  #turnOfLastMessage = -1;
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
@@ -152,8 +151,8 @@ export class ClientConnection implements RequestConnection {
   receive(bytes: Uint8Array, isBinary: boolean): void {
     if (this.#isClosed) return;
     this.isActive = true;
-    this.#aliveAt = performance.now();
-    const message = { bytes, isBinary, arrivedAt: this.#aliveAt };
+    this.#lastSignOfLifeAt = performance.now();
+    const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
     this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
     if (this.#mustWait) this.#waitingMessages.push(message);
@@ -170,7 +169,7 @@ export class ClientConnection implements RequestConnection {
   noteChunk(length: number): void {
     // A chunk this short may be just a ping or pong, rather than a part of a long message.
     if (length <= CONTROL_FRAME_BYTES || this.#isClosed || !this.hasSession) return;
-    const hasQueuedPong = this.#queueSignOfLife();
+    const hasQueuedPong = this.#queuePongIfDue();
     if (hasQueuedPong) this.requestPush();
   }
 
@@ -178,8 +177,8 @@ export class ClientConnection implements RequestConnection {
   #pauseBeforeMessage(length: number): void {
     const { number: turn, isFull: isTurnFull } = this.#gateway.turns;
     // One read of the socket can deliver thousands of small messages, so check the time slice between them.
-    const isFurtherMessageOfTurn = turn === this.#lastTurn;
-    this.#lastTurn = turn;
+    const isFurtherMessageOfTurn = turn === this.#turnOfLastMessage;
+    this.#turnOfLastMessage = turn;
     if (isFurtherMessageOfTurn) this.#pauseIfTimeIsUp();
     else if (isTurnFull && length > SHORT_MESSAGE_BYTES) this.#outlet.pauseForOthers();
   }
@@ -211,8 +210,8 @@ export class ClientConnection implements RequestConnection {
       this.#pauseIfTimeIsUp();
     }
     // A closed connection may have been completing a half-done write. Try again to clean up.
-    if (this.#isClosed) return this.#dropWork();
-    if (this.#outlet.isPaused) this.#queueSignOfLife();
+    if (this.#isClosed) return this.#closeAndDropWork();
+    if (this.#outlet.isPaused) this.#queuePongIfDue();
     this.push();
   }
 
@@ -228,7 +227,7 @@ export class ClientConnection implements RequestConnection {
 
   /** Executes a message, or the rest of it, until it is done or interrupted. */
   #execute(message: ReceivedMessage): void {
-    this.#arrivedAt = message.arrivedAt;
+    this.#currentMessageArrivedAt = message.arrivedAt;
     // Decoding and executing are one pass: the decoder calls a method of `#requests` for each operation.
     const rest = message.rest === undefined ? this.#executeFromStart(message) : message.rest.read(this.#requests);
     if (rest !== undefined) this.#waitingMessages.unshift({ ...message, rest });
@@ -269,9 +268,9 @@ export class ClientConnection implements RequestConnection {
   /** Reports the duration of the message, if it is done. */
   #reportDuration(): void {
     const isInterrupted = this.#longOperation !== undefined || this.#waitingMessages[0]?.rest !== undefined;
-    if (this.#arrivedAt === undefined || isInterrupted) return;
-    this.#gateway.durations?.observe((performance.now() - this.#arrivedAt) / 1000);
-    this.#arrivedAt = undefined;
+    if (this.#currentMessageArrivedAt === undefined || isInterrupted) return;
+    this.#gateway.durations?.observe((performance.now() - this.#currentMessageArrivedAt) / 1000);
+    this.#currentMessageArrivedAt = undefined;
   }
 
   /** Called after each operation of a message. Returns false if the message must be interrupted here. */
@@ -330,10 +329,10 @@ export class ClientConnection implements RequestConnection {
    * it sees neither the client's pings nor its pongs. It therefore queues an unsolicited pong, at most once per
    * SIGN_OF_LIFE_MS, and counts the client as active. Returns whether it queued a pong.
    */
-  #queueSignOfLife(): boolean {
+  #queuePongIfDue(): boolean {
     const now = performance.now();
-    if (now - this.#aliveAt < SIGN_OF_LIFE_MS) return false;
-    this.#aliveAt = now;
+    if (now - this.#lastSignOfLifeAt < SIGN_OF_LIFE_MS) return false;
+    this.#lastSignOfLifeAt = now;
     this.isActive = true;
     this.answers.pong();
     return true;
@@ -453,7 +452,7 @@ export class ClientConnection implements RequestConnection {
    */
   fail(error: MerganserError, delayMs = 0): void {
     if (this.#isClosed) return;
-    this.#dropWork();
+    this.#closeAndDropWork();
     if (delayMs === 0) this.#outlet.fail(error);
     else this.#gateway.access.timers.after(delayMs, () => this.#outlet.fail(error));
   }
@@ -481,14 +480,14 @@ export class ClientConnection implements RequestConnection {
    */
   closed(onEnded: () => void): void {
     this.#onEnded = onEnded;
-    this.#dropWork();
+    this.#closeAndDropWork();
   }
 
   /**
    * Drops all work, and calls `#onEnded` if the socket has closed. If a write must be completed first, only the waiting
    * messages are dropped, and `#resume` calls this method again later.
    */
-  #dropWork(): void {
+  #closeAndDropWork(): void {
     this.#isClosed = true;
     this.#waitingMessages = [];
     const operation = this.#longOperation;

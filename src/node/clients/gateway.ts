@@ -6,7 +6,7 @@
  *   the client sends its hello   `openSession`
  *   the client leaves            `closeSession` after its goodbye; `loseSession` if the connection just ends
  *   the driver finishes a step   `step`: answers the writes that became durable, and pushes changed values
- *   every PROBE_MS               `#probeClients`: disconnects silent clients
+ *   every PROBE_MS               `#probeAndRefresh`: disconnects silent clients
  *   all peers refuse the node    `refuseClients`, and `resume` if one accepts it again
  *   the node stops               `stopExecuting`, `stop`, `waitForClients`
  *
@@ -96,7 +96,7 @@ export class Gateway implements ConnectionGateway {
   readonly #suspension = new SuspensionDetector(() => {
     for (const connection of this.#connections) connection.requirePong();
   });
-  /** Cancels the timer for the next `#probeClients`. */
+  /** Cancels the timer for the next `#probeAndRefresh`. */
   #stopProbing: () => void;
   #isStopping = false;
   /** True between `refuseClients` and `resume`, while all peers refuse this node. */
@@ -127,7 +127,7 @@ export class Gateway implements ConnectionGateway {
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);
     this.#countSharedMemory();
-    this.#stopProbing = options.timers.after(PROBE_MS, () => this.#probeClients());
+    this.#stopProbing = options.timers.after(PROBE_MS, () => this.#probeAndRefresh());
   }
 
   /** Counts the memory that belongs to no single connection towards the budget for connections. */
@@ -215,8 +215,8 @@ export class Gateway implements ConnectionGateway {
     session.bindOwner(owner);
     session.checkOpen();
     // Throws if the node closed the previous connection without being able to deliver the reason.
-    session.reportCloseReason();
-    session.countsOnce ||= hello.exactlyOnce === true;
+    session.throwCloseReasonOnce();
+    session.isExactlyOnce ||= hello.exactlyOnce === true;
     // A node that has just started may not have received the record of a resumed session yet. Refuse the client until
     // it has settled: without the record, retried writes would be executed twice.
     const isUnknown = !isCurrent && !session.isStored;
@@ -354,7 +354,7 @@ export class Gateway implements ConnectionGateway {
   }
 
   /** Probes all clients and editors. Also refreshes topics that can change without a write, and frees unused docs. */
-  #probeClients(): void {
+  #probeAndRefresh(): void {
     for (const connection of this.#connections) {
       if (!connection.isActive) connection.terminate();
       else connection.probe();
@@ -362,6 +362,6 @@ export class Gateway implements ConnectionGateway {
     this.rooms.probe();
     this.topics.refresh();
     this.store.docCopies.releaseUnused();
-    this.#stopProbing = this.#options.timers.after(PROBE_MS, () => this.#probeClients());
+    this.#stopProbing = this.#options.timers.after(PROBE_MS, () => this.#probeAndRefresh());
   }
 }

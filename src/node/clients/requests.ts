@@ -84,8 +84,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #writes: ClientWrites | undefined;
   /** This client's pending requests to wait until certain writes have been replicated to this node. */
   readonly #waits: ReplicationWaits;
-  /** The last session token that was sent; '' before the first, undefined if the client wants none. */
-  #sentSessionToken: string | undefined;
+  #wantsSessionTokens = false;
+  #lastSessionToken = '';
   /**
    * The last value that `#sendPartsIfChanged` has sent. It starts as undefined, so that the first call always sends:
    * the client may still have a value from its previous node.
@@ -124,20 +124,19 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** Authenticates the client, opens or resumes its session, and answers with a welcome. */
   hello(hello: ClientHello): void {
     if (this.#writes !== undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a second hello');
-    const identity = this.#identify(hello.token);
+    const identity = this.#identifyOrDisconnect(hello.token);
     if (identity === undefined) return;
-    if (hello.probe !== undefined) return void this.#answerProbe(hello.probe);
+    if (hello.probe !== undefined) {
+      void this.#answerProbe(hello.probe);
+      return;
+    }
     // From now on, the connection no longer counts towards the limit on unauthenticated connections.
     this.#connection.onCredentials?.();
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
     this.#permissions = identity.permissions;
-    this.#sentSessionToken = hello.wantsTokens === true ? '' : undefined;
-    // A connection can open another session after `bye`, so unregister the callback for the previous access token.
-    this.#unfollowAccessToken?.();
-    this.#unfollowAccessToken = identity.follow('SDK client', (error) => {
-      this.#connection.fail(error);
-      this.#connection.onCredentialsEnd?.();
-    });
+    this.#wantsSessionTokens = hello.wantsTokens === true;
+    this.#lastSessionToken = '';
+    this.#closeWhenAccessEnds(identity);
     // Forget the outcomes of the writes for which the client has received an answer.
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
@@ -147,6 +146,15 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     // because the client would otherwise retry it while it runs.
     const failed = (error: MerganserError): void => this.#connection.fail(error);
     this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
+  }
+
+  #closeWhenAccessEnds(identity: Identity): void {
+    // A connection can open another session after `bye`, so unregister the callback for the previous access token.
+    this.#unfollowAccessToken?.();
+    this.#unfollowAccessToken = identity.follow('SDK client', (error) => {
+      this.#connection.fail(error);
+      this.#connection.onCredentialsEnd?.();
+    });
   }
 
   /**
@@ -168,12 +176,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * token encodes this node's version vector, so it covers every write that the answers reflect.
    */
   addSessionToken(): void {
-    if (this.#sentSessionToken === undefined) return;
+    if (!this.#wantsSessionTokens) return;
     // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
     const { vv, actors } = this.#gateway.store.replica;
     const token = writeToken(vv, actors);
-    if (token !== this.#sentSessionToken) this.#connection.answers.sessionToken(token);
-    this.#sentSessionToken = token;
+    if (token !== this.#lastSessionToken) this.#connection.answers.sessionToken(token);
+    this.#lastSessionToken = token;
   }
 
   /**
@@ -211,7 +219,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * Returns the identity of the client. If its credentials are wrong, returns undefined and ends the connection, after
    * a delay that grows with the number of attempts.
    */
-  #identify(token: string | undefined): Identity | undefined {
+  #identifyOrDisconnect(token: string | undefined): Identity | undefined {
     const { access, internalErrors } = this.#gateway;
     try {
       return access.identify(token);
@@ -301,7 +309,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       // Decoding a long session token takes milliseconds, so check the time slice afterwards.
       this.#connection.checkTimeNext();
       // Pass a copy, because the decoder reuses the operation object for the next item.
-      return void this.#answerAfterWait(id, { ...operation });
+      void this.#answerAfterWait(id, { ...operation });
+      return;
     }
     const began = performance.now();
     let isLong = false;
@@ -390,14 +399,13 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** Returns an operation that sends the next changed value; undefined if the client has all of them. */
   nextChangedValue(): SteppedOperation | undefined {
     const changed = this.#subscriptions.takeChanged();
-    return (
-      changed && {
-        // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
-        steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
-        done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
-        failed: (error) => this.#connection.fail(error),
-      }
-    );
+    if (changed === undefined) return undefined;
+    return {
+      // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
+      steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
+      done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
+      failed: (error) => this.#connection.fail(error),
+    };
   }
 
   /**

@@ -93,7 +93,7 @@ export class ClientSession {
   /** The expiry time of the window that this process has saved; 0 if it has saved none. */
   expiresAt = 0;
   /** The option `exactlyOnce`: each increment of a counter counts once, even if several nodes execute it. */
-  countsOnce = false;
+  isExactlyOnce = false;
 
   constructor(context: SessionContext, id: string) {
     this.id = id;
@@ -115,7 +115,7 @@ export class ClientSession {
     for (const { region, process, done, acked, failures, results = [], owner = '', sums } of this.#window.values()) {
       this.isStored = true;
       // Only the window of a session with `exactlyOnce` has the field `sums`, which is 'open' or 'closed'.
-      if (sums !== undefined) this.countsOnce = true;
+      if (sums !== undefined) this.isExactlyOnce = true;
       this.#owner ||= owner;
       this.done = Math.max(this.done, done);
       this.#acked = Math.max(this.#acked, acked);
@@ -134,7 +134,7 @@ export class ClientSession {
   }
 
   /** Called when the client reconnects. Throws the error from `noteCloseReason`, if any, and clears it. */
-  reportCloseReason(): void {
+  throwCloseReasonOnce(): void {
     const reason = this.#closeReason;
     this.#closeReason = undefined;
     if (reason !== undefined) throw reason;
@@ -184,7 +184,7 @@ export class ClientSession {
    * (session-closing.ts).
    */
   get isOpen(): boolean {
-    if (!this.countsOnce || !this.isStored) return true;
+    if (!this.isExactlyOnce || !this.isStored) return true;
     return this.#window.values().some(({ sums }) => sums === 'open');
   }
 
@@ -213,7 +213,7 @@ export class ClientSession {
     const isDeleted = this.#window.values().length === 0;
     // Clear `isStored`, so that a returning client gets a new window. A session with `exactlyOnce` must stay closed, so
     // it keeps `isStored`, which makes `isOpen` false.
-    if (isDeleted && !this.countsOnce) this.isStored = false;
+    if (isDeleted && !this.isExactlyOnce) this.isStored = false;
     throw new MerganserError('NOT_READY', 'another node has continued this session; connect again');
   }
 
@@ -251,7 +251,7 @@ export class ClientSession {
       until,
       ...(results.length > 0 && { results }),
       ...(this.#owner !== '' && { owner: this.#owner }),
-      ...(this.countsOnce && { sums: state }),
+      ...(this.isExactlyOnce && { sums: state }),
     });
     this.expiresAt = until;
     this.isStored = true;

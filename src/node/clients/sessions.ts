@@ -6,13 +6,13 @@
  *   window   a replicated record of its executed writes and their results, used to deduplicate retries.
  *            `session.isStored`: a window was written. `session.isOwn`: this process wrote the latest version
  *   page     the id of its browser tab. A reload keeps the id, but begins a new session
- *   sums     only with the option `exactlyOnce` (`session.countsOnce`): its increments, kept separately for each
+ *   sums     only with the option `exactlyOnce`: its increments, kept separately for each
  *            counter until `#closing` folds them into the counters
  *
  * The life cycle of a session at this node:
  *
  *   state       entered by   listed in                         keeps
- *   connected   `attach`     `#sessions`, `#connectedByPage`   shares and window
+ *   connected   `attach`     `#sessions`, `#connectedTabs`     shares and window
  *   lost        `detach`     `#sessions`, `#lostByPage`        shares and window, for the grace period
  *   ended       `#end`       `#ended`, unless `exactlyOnce`    the window, for the retention time
  *
@@ -27,6 +27,7 @@ import { EXACTLY_ONCE_MS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
+import { ConnectedTabs } from './connected-tabs.js';
 import { forgetExpired } from './result-window.js';
 import { ClientSession, type SessionConnection, type SessionContext } from './session.js';
 import { SessionClosing } from './session-closing.js';
@@ -61,10 +62,6 @@ export interface FoundSession {
 
 /** Approximate memory of a lost or ended session. */
 const SESSION_BYTES = 3000;
-/** The time that a client has to answer the ping of `#challenge`. */
-const CHALLENGE_MS = 3000;
-/** A new session challenges at most this many others. This bounds the cost if many clients use the same `page`. */
-const MAX_TABS = 8;
 /** Interval for extending the windows of active sessions and deleting expired ones. */
 const SWEEP_MS = 600_000;
 
@@ -81,13 +78,7 @@ export class ClientSessions {
   readonly #lostByPage = new Map<string, Set<ClientSession>>();
   /** The memory of the lost sessions, including the read snapshots that were open when they were lost. */
   #lostBytes = 0;
-  /** Page → its newest connected sessions, up to MAX_TABS. */
-  readonly #connectedByPage = new Map<string, readonly ClientSession[]>();
-  /**
-   * The last `#challenge` of each connected session. `disconnectIfSilent` closes the connection if the client has not
-   * answered the ping, and returns whether it did. `cancel` cancels the challenge's timer.
-   */
-  readonly #challenges = new Map<ClientSession, { disconnectIfSilent(): boolean; cancel(): void }>();
+  readonly #connectedTabs: ConnectedTabs;
   /** The id of each ended session without `exactlyOnce`, oldest first → a function that deletes its window. */
   readonly #ended = new Map<string, () => void>();
   /** The id of a lost or ended session → the cleanup to run when it leaves that state, such as cancelling its timer. */
@@ -100,6 +91,7 @@ export class ClientSessions {
   constructor(options: SessionsOptions) {
     const { store, identity, timers, times, log, internalErrors } = options;
     this.#options = options;
+    this.#connectedTabs = new ConnectedTabs(timers);
     this.#shareRemoval = new ShareRemoval(timers, log, internalErrors);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
     this.#context = {
@@ -163,7 +155,7 @@ export class ClientSessions {
    * Errors: TOO_MANY_SESSIONS.
    */
   attach(session: ClientSession, connection: SessionConnection, page: string = session.id): void {
-    if (session.countsOnce) this.#quota.add(session, this.#options.store.replica.isMemoryFull());
+    if (session.isExactlyOnce) this.#quota.add(session, this.#options.store.replica.isMemoryFull());
     const previousConnection = session.connection;
     this.#leaveConnected(session);
     this.#leaveLostOrEnded(session);
@@ -173,37 +165,13 @@ export class ClientSessions {
     for (const earlier of this.#lostByPage.get(page) ?? []) if (earlier.hasSameOwner(session)) this.#end(earlier);
     session.connection = connection;
     previousConnection?.superseded();
-    const others = this.#connectedByPage.get(page) ?? [];
-    this.#connectedByPage.set(page, [...others, session].slice(-MAX_TABS));
-    for (const other of others) if (other.hasShares && other.hasSameOwner(session)) this.#challenge(other);
-  }
-
-  /**
-   * Pings an earlier session of a page that has connected again, and ends the session unless its client answers. This
-   * tells a reloaded tab from a duplicated one: after a reload, the old socket may close late, or never.
-   */
-  #challenge(session: ClientSession): void {
-    // `disconnectIfSilent` only closes the connection. That leads to `detach`, which ends the session.
-    const disconnectIfSilent = session.connection?.challenge?.();
-    if (disconnectIfSilent === undefined) return;
-    this.#challenges.get(session)?.cancel();
-    const { timers } = this.#options;
-    // Split the timeout over two timers. If this process freezes past the deadline, the second timer gives it time to
-    // read a pong that has already arrived.
-    let cancel = timers.after(CHALLENGE_MS / 2, () => {
-      cancel = timers.after(CHALLENGE_MS / 2, disconnectIfSilent);
-    });
-    this.#challenges.set(session, { disconnectIfSilent, cancel: () => cancel() });
+    this.#connectedTabs.add(session);
   }
 
   /** Undoes the state `connected`: clears the session's connection and its challenge. Does not close the socket. */
   #leaveConnected(session: ClientSession): void {
     session.connection = undefined;
-    const others = this.#connectedByPage.get(session.page)?.filter((other) => other !== session) ?? [];
-    if (others.length === 0) this.#connectedByPage.delete(session.page);
-    else this.#connectedByPage.set(session.page, others);
-    this.#challenges.get(session)?.cancel();
-    this.#challenges.delete(session);
+    this.#connectedTabs.delete(session);
   }
 
   /** Starts the grace period after a lost connection. The session ends unless its client returns. */
@@ -211,7 +179,7 @@ export class ClientSessions {
     // Nothing to do if a newer connection has taken over the session.
     if (session.connection !== connection) return;
     // A connection that closes with an unanswered challenge belonged to a tab that was reloaded.
-    const wasTabReloaded = this.#challenges.get(session)?.disconnectIfSilent() === true;
+    const wasTabReloaded = this.#connectedTabs.disconnectIfSilent(session);
     this.#leaveConnected(session);
     if (this.#isStopped) return;
     if (wasTabReloaded || this.#hasDuplicateShares(session)) this.#end(session);
@@ -259,7 +227,7 @@ export class ClientSessions {
     session.snapshots.end();
     // With `exactlyOnce`, the session's increments are kept as separate sums. `#closing` folds them into the counters
     // before it deletes the window.
-    if (session.countsOnce && session.isStored) this.#closing.close(session);
+    if (session.isExactlyOnce && session.isStored) this.#closing.close(session);
     else {
       session.deleteWindow();
       this.#quota.delete(session);
@@ -296,7 +264,7 @@ export class ClientSessions {
     this.#sessions.delete(session.id);
     // A session without writes has no window to retain.
     if (!session.isStored) return this.#quota.delete(session);
-    if (session.countsOnce) this.#closeAfterRetention(session);
+    if (session.isExactlyOnce) this.#closeAfterRetention(session);
     else this.#forgetAfterRetention(session);
   }
 

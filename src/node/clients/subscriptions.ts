@@ -15,7 +15,8 @@ import { totalLength, type Pieces } from '../../protocol/pieces.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Cleanup } from './cleanup-queue.js';
 import type { Target } from './target.js';
-import type { Subscriber, Topic, Topics } from './topics.js';
+import type { Subscriber } from './topic-subscribers.js';
+import type { Topic, Topics } from './topics.js';
 
 /** Approximate memory of a subscription besides its value. */
 const SUBSCRIPTION_BYTES = 300;

@@ -39,14 +39,8 @@ import { CleanupQueue } from './cleanup-queue.js';
 import { followCollection, isCollectionRead, readCollection } from './collections.js';
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
+import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
 import { TurnQueue } from './turn-queue.js';
-
-export interface Subscriber {
-  /** The subscriber's memory counter. A topic divides its own memory evenly among the counters of its subscribers. */
-  readonly account?: { bytes: number };
-  /** Called when the value may have changed. */
-  changed(): void;
-}
 
 /** The parts of the gateway that topics use. */
 export interface TopicHost {
@@ -66,10 +60,6 @@ const ERROR_BYTES = 2600;
 const READ_FACTOR = 3;
 /** Replaces READ_FACTOR for the query of a collection, which is also kept in decoded form. */
 const QUERY_FACTOR = 40;
-/**
- * Accounts are updated only once they are off by this factor, so that not every join or leave visits all subscribers.
- */
-const TOLERATED_FACTOR = 1.125;
 
 export class Topic {
   readonly id: string;
@@ -78,9 +68,7 @@ export class Topic {
   readonly #host: TopicHost;
   readonly #target: Target;
   readonly #operation: Operation;
-  readonly #subscribers = new Set<Subscriber>();
-  /** The number of bytes that this topic has currently added to each subscriber's account. */
-  #chargedBytes = 0;
+  readonly #subscribers = new TopicSubscribers();
   /** Stops watching the key. Undefined for the query of a collection, which uses `#liveQuery` instead. */
   readonly #unwatch: (() => void) | undefined;
   /** The live query that reports changes of a collection's result. Undefined while the store has too many of them. */
@@ -258,18 +246,13 @@ export class Topic {
 
   add(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
-    charge(subscriber, this.#chargedBytes);
     this.#divideMemory();
   }
 
   /** Charges the topic's memory evenly to all subscribers, including those that are not reading their sockets. */
   #divideMemory(): void {
     if (this.size === 0) return;
-    const before = this.#chargedBytes;
-    const bytes = Math.ceil((this.bytes + this.valueBytes) / this.size);
-    if (bytes <= before * TOLERATED_FACTOR && before <= bytes * TOLERATED_FACTOR) return;
-    this.#chargedBytes = bytes;
-    for (const subscriber of this.#subscribers) charge(subscriber, bytes - before);
+    this.#subscribers.chargeEvenly(this.bytes + this.valueBytes);
   }
 
   /** Number of subscribers. */
@@ -279,7 +262,7 @@ export class Topic {
 
   /** Removes a subscriber. Returns whether no subscriber is left. */
   remove(subscriber: Subscriber): boolean {
-    if (this.#subscribers.delete(subscriber)) charge(subscriber, -this.#chargedBytes);
+    this.#subscribers.delete(subscriber);
     this.#divideMemory();
     return this.#subscribers.size === 0;
   }
@@ -303,12 +286,8 @@ export class Topic {
   #notifySubscribers(): void {
     this.#cancelNotification?.();
     this.#cancelNotification = undefined;
-    for (const subscriber of this.#subscribers) subscriber.changed();
+    this.#subscribers.notify();
   }
-}
-
-function charge({ account }: Subscriber, bytes: number): void {
-  if (account !== undefined) account.bytes += bytes;
 }
 
 /** The calendar day on which the result of a read depends, in the read's time zone; undefined for most reads. */

@@ -74,7 +74,7 @@ export class ClientWrites {
   readonly #permissions: Permissions;
   readonly #refusedPolicies = new RefusedPolicies();
   /** The number of the next write. */
-  #next = 0;
+  #nextNumber = 0;
   /** The first write of the range that the next `finishTurn` confirms. */
   #firstUnanswered = 0;
   /** The option `durable` of the batch: the number of other regions that must have its writes, or ON_DISK. */
@@ -99,7 +99,7 @@ export class ClientWrites {
 
   /** Begins the writes of one message. @param first the number of the first write */
   beginBatch(first: number, durable: number): void {
-    this.#firstUnanswered = this.#next = first;
+    this.#firstUnanswered = this.#nextNumber = first;
     this.#durable = durable;
     this.#durabilityError = durable === 0 ? undefined : this.#gateway.checkDurability(durable);
   }
@@ -114,7 +114,7 @@ export class ClientWrites {
   write(target: Target, operation: Operation, bytes: number): void {
     const { session } = this;
     const { internalErrors, slowLog } = this.#gateway;
-    const number = this.#next;
+    const number = this.#nextNumber;
     if (number <= session.done) return this.#answerRepeated(number);
     // Check that no other node has closed the session or executed this write. Once per turn is enough, because changes
     // from other nodes are merged only between turns.
@@ -123,8 +123,7 @@ export class ClientWrites {
       session.checkOpen();
       session.checkNotMoved(session.done + 1);
     }
-    // `session.countsOnce` is the client's option `exactlyOnce`.
-    const isExactlyOnce = session.countsOnce && operation.code === Op.counter.increment;
+    const mustCountOnce = session.isExactlyOnce && operation.code === Op.counter.increment;
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#gateway.countWrite(operation.code, bytes);
@@ -144,7 +143,7 @@ export class ClientWrites {
       // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has
       // refused that declaration (`noteRefusal` below), it must refuse these writes too.
       this.#refusedPolicies.check(target.key, operation);
-      const result = isExactlyOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
+      const result = mustCountOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
       // A long write returns a generator, which runs over several turns.
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
       this.#completeWrite(number, result, operation.code, target.key);
@@ -182,8 +181,8 @@ export class ClientWrites {
    */
   finishTurn(): void {
     const from = this.#firstUnanswered;
-    const to = this.#next - 1;
-    this.#firstUnanswered = this.#next;
+    const to = this.#nextNumber - 1;
+    this.#firstUnanswered = this.#nextNumber;
     if (this.#hasUnsavedResults) {
       this.#hasUnsavedResults = false;
       this.session.save();
@@ -193,7 +192,7 @@ export class ClientWrites {
 
   #perform(target: Target, operation: Operation): unknown {
     const { store } = this.#gateway;
-    if (operation.code === Op.store.take) return this.#take(operation);
+    if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
     // session ends. `writeAfterExpiry` first removes a large expired key of the same name, if there is one.
@@ -204,7 +203,7 @@ export class ClientWrites {
   #incrementOnce(target: Target, operation: Operation): unknown {
     const { store } = this.#gateway;
     const { id } = this.session;
-    const number = this.#next;
+    const number = this.#nextNumber;
     return performWrite(store, target, operation, (counter, { n }) =>
       store.incrementOnce(counter as Counter, id, number, n),
     );
@@ -214,8 +213,8 @@ export class ClientWrites {
    * Claims a document of a collection, as from a job queue, and sends it to the client. The session keeps a copy, in
    * case the answer is lost. Errors: those of the collection, VALUE_TOO_LARGE.
    */
-  #take(operation: Operation): Steps<void> {
-    const number = this.#next;
+  #takeDocument(operation: Operation): Steps<void> {
+    const number = this.#nextNumber;
     return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
       // `keep` returns the encoded document. It also stores the collection's key prefix, so that the permission to read
       // the document can be checked again at a retry.
@@ -259,7 +258,7 @@ export class ClientWrites {
   }
 
   #markDone(number: number): void {
-    this.#next = number + 1;
+    this.#nextNumber = number + 1;
     this.session.done = number;
   }
 
@@ -272,7 +271,7 @@ export class ClientWrites {
 
   /** Answers a retry of an already executed write with its stored result or error. */
   #answerRepeated(number: number): void {
-    this.#next = number + 1;
+    this.#nextNumber = number + 1;
     const result = this.session.results.get(number, this.#permissions);
     if (result !== undefined) this.#connection.answers.writeResult(number, result);
     const code = this.session.failures.codeOf(number);

@@ -11,12 +11,7 @@
  *   `retire`          get 503, and no new connections are accepted
  *   `close`           are impossible, because the connections are destroyed
  *
- * While the node serves, the credentials of a request decide which endpoints it reaches:
- *
- *   data (data/requests.ts)             everyone with the permission for the key
- *   status, history and metrics         the permission `monitor`
- *   all others                          the permission `admin`
- *   health checks and the console page  everyone, so that an expired token cannot make a supervisor restart the node
+ * While the node serves, the credentials of a request decide which endpoints it reaches (endpoint-access.ts).
  *
  * Requests to host names that are not those of the node are refused (hosts.ts).
  */
@@ -28,8 +23,8 @@ import type { Hono } from 'hono';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, urlHost } from '../config.js';
 import { OpenFiles } from '../open-files.js';
+import { isPublicRequest, operatorRefusal } from './endpoint-access.js';
 import { httpApp, type HttpSource, publicApp } from './routes.js';
-import { administrativeAction } from './audit.js';
 import { isDataUrl } from './data/address.js';
 import { STARTING_STATUS } from '../peers/peer-socket.js';
 import { refuseCredentials } from './refuse-credentials.js';
@@ -41,12 +36,12 @@ import { problem, sendProblem } from './problem.js';
 import { inOrder } from './request-order.js';
 import { requireMinimumRate } from './slow-bodies.js';
 import type { Credentials } from '../access/credentials.js';
-import type { AccessControl } from '../access/access-control.js';
 import { Strangers } from '../access/strangers.js';
 import { RefusalLog } from './refusal-log.js';
 import type { S3RequestContext } from '../s3/s3-requests.js';
 import { isSigned } from '../s3/is-signed.js';
-import { closeWhenIdle, createHttpServer, endWith, refuse } from './server.js';
+import { createHttpServer } from './server.js';
+import { closeWhenIdle, endWith, refuse } from './refuse-connection.js';
 import { answerSlice, isSliceRequest } from './slice-requests.js';
 import { WebSocketEndpoints, type WebSocketHandlers } from './websockets.js';
 
@@ -101,8 +96,8 @@ export class Listener {
   /** The servers for the dedicated Redis and S3 ports. They hand each connection over to `#server`. */
   readonly #dedicatedServers: TcpServer[] = [];
   readonly #s3Port: number | undefined;
-  /** The connections whose memory is counted, with the function that stops the counting. */
-  readonly #countedSockets = new WeakMap<Socket, () => void>();
+  /** Has an entry for each connection whose memory is counted. */
+  readonly #stopCountingBySocket = new WeakMap<Socket, () => void>();
   readonly #certificates: Credentials['certificates'];
   readonly #hosts: Hosts;
   readonly #origins: Origins;
@@ -169,7 +164,7 @@ export class Listener {
     this.#upgraded.add(socket);
     socket.once('close', () => this.#upgraded.delete(socket));
     // Stop counting the socket's memory here, because the WebSocket endpoint counts it from now on.
-    this.#countedSockets.get(request.socket)?.();
+    this.#stopCountingBySocket.get(request.socket)?.();
     if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
     // A distinct status lets a dialling peer tell a starting node from a stopping node or a proxy, which answer 503.
     else if (!this.#hasServed && request.url === '/peer')
@@ -226,7 +221,8 @@ export class Listener {
     // Guard against clients that hold a connection open by sending the body very slowly.
     requireMinimumRate(request);
     // Reduce an absolute URL, as clients send it to proxies, to its path and query (RFC 9112, section 3.2.2).
-    if (request.url?.startsWith('/') === false) request.url = request.url.replace(/^https?:\/\/[^/?]*/i, '');
+    if (request.url !== undefined && !request.url.startsWith('/'))
+      request.url = request.url.replace(/^https?:\/\/[^/?]*/i, '');
     const { headers } = request;
     if (headers.host === undefined && request.httpVersion === '1.1') {
       closeWhenIdle(response);
@@ -240,7 +236,7 @@ export class Listener {
     const refusal = hostRefusal ?? this.#origins.embeddingRefusal(headers);
     if (refusal !== undefined) this.#refuseRequest(response, refusal);
     else if (answerS3 === undefined) this.#answer(request, response);
-    else answerS3(request, response, { bucket, refusal: this.#originRefusal(request) });
+    else answerS3(request, response, { bucket, refusal: this.#loggedOriginRefusal(request) });
   }
 
   /** Answers health checks until `serve` is called. @param reason why the node is not ready */
@@ -256,7 +252,7 @@ export class Listener {
     };
   }
 
-  /** Starts routing requests to the node's endpoints, by the rules at the top of this file. */
+  /** Starts routing requests to the node's endpoints. */
   serve(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
     this.#hasServed = true;
@@ -264,7 +260,7 @@ export class Listener {
     const answerPublic = responder(publicApp(handlers));
     this.#answer = (request, response) => {
       const { socket } = request;
-      if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#originRefusal(request));
+      if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#loggedOriginRefusal(request));
       const refusal = operatorRefusal(handlers.access, request);
       if (refusal === undefined) {
         // Uploads and downloads can take hours. They end when their credentials expire or are revoked.
@@ -293,8 +289,8 @@ export class Listener {
    * that were opened before `serve`.
    */
   #countSocket(socket: Socket): void {
-    if (this.#handlers === undefined || this.#countedSockets.has(socket)) return;
-    this.#countedSockets.set(socket, this.#handlers.connected(socket));
+    if (this.#handlers === undefined || this.#stopCountingBySocket.has(socket)) return;
+    this.#stopCountingBySocket.set(socket, this.#handlers.connected(socket));
   }
 
   #serveRedis(socket: Socket): void {
@@ -337,7 +333,7 @@ export class Listener {
   }
 
   /** Returns an error if the request's origin is not allowed. Also logs it, because browsers hide it from the page. */
-  #originRefusal({ headers }: IncomingMessage): MerganserError | undefined {
+  #loggedOriginRefusal({ headers }: IncomingMessage): MerganserError | undefined {
     const refusal = this.#origins.refusal(headers.origin, headers.host);
     if (refusal !== undefined) this.#refusals.note(refusal);
     return refusal;
@@ -363,43 +359,6 @@ function responder(app: Hono): RequestListener {
     errorHandler: () => problem('MALFORMED_MESSAGE', 400, 'the request cannot be read'),
   });
   return (request, response) => void answer(request, response).catch(() => response.destroy());
-}
-
-const HEALTH_CHECKS: ReadonlySet<string> = new Set(['/livez', '/readyz', '/healthz']);
-/** The paths for which the permission `monitor` is enough. */
-const MONITORED: ReadonlySet<string> = new Set([...HEALTH_CHECKS, '/status', '/history', '/metrics']);
-
-/** The reason why the sender of a request may not use an endpoint for operators; undefined if it may. */
-function operatorRefusal(access: AccessControl, request: IncomingMessage): MerganserError | undefined {
-  try {
-    const permissions = access.identifyRequest(request);
-    if (isReadOf(request, MONITORED)) permissions.checkMonitor();
-    else permissions.checkAdmin();
-    return undefined;
-  } catch (error) {
-    return error as MerganserError;
-  }
-}
-
-/**
- * Whether a request is a GET or HEAD of one of `paths`. Hono routes by a URL that it builds from the `Host` header and
- * the path. So also check the path of that URL, or a crafted host could lead to an endpoint that was not authorised.
- */
-function isReadOf({ method, url = '', headers }: IncomingMessage, paths: ReadonlySet<string>): boolean {
-  const path = url.split('?')[0] as string;
-  if ((method !== 'GET' && method !== 'HEAD') || !paths.has(path)) return false;
-  const routed = `http://${headers.host ?? 'localhost'}${path}`;
-  return URL.canParse(routed) && new URL(routed).pathname === path;
-}
-
-/**
- * Whether a request that `operatorRefusal` has rejected is passed to the public endpoints instead. This applies to
- * health checks, and to requests without credentials that attempt no administrative action.
- */
-function isPublicRequest(request: IncomingMessage, { code }: MerganserError): boolean {
-  const { method, url, headers } = request;
-  const isAnonymous = code === 'NOT_AUTHENTICATED' && headers.authorization === undefined;
-  return isReadOf(request, HEALTH_CHECKS) || (isAnonymous && administrativeAction(method, url) === undefined);
 }
 
 /** Errors: ADDRESS_IN_USE, BAD_CONFIG. @param option the command-line option that the error recommends */

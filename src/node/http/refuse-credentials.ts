@@ -5,7 +5,7 @@ import { type AccessControl, bearerOf } from '../access/access-control.js';
 import type { NodeLog } from '../log.js';
 import { administrativeAction, auditRefusal } from './audit.js';
 import { sendError, sendProblem } from './problem.js';
-import { closeWhenIdle } from './server.js';
+import { closeWhenIdle } from './refuse-connection.js';
 
 /**
  * Answers with 403 if the credentials lack a permission, and with 401 if they are wrong or missing. The answer to wrong

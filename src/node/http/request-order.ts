@@ -59,7 +59,7 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
       runSoon(() => {
         waiting.delete(request);
         if (socket.destroyed) return;
-        // If the previous request was refused, server.ts has given the socket a short idle timeout. Turn it off.
+        // After a refused request, `closeWhenIdle` has given the socket a short idle timeout. Turn it off.
         socket.setTimeout(0);
         execute(request, response);
         sendHeldAnswers();

@@ -32,7 +32,7 @@ import { CERTIFICATE_HEADER, MEMBER_HEADER, PEER_SOCKET } from '../peers/peer-so
 import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
-import { refuse } from './server.js';
+import { refuse } from './refuse-connection.js';
 import { freePiecesOnClose, limitPieces, LongMessagePace, receiveInFragments } from './websocket-pieces.js';
 
 export interface WebSocketHandlers {
@@ -75,13 +75,17 @@ const SERVER_OPTIONS = { noServer: true, clientTracking: false, perMessageDeflat
 export class WebSocketEndpoints {
   // The limits of clients and peers are twice those of the protocol. A message between the two limits is answered with
   // an error code; a larger one ends the connection.
-  readonly #clients = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: 2 * MAX_CLIENT_MESSAGE_BYTES });
-  readonly #peers = new WebSocketServer({ ...SERVER_OPTIONS, ...PEER_SOCKET, maxPayload: 2 * MAX_PEER_MESSAGE_BYTES });
+  readonly #clientServer = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: 2 * MAX_CLIENT_MESSAGE_BYTES });
+  readonly #peerServer = new WebSocketServer({
+    ...SERVER_OPTIONS,
+    ...PEER_SOCKET,
+    maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
+  });
   /**
    * Limits how many bytes of long messages are read per turn of the event loop, so that other clients do not starve.
    */
   readonly #longMessagePace = new LongMessagePace();
-  readonly #editors = new WebSocketServer({
+  readonly #editorServer = new WebSocketServer({
     ...SERVER_OPTIONS,
     maxPayload: MAX_EDITOR_MESSAGE_BYTES,
     // message-pace.ts decides how many messages are processed in one turn of the event loop.
@@ -98,7 +102,7 @@ export class WebSocketEndpoints {
 
   constructor(rules: WebSocketRules) {
     this.#rules = rules;
-    this.#peers.on('headers', (headers, request) => {
+    this.#peerServer.on('headers', (headers, request) => {
       const proof = this.#proofs.get(request);
       if (proof !== undefined) headers.push(`${PROOF_HEADER}: ${proof.header}`);
     });
@@ -112,10 +116,21 @@ export class WebSocketEndpoints {
       return;
     }
     const path = new URL(target, 'http://node').pathname;
-    const { origin, host } = request.headers;
     // Peers skip the check of the host name, because nodes may dial any name. A web page cannot take this path, because
     // browsers always send an origin.
-    if (path === '/peer' && origin === undefined) return this.#upgradePeer(request, socket, head, handlers);
+    if (path === '/peer' && request.headers.origin === undefined) this.#upgradePeer(request, socket, head, handlers);
+    else this.#upgradeClient(path, request, socket, head, handlers);
+  }
+
+  /** Answers a request that may come from a web page: connects a client or an editor, and refuses all other paths. */
+  #upgradeClient(
+    path: string,
+    request: IncomingMessage,
+    socket: Duplex,
+    head: Buffer,
+    handlers: WebSocketHandlers,
+  ): void {
+    const { origin, host } = request.headers;
     const { hosts, origins, refusals } = this.#rules;
     const refusal = hosts.refusal(host) ?? origins.refusal(origin, host);
     if (refusal !== undefined) refusals.note(refusal);
@@ -123,12 +138,12 @@ export class WebSocketEndpoints {
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore
     // opened, and closed with the reason.
     if (path === '/client')
-      completeUpgrade(this.#clients, request, head, (client) => {
+      completeUpgrade(this.#clientServer, request, head, (client) => {
         this.#longMessagePace.add(client, request.socket);
         handlers.client(client, refusal, request.socket);
       });
     else if (key !== undefined)
-      completeUpgrade(this.#editors, request, head, (editor) => {
+      completeUpgrade(this.#editorServer, request, head, (editor) => {
         // Deliver a long message as a list of fragments, because joining them at once would block the node.
         receiveInFragments(editor, request.socket);
         this.#longMessagePace.add(editor, request.socket);
@@ -161,7 +176,7 @@ export class WebSocketEndpoints {
     }
     /** Opens the WebSocket and counts its memory. This does not admit the peer yet. */
     const openPeerSocket = (opened: (peer: WebSocket) => void): void =>
-      completeUpgrade(this.#peers, request, head, (peer) => {
+      completeUpgrade(this.#peerServer, request, head, (peer) => {
         handlers.peerConnected(peer, request.socket);
         opened(peer);
       });
@@ -182,7 +197,9 @@ export class WebSocketEndpoints {
       if (handlers.access.requiresPeerTls && isPlain)
         return refuse(socket, TLS_REQUIRED_STATUS, 'TLS_REQUIRED', 'nodes with a secret link with wss://');
       this.#proofs.set(request, proof);
-      const refused = ({ code }: MerganserError): void => void failures.noteFailure(from, code);
+      const refused = ({ code }: MerganserError): void => {
+        failures.noteFailure(from, code);
+      };
       // Steps 3 and 4: `proof.await` verifies the peer's first message, and calls one of the two callbacks.
       openPeerSocket((peer) => proof.await(peer, () => admit(peer), refused));
     } catch (error) {

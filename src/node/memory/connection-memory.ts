@@ -4,9 +4,7 @@
  * exceeded, the largest consumers are released with OVER_BUDGET, which usually closes their connections. Example: three
  * clients use 60, 30 and 20 MB, and the budget is 100 MB. The first client is disconnected.
  *
- * Strangers are connections that have not authenticated yet (access/strangers.ts). While they use more than a sixteenth
- * of the budget, they are released first. Otherwise many small strangers could fill the budget, and the node would
- * disconnect legitimate clients because these are larger.
+ * release-order.ts has the exceptions to this order.
  *
  * Sizes are polled, so a consumer need not report each change. `check` runs ten times per second and measures the
  * consumers round-robin, at least a tenth of them each time. Measuring 50,000 at once would delay all clients.
@@ -18,32 +16,25 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
-import { crowdSizeOf } from '../access/strangers.js';
 import { dropLongMessage } from '../http/websocket-pieces.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemoryStatus, Purpose } from '../status.js';
 import type { ConnectionLimit } from './budgets.js';
 import { ReadPace } from './read-pace.js';
 import { RecentTraffic } from './recent-traffic.js';
+import { inOrderOfRelease, type Ranked, type Sized } from './release-order.js';
 
-export interface Consumer {
+export interface Consumer extends Ranked {
   /** The category under which the node's status reports this memory. */
   readonly purpose: Purpose;
   /** Describes the consumer in logs. */
   readonly name: string;
   /** Whether it only caches data that the store has. Caches are released first, which disconnects no client. */
   readonly isCache?: boolean;
-  /** Its TCP or TLS connection, which is used to look up whether the consumer is a stranger. */
-  readonly connection?: object;
   /** Memory that it uses, in bytes. */
   usedBytes(): number;
   /** Further memory that does not count towards the budget, in bytes. */
   readonly exempt?: () => number;
-  /**
-   * Only for uploads and downloads (`countTransfers`): the memory held per recently transferred byte. Among the
-   * consumers with a rank above 0, the highest rank is released first, instead of the largest size.
-   */
-  readonly rank?: () => number;
   /** Frees its memory. */
   release(reason: MerganserError): void;
 }
@@ -79,8 +70,6 @@ const TOLERATED_FACTOR = 1.25;
 const HANDSHAKE_BYTES = 40_000;
 /** The least number of consumers that one check measures. It measures at least a tenth of all. */
 const MIN_MEASURED_PER_CHECK = 1000;
-/** The share of the budget up to which strangers are treated like clients, because every client begins as one. */
-const STRANGER_SHARE = 1 / 16;
 /** How long `problems` reports a release. */
 const REPORTED_MS = 600_000;
 /** How long a released connection may take to close by itself. */
@@ -332,7 +321,7 @@ export class ConnectionMemory {
     const count = this.#releasedCount - releasedBefore;
     if (count === 0) return;
     this.#releasedAt = this.#checkedAt;
-    const [largest, largestBytes] = inOrder[0] as SizedConsumer;
+    const [largest, largestBytes] = inOrder[0] as Sized<Consumer>;
     const effect = `closed ${count} connections, the largest with ${megabytes(largestBytes)}`;
     this.#log.warn(
       { code: 'OVER_BUDGET', largest: largest.name },
@@ -401,43 +390,6 @@ export class ConnectionMemory {
     const message = `this connection used ${megabytes(bytes)}, more than others, of the ${megabytes(budget)} for all connections`;
     consumer.release(new MerganserError('OVER_BUDGET', message));
   }
-}
-
-type SizedConsumer = [consumer: Consumer, bytes: number];
-
-/** Returns the consumers with their sizes, in the order in which they are released. */
-function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): SizedConsumer[] {
-  const largestFirst = [...consumers].sort(([, a], [, b]) => b - a);
-  const ordered = reorderByRank(largestFirst);
-  // Move the excess strangers to the front. The set drops the second occurrence of each.
-  return [...new Set([...excessStrangers(ordered, budget), ...ordered])];
-}
-
-/**
- * Sorts the consumers that have a rank among themselves, highest first. All others keep their positions. Example:
- * [fast upload, WebSocket, stalled upload] becomes [stalled upload, WebSocket, fast upload].
- */
-function reorderByRank(entries: readonly SizedConsumer[]): SizedConsumer[] {
-  const rank = ([consumer]: SizedConsumer): number => consumer.rank?.() ?? 0;
-  const ranked = entries.filter((entry) => rank(entry) > 0).sort((a, b) => rank(b) - rank(a));
-  let next = 0;
-  return entries.map((entry) => (rank(entry) > 0 ? (ranked[next++] as SizedConsumer) : entry));
-}
-
-/** Picks strangers until the remaining ones fit into STRANGER_SHARE. Starts with the network that has the most. */
-function excessStrangers(entries: readonly SizedConsumer[], budget: number): SizedConsumer[] {
-  // For a stranger, the number of strangers from the same network; 0 for all other consumers.
-  const crowd = ([{ connection }]: SizedConsumer): number => (connection === undefined ? 0 : crowdSizeOf(connection));
-  const strangers = entries.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
-  let excessBytes = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
-  const picked: SizedConsumer[] = [];
-  for (const entry of strangers) {
-    if (excessBytes <= 0) break;
-    const [, bytes] = entry;
-    excessBytes -= bytes;
-    picked.push(entry);
-  }
-  return picked;
 }
 
 /** Returns a function that reports the received bytes of an unfinished message. */

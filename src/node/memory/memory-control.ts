@@ -21,7 +21,7 @@ import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
 
-/** `#releaseCopies` can force a garbage collection. So each run is followed by a pause this many times as long. */
+/** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
 
 export interface MemoryControlOptions {
@@ -43,7 +43,7 @@ export class MemoryControl {
   readonly #eviction: CacheEviction;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
-  /** The time before which `#releaseCopies` does nothing. */
+  /** The time before which `#releaseCopiesIfDue` does nothing. */
   #nextReleaseAt = 0;
 
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
@@ -90,7 +90,7 @@ export class MemoryControl {
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    this.#releaseCopies();
+    this.#releaseCopiesIfDue();
     this.limit.check();
     this.#spill?.step();
     this.#eviction.step();
@@ -163,7 +163,7 @@ export class MemoryControl {
   }
 
   /** Releases copies of snapshots if data needs their memory. Throttled by COPIES_PAUSE_FACTOR. */
-  #releaseCopies(): void {
+  #releaseCopiesIfDue(): void {
     const began = performance.now();
     if (began < this.#nextReleaseAt) return;
     this.#engine.replica.snapshotCopies.makeRoom();

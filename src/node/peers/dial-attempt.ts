@@ -51,7 +51,7 @@ export class DialAttempt {
   readonly #challenge: Challenge | undefined;
   readonly #socket: WebSocket;
   /** The proof of this node, which is its first message. */
-  #proof: string | undefined;
+  #ownProof: string | undefined;
   #certifiedNodes: ReadonlySet<string> | undefined;
   /** Whether the other side has accepted the TCP connection. */
   #wasReached = false;
@@ -59,7 +59,7 @@ export class DialAttempt {
   /** Why one of the two nodes has refused the connection. */
   #refusalCode: ErrorCode | undefined;
   /** Why the attempt has failed; empty if it has not. */
-  #reason = '';
+  #failureReason = '';
 
   /** Throws an error of `ws` if the URL is invalid. */
   constructor(target: DialTarget, credentials: DialCredentials | undefined, events: AttemptEvents) {
@@ -74,15 +74,15 @@ export class DialAttempt {
     socket.once('open', () => {
       this.#wasOpen = true;
       target.isSilent = false;
-      if (this.#proof !== undefined) socket.send(this.#proof);
+      if (this.#ownProof !== undefined) socket.send(this.#ownProof);
       events.opened(socket, this.#certifiedNodes);
     });
     socket.once('close', () => {
       // Overwrite the target's error code, because the code of an earlier connection does not explain this failure.
       if (!this.#wasOpen) target.noteFailedAttempt(this.#refusalCode);
       // A silent node accepts the TCP connection and does not answer the handshake.
-      target.isSilent = this.#wasReached && this.#reason === TIMED_OUT;
-      events.ended(this.#reason);
+      target.isSilent = this.#wasReached && this.#failureReason === TIMED_OUT;
+      events.ended(this.#failureReason);
     });
   }
 
@@ -92,11 +92,12 @@ export class DialAttempt {
 
   #openSocket(tls: DialCredentials['peerTls'] | undefined): WebSocket {
     const { actualUrl, ownAddresses, isMember } = this.#target;
+    // If the address has belonged to a member, announce that in a header and through ALPN. The ALPN list is sent in
+    // plain text, so it reaches the other node even if the TLS handshake fails.
+    const tlsOptions = isMember ? { ...tls, ALPNProtocols: MEMBER_PROTOCOLS } : tls;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
-      // If the address has belonged to a member, announce that in a header and through ALPN. The ALPN list is sent in
-      // plain text, so it reaches the other node even if the TLS handshake fails.
-      ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: MEMBER_PROTOCOLS }) }),
+      ...(actualUrl.startsWith('wss:') ? tlsOptions : {}),
       headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
       // Above the protocol's limit, so that a slightly oversized message can be refused with an error code.
@@ -133,26 +134,27 @@ export class DialAttempt {
     );
   }
 
-  /** Records why the socket has failed, and decides whether the next attempt uses TLS. */
   #noteError(error: Error, credentials: DialCredentials | undefined): void {
     // After a refusal, the error only reports that this node has terminated the socket.
-    if (this.#refusalCode === undefined) {
-      // The second argument is the option that the error message recommends for an untrusted certificate.
-      const { code, reason } = handshakeFailure(error, '--tls-ca, once every node has a --tls-cert');
-      this.#reason = this.#wasOpen ? error.message : reason;
-      if (reason === NO_TLS && this.#target.isEncrypted) {
-        // The other node required TLS earlier, and now rejects it. This may be a downgrade attack, so fall back to
-        // plain text only if this node has already accepted an authenticated plain-text link from that IP address.
-        if (credentials?.isPlainPeer(this.#target.ipAddress ?? '') === true) this.#target.isEncrypted = false;
-        this.#reason = NO_TLS_ANY_MORE;
-      }
-      if (code === 'BAD_CERTIFICATE') this.#noteRefusal(code, reason);
-      // Encrypts further attempts, so that an attacker cannot force plain text later.
-      if (code === 'TLS_REQUIRED') this.#target.isEncrypted = true;
-    }
+    if (this.#refusalCode === undefined) this.#noteFailureAndChooseTls(error, credentials);
     if (error.message === STARTING) this.#noteRefusal('NOT_READY', 'the other node is starting');
     if (error.message === UNAUTHORISED)
       this.#noteRefusal('WRONG_SECRET', 'the other node does not accept the secret of this one');
+  }
+
+  #noteFailureAndChooseTls(error: Error, credentials: DialCredentials | undefined): void {
+    // The second argument is the option that the error message recommends for an untrusted certificate.
+    const { code, reason } = handshakeFailure(error, '--tls-ca, once every node has a --tls-cert');
+    this.#failureReason = this.#wasOpen ? error.message : reason;
+    if (reason === NO_TLS && this.#target.isEncrypted) {
+      // The other node required TLS earlier, and now rejects it. This may be a downgrade attack, so fall back to
+      // plain text only if this node has already accepted an authenticated plain-text link from that IP address.
+      if (credentials?.isPlainPeer(this.#target.ipAddress ?? '') === true) this.#target.isEncrypted = false;
+      this.#failureReason = NO_TLS_ANY_MORE;
+    }
+    if (code === 'BAD_CERTIFICATE') this.#noteRefusal(code, reason);
+    // Encrypts further attempts, so that an attacker cannot force plain text later.
+    if (code === 'TLS_REQUIRED') this.#target.isEncrypted = true;
   }
 
   /**
@@ -161,7 +163,7 @@ export class DialAttempt {
   #checkCredentials(response: IncomingMessage, credentials: DialCredentials | undefined): void {
     try {
       this.#certifiedNodes = credentials?.admitCertificate(response.socket);
-      this.#proof = this.#challenge?.respond(response, this.#socket);
+      this.#ownProof = this.#challenge?.respond(response, this.#socket);
     } catch (error) {
       const { code, message } = error as MerganserError;
       this.#noteRefusal(code, message);
@@ -171,6 +173,6 @@ export class DialAttempt {
 
   #noteRefusal(code: ErrorCode, message: string): void {
     this.#refusalCode = code;
-    this.#reason = `${code}: ${message}`;
+    this.#failureReason = `${code}: ${message}`;
   }
 }

@@ -80,7 +80,9 @@ export class Dialler {
   /** Why the node cannot connect to a peer with these addresses; undefined if no attempt has failed. */
   failureAt(addresses: readonly string[]): DialFailure | undefined {
     for (const url of addresses) {
-      const { code, trouble, failingSince } = this.#seeds.get(url) ?? this.#members.get(url) ?? {};
+      const target = this.#seeds.get(url) ?? this.#members.get(url);
+      if (target === undefined) continue;
+      const { code, trouble, failingSince } = target;
       if (failingSince !== undefined && trouble !== undefined)
         return { url, code: code ?? 'CONNECT_FAILED', trouble, forMs: Math.round(performance.now() - failingSince) };
     }

@@ -100,9 +100,11 @@ export class WebSocketTransport implements Transport {
     const connection = this.#connections.get(link);
     this.refusals.note(code, message);
     connection?.target?.noteRefusal(code, message);
-    const { from = '', isReasonLogged = false } = connection ?? {};
+    const from = connection?.from ?? '';
+    const isReasonLogged = connection?.isReasonLogged ?? false;
     const needsWarning = !isReasonLogged && this.refusals.needsWarning(code, from);
-    this.#log[needsWarning ? 'warn' : 'debug']({ link, code, from }, message);
+    if (needsWarning) this.#log.warn({ link, code, from }, message);
+    else this.#log.debug({ link, code, from }, message);
     if (connection !== undefined) connection.isReasonLogged = true;
   }
 
@@ -185,7 +187,7 @@ export class WebSocketTransport implements Transport {
   ): void {
     // The empty listener keeps a late error of the socket from becoming an uncaught exception.
     if (this.#isRetired) return socket.on('error', () => undefined).terminate();
-    const link = (this.#lastLink += 1);
+    const link = ++this.#lastLink;
     const connection: Connection = {
       socket,
       target,

@@ -35,7 +35,7 @@ import { MessageOutbox } from './message-outbox.js';
 import { bytesOfName } from './names.js';
 import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
-import { type Text, storedValueOf } from './strings.js';
+import { type Text, storedValueOf } from './stored-text.js';
 
 /** Messages are limited, because the outbox is a replicated log that all nodes keep in memory. */
 const MAX_MESSAGE_BYTES = 1 << 16;
@@ -81,7 +81,7 @@ export class Channels {
   /** A `#fanOut` that has paused before its message has reached all subscribers. There is at most one. */
   #unfinishedFanOut: Steps<void> | undefined;
   /**
-   * The time that `#enqueue` has spent on deliveries; a microtask resets it. One command can cause a thousand
+   * The time that `#notifyLocally` has spent on deliveries; a microtask resets it. One command can cause a thousand
    * notifications, and all of them must share one time slice.
    */
   #spentMs = 0;
@@ -168,7 +168,7 @@ export class Channels {
       throw new RedisError(`ERR the name of a channel can have at most ${MAX_KEY_BYTES} characters`);
     const content = storedValueOf(message);
     // Deliver the queued notifications first, because the message must not overtake those of earlier commands.
-    while (this.#notificationDrain?.next().done === false) yield;
+    while (this.#notificationDrain !== undefined && this.#notificationDrain.next().done !== true) yield;
     const patterns = yield* this.#matchingPatterns(kind, channel);
     // Do not yield between the next two lines. If the publisher disconnected during that pause, only other nodes would
     // get the message. Also, a response from another node could reach local subscribers before the message itself.
@@ -186,7 +186,7 @@ export class Channels {
       // The store refuses writes, so only the subscribers at this node receive the message.
       if (!(error instanceof MerganserError)) throw error;
     }
-    this.#enqueue(message);
+    this.#notifyLocally(message);
   }
 
   /** Sends a message to the subscribers at this node only. Returns their number. */
@@ -209,8 +209,8 @@ export class Channels {
     // Both a background task and the loop below advance `sending`. The task ensures that the remaining subscribers get
     // the message even if its publisher leaves, or does not read its replies.
     this.#turns.add(() => this.#runInTimeSlices(sending));
-    do yield;
-    while (sending.next().done !== true);
+    yield;
+    while (sending.next().done !== true) yield;
     return count;
   }
 
@@ -249,7 +249,7 @@ export class Channels {
   }
 
   /** Queues a notification. Unless a delivery is under way, delivers it at once, as far as the time slice allows. */
-  #enqueue(message: Message): void {
+  #notifyLocally(message: Message): void {
     if (this.#queuedBytes > this.#maxQueuedBytes) return;
     this.#notifications.push(message);
     this.#queuedBytes += bytesOfMessage(message);

@@ -97,12 +97,49 @@ export class Client {
   };
   /** The memory of `subscriptions`. A running total, because summing it for each check of the budget would be slow. */
   subscriptionBytes = 0;
+  /** Whether the node has closed the connection to free its memory. */
+  isOverBudget = false;
+  /**
+   * The client's XREAD position in each stream, so that it also receives entries that arrive late from other regions.
+   */
+  readonly streamReaders: StreamReaders = new StreamReaders();
+  /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
+  replyMode: 'on' | 'off' | 'skip' = 'on';
+
+  /** The client's contributions to gauges and presences. They are removed when the connection ends. */
+  readonly shares: Shares;
+
+  // The transaction.
+
   /** The requests since MULTI; undefined outside of a transaction. */
   queue: Request[] | undefined;
   /** Memory for the transaction, in bytes. */
   queuedBytes = 0;
+  /** Whether a request since MULTI was refused. EXEC then refuses the whole transaction. */
+  hasQueueFailed = false;
+  /** The keys of WATCH. */
+  readonly watched: Map<string, KeyWatch> = new Map();
+  /** Whether EXEC is executing a transaction that may change data. */
+  isInWritingTransaction = false;
+  /** Whether EXEC is executing a transaction that only reads. It can be aborted despite `mustFinishCommand`. */
+  isInReadingTransaction = false;
+  /** Set during EXEC. The connection calls it when it closes, to free the collected replies. */
+  discardReplies: (() => void) | undefined;
+  /**
+   * Whether the present command of a transaction has failed for lack of memory, or of room in its reply. EXEC resets
+   * the flag for each command. If it is set afterwards, EXEC protects the command's keys from the remaining commands.
+   */
+  hasLackedRoom = false;
+
+  // The current command.
+
   /** Memory for the elements and the unfinished reply of the current command, in bytes (large-reads.ts). */
   commandBytes = 0;
+  /**
+   * Further memory of the current command. Unlike `commandBytes`, it does not count towards the memory budget for
+   * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).
+   */
+  unbudgetedBytes = 0;
   /**
    * Whether the current command must be completed even if the connection ends. True during EXEC, which has applied a
    * part of its transaction, and during SWAPDB, which holds the content of some keys outside the store. For an
@@ -115,28 +152,6 @@ export class Client {
   ignoresMaxMemory = false;
   /** Whether the current command continues even if its memory takes the node beyond its limit (large-reads.ts). */
   ignoresFreeMemory = false;
-  /** Whether EXEC is executing a transaction that may change data. */
-  isInWritingTransaction = false;
-  /** Whether EXEC is executing a transaction that only reads. It can be aborted despite `mustFinishCommand`. */
-  isInReadingTransaction = false;
-  /** Set during EXEC. The connection calls it when it closes, to free the collected replies. */
-  discardReplies: (() => void) | undefined;
-  /**
-   * Further memory of the current command. Unlike `commandBytes`, it does not count towards the memory budget for
-   * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).
-   */
-  unbudgetedBytes = 0;
-  /**
-   * Whether the present command of a transaction has failed for lack of memory, or of room in its reply. EXEC resets
-   * the flag for each command. If it is set afterwards, EXEC protects the command's keys from the remaining commands.
-   */
-  hasLackedRoom = false;
-  /** Whether the node has closed the connection to free its memory. */
-  isOverBudget = false;
-  /** Whether a request since MULTI was refused. EXEC then refuses the whole transaction. */
-  hasQueueFailed = false;
-  /** The keys of WATCH. */
-  readonly watched: Map<string, KeyWatch> = new Map();
   /**
    * Backpressure for PUBLISH: set if the *outbox*, the node's queue of messages for subscribers at other nodes, is
    * full. The client's next request then waits until there is room.
@@ -147,15 +162,6 @@ export class Client {
    * connection then lets those clients go first, and clears the flag.
    */
   hasWokenWaiters = false;
-  /**
-   * The client's XREAD position in each stream, so that it also receives entries that arrive late from other regions.
-   */
-  readonly streamReaders: StreamReaders = new StreamReaders();
-  /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
-  replyMode: 'on' | 'off' | 'skip' = 'on';
-
-  /** The client's contributions to gauges and presences. They are removed when the connection ends. */
-  readonly shares: Shares;
 
   constructor(id: number, connection: ClientConnection, shares: Shares) {
     this.id = id;

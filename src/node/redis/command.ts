@@ -239,5 +239,6 @@ export function withSubcommands(table: () => Commands, mergeNote?: string): Comm
   let all: Commands | undefined;
   const subcommands = (): Commands => (all ??= { help, ...table() });
   // `run` is a placeholder, because a request executes the `run` of its subcommand.
-  return { arity: atLeast(2), subcommands, run: () => undefined, ...(mergeNote !== undefined && { mergeNote }) };
+  const command: Command = { arity: atLeast(2), subcommands, run: () => undefined };
+  return mergeNote === undefined ? command : { ...command, mergeNote };
 }

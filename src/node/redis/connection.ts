@@ -99,6 +99,16 @@ export interface ConnectionHost {
   noteGrowth(): void;
 }
 
+/** Exists while a command such as BLPOP waits for other clients. */
+interface BlockedState {
+  /** Removes the command's timer and watchers, without a reply. */
+  readonly unblock: () => void;
+  /** Ends the command early: with this error, or else with the reply for a timeout. */
+  readonly interrupt: (error?: string) => void;
+  /** Memory for the keys of the command. */
+  readonly bytes: number;
+}
+
 export class RedisConnection implements ClientConnection {
   readonly address: string;
   readonly localAddress: string;
@@ -117,12 +127,7 @@ export class RedisConnection implements ClientConnection {
   #steps: Steps<void> | undefined;
   /** Whether the long command in `#steps` changes data. */
   #stepsChangeData = false;
-  /** Removes the timer and the watchers of a blocked command; undefined if no command is blocked. */
-  #unblock: (() => void) | undefined;
-  /** Memory for the keys of the blocked command. */
-  #waitBytes = 0;
-  /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
-  #interrupt: ((error?: string) => void) | undefined;
+  #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseForMs`. */
   #isPaused = false;
   /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
@@ -134,7 +139,7 @@ export class RedisConnection implements ClientConnection {
   /** Whether requests are being executed now. */
   #isWorking = false;
   /** How long the next replies are held back, because the client has sent wrong credentials. */
-  #delayMs = 0;
+  #loginPenaltyMs = 0;
   /** Pushed messages that a command of this client has caused. They are sent after the reply to that command. */
   readonly #ownMessages: Buffer[] = [];
   #ownMessageBytes = 0;
@@ -193,7 +198,7 @@ export class RedisConnection implements ClientConnection {
   get state(): ConnectionState {
     return {
       idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
-      isBlocked: this.#unblock !== undefined,
+      isBlocked: this.#blocked !== undefined,
       inputBytes: this.#reader.usedBytes,
       outputBytes: this.#unsentBytes,
     };
@@ -204,7 +209,8 @@ export class RedisConnection implements ClientConnection {
     // A command that may hold much memory is limited by large-reads.ts, and does not count towards the budget.
     const mayBeLarge = this.#isLargeReader || isAwaitedByLargeReader(this.#host.server, this.client);
     const commandBytes = mayBeLarge ? 0 : this.client.commandBytes;
-    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#waitBytes + this.#unsentBytes;
+    const blockedBytes = this.#blocked?.bytes ?? 0;
+    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + blockedBytes + this.#unsentBytes;
   }
 
   get #unsentBytes(): number {
@@ -215,7 +221,7 @@ export class RedisConnection implements ClientConnection {
     return this.#host.server.largeReader === this.client;
   }
 
-  /** Gives the client the permissions of a token. If the token is refused, throws and sets `#delayMs`. */
+  /** Gives the client the permissions of a token. If the token is refused, throws and sets `#loginPenaltyMs`. */
   authenticate(token: string): void {
     const { access } = this.#host.server.gateway;
     try {
@@ -238,7 +244,7 @@ export class RedisConnection implements ClientConnection {
       // A node that is not serving may not have received the token yet, so it reports its own state instead. Delay that
       // reply like any failed login: known tokens are accepted, so the reply still reveals a wrong guess.
       const refusal = this.#host.server.gateway.refusal ?? (error as MerganserError);
-      this.#delayMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', refusal.code);
+      this.#loginPenaltyMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', refusal.code);
       throw refusal;
     }
   }
@@ -327,15 +333,15 @@ export class RedisConnection implements ClientConnection {
 
   /** For CLIENT UNBLOCK: ends a blocked command with `error`, or as if it had timed out. False if none is blocked. */
   interrupt(error?: string): boolean {
-    const isWaiting = this.#interrupt !== undefined;
-    this.#interrupt?.(error);
+    const isWaiting = this.#blocked !== undefined;
+    this.#blocked?.interrupt(error);
     return isWaiting;
   }
 
   /** Closes the connection gracefully, after the replies so far. If `#work` is running, it ends the socket itself. */
   end(): void {
     this.isEnding = true;
-    this.#unblock?.();
+    this.#blocked?.unblock();
     if (!this.#isWorking) this.#endSocket();
   }
 
@@ -415,7 +421,7 @@ export class RedisConnection implements ClientConnection {
     if (this.isWriting || this.#isLargeReader) return this.#isPaused;
     // Any other command that has begun continues in a full connection too: later reads may queue behind it.
     const isHeldBack = this.#isOutputFull && this.#steps === undefined;
-    return this.#isPaused || isHeldBack || this.isEnding || this.#unblock !== undefined;
+    return this.#isPaused || isHeldBack || this.isEnding || this.#blocked !== undefined;
   }
 
   /**
@@ -423,7 +429,7 @@ export class RedisConnection implements ClientConnection {
    * client has left, so it must not pop an element.
    */
   get #isFinished(): boolean {
-    const isBlocked = this.#unblock !== undefined;
+    const isBlocked = this.#blocked !== undefined;
     const mayHaveRequestsLeft = this.#isPaused || this.#isOutputFull;
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
@@ -441,7 +447,7 @@ export class RedisConnection implements ClientConnection {
 
   /** Whether a blocked connection reads its socket. Only then does it notice that its client has left. */
   get #readsWhileBlocked(): boolean {
-    return this.#unblock !== undefined && this.#reader.usedBytes <= LARGE_INPUT_BYTES;
+    return this.#blocked !== undefined && this.#reader.usedBytes <= LARGE_INPUT_BYTES;
   }
 
   /** Executes requests until no complete request is left, or the client has to wait. */
@@ -501,8 +507,7 @@ export class RedisConnection implements ClientConnection {
       if (this.#reader.isJoining) this.#yieldToOthers();
       return false;
     }
-    this.#isPostponed = client.hasFilledOutbox ? this.#pauseIfOutboxFull() : false;
-    if (!this.#isPostponed) this.#isPostponed = this.#pauseIfKeyHeld();
+    this.#isPostponed = (client.hasFilledOutbox && this.#pauseIfOutboxFull()) || this.#pauseIfKeyHeld();
     if (this.#isPostponed) return false;
     const sizeBefore = replies.size;
     // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
@@ -520,9 +525,9 @@ export class RedisConnection implements ClientConnection {
         this.#turnShare.beginCommand();
       } else this.#block(rest, isSilent);
     }
-    if (this.#delayMs > 0) this.#delayReplies();
+    if (this.#loginPenaltyMs > 0) this.#delayReplies();
     this.#sendOwnMessages();
-    this.#serveWaiting();
+    this.#serveBlockedClients();
     return true;
   }
 
@@ -552,7 +557,7 @@ export class RedisConnection implements ClientConnection {
   }
 
   /** Serves other clients that are blocked on a key which this client has just changed. */
-  #serveWaiting(): void {
+  #serveBlockedClients(): void {
     const { replies, server } = this.#host;
     if (!server.waiting.isAnyReady) return;
     // Empty the shared writer, because the woken clients write their replies into it.
@@ -583,7 +588,7 @@ export class RedisConnection implements ClientConnection {
     if (this.client.hasWokenWaiters) this.#yieldToOthers();
     this.client.hasWokenWaiters = false;
     this.#sendOwnMessages();
-    this.#serveWaiting();
+    this.#serveBlockedClients();
   }
 
   /**
@@ -600,7 +605,7 @@ export class RedisConnection implements ClientConnection {
      */
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
-      if (this.#unblock !== unblock || this.#socket.destroyed) return false;
+      if (this.#blocked?.unblock !== unblock || this.#socket.destroyed) return false;
       if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;
@@ -618,7 +623,7 @@ export class RedisConnection implements ClientConnection {
     };
     const tryReplyAndResume = (giveUp?: () => void): void => {
       if (!tryReply(giveUp)) return;
-      this.#serveWaiting();
+      this.#serveBlockedClients();
       this.#workIfReady();
     };
     const { timeoutMs, replyTimeout } = command;
@@ -633,21 +638,18 @@ export class RedisConnection implements ClientConnection {
     // 3. An event of the command itself, such as an acknowledgement for WAIT.
     const unwatch = command.watch?.(() => turns.add(() => tryReplyAndResume()));
     const unblock = (): void => {
-      this.#unblock = undefined;
-      this.#interrupt = undefined;
-      this.#waitBytes = 0;
+      this.#blocked = undefined;
       stopWaiting();
       cancelTimer?.();
       unwatch?.();
     };
-    this.#unblock = unblock;
     // 4. CLIENT UNBLOCK.
-    this.#interrupt = (error) => {
+    const interrupt = (error?: string): void => {
       const giveUp = error === undefined ? replyTimeout : (): void => replies.error(error);
       turns.add(() => tryReplyAndResume(giveUp));
     };
-    this.#waitBytes = waitBytes(command.wait);
-    if (this.#waitBytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
+    this.#blocked = { unblock, interrupt, bytes: waitBytes(command.wait) };
+    if (this.#blocked.bytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
   }
 
   #pauseIfSliceUsed(): void {
@@ -675,8 +677,8 @@ export class RedisConnection implements ClientConnection {
   /** Holds back the replies after wrong credentials, to slow down the guessing of tokens. */
   #delayReplies(): void {
     const held = Buffer.from(this.#host.replies.take());
-    this.#pauseForMs(this.#delayMs, () => this.#output.send(held));
-    this.#delayMs = 0;
+    this.#pauseForMs(this.#loginPenaltyMs, () => this.#output.send(held));
+    this.#loginPenaltyMs = 0;
   }
 
   /**
@@ -726,7 +728,7 @@ export class RedisConnection implements ClientConnection {
     departed.delete(this.client);
     this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
-    this.#unblock?.();
+    this.#blocked?.unblock();
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
     this.client.streamReaders.end();

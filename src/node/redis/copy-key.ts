@@ -32,7 +32,8 @@ import type { PlainKey } from '../../store/export/key-format.js';
 export function copyKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, server, client } = context;
   function* copy(): Steps<boolean> {
-    return yield* writeContent(store, to, yield* sourceOf(context, from), replaces);
+    const content = yield* sourceOf(context, from);
+    return yield* writeContent(store, to, content, replaces);
   }
   return server.heldKeys.hold(client, (key) => key === to, copy());
 }
@@ -40,7 +41,7 @@ export function copyKey(context: Context, from: string, to: string, replaces: bo
 /** Like `copyKey`, and then deletes the source. */
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, strings, server, client } = context;
-  const views: SnapshotView[] = [];
+  const viewsToClose: SnapshotView[] = [];
   /**
    * Copies the source; returns undefined if the target exists and must not be replaced. The result has two version
    * vectors, which the deletion needs: a write to the source beyond `copied` is missing from the copy, and a write to
@@ -49,7 +50,7 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
-    const snapshot = yield* snapshotOf(context, from, views);
+    const snapshot = yield* snapshotOf(context, from, viewsToClose);
     const content = yield* listInSteps(exportSnapshot(store, snapshot, from));
     if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
     return { from, to, snapshot, copied, written: store.replica.vv.clone() };
@@ -67,7 +68,7 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
     yield* strings.deleteInSteps(from, move);
     return true;
   }
-  return server.heldKeys.hold(client, (key) => key === from || key === to, closeAfter(copyAndDelete(), views));
+  return server.heldKeys.hold(client, (key) => key === from || key === to, closeAfter(copyAndDelete(), viewsToClose));
 }
 
 /**
@@ -115,19 +116,20 @@ function* waitUntilWhole(store: Engine, key: string): Steps<void> {
  * OUT_OF_MEMORY or SNAPSHOT_CLOSED if memory is short.
  */
 export function contentOf(context: Context, key: string): Steps<readonly PlainKey[]> {
-  const views: SnapshotView[] = [];
+  const viewsToClose: SnapshotView[] = [];
   function* list(): Steps<readonly PlainKey[]> {
-    return yield* listInSteps(exportSnapshot(context.store, yield* snapshotOf(context, key, views), key));
+    const snapshot = yield* snapshotOf(context, key, viewsToClose);
+    return yield* listInSteps(exportSnapshot(context.store, snapshot, key));
   }
-  return closeAfter(list(), views);
+  return closeAfter(list(), viewsToClose);
 }
 
 /**
  * Takes a snapshot, extracts the key into a private replica, and returns the access to that replica. Errors: as
  * `contentOf`.
- * @param views receives the snapshot's view. The caller must close the view, which releases the private replica
+ * @param viewsToClose receives the snapshot's view. Closing it releases the private replica
  */
-function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Steps<Access> {
+function* snapshotOf(context: Context, key: string, viewsToClose: SnapshotView[]): Steps<Access> {
   const { store } = context;
   // The node closes snapshots when memory is short. Pinning prevents that where a failure would leave work half done,
   // as in a transaction.
@@ -135,7 +137,7 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
-  views.push(view);
+  viewsToClose.push(view);
   if (isPinned) view.pin();
   let snapshot: Access | undefined;
   // This wrapper captures the generator's result, which the `for` loop below would discard.
@@ -152,11 +154,11 @@ function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Step
 }
 
 /** Runs the steps, and then closes the views that they have added. */
-function* closeAfter<T>(steps: Steps<T>, views: readonly SnapshotView[]): Steps<T> {
+function* closeAfter<T>(steps: Steps<T>, viewsToClose: readonly SnapshotView[]): Steps<T> {
   try {
     return yield* steps;
   } finally {
-    for (const view of views) view.close();
+    for (const view of viewsToClose) view.close();
   }
 }
 
@@ -185,21 +187,21 @@ export function* writeContent(
   content: readonly PlainKey[],
   replaces: boolean,
 ): Steps<boolean> {
-  const isTrial = false;
-  const keyImport = store.importKeys(replaces, isTrial);
-  let isUnfinished = true;
+  const isDryRun = false;
+  const keyImport = store.importKeys(replaces, isDryRun);
+  let needsCleanUp = true;
   try {
     for (const part of content) yield* keyImport.add({ ...part, key });
     keyImport.finish();
-    isUnfinished = false;
+    needsCleanUp = false;
     const wasSkipped = keyImport.summary.existing !== 0;
     return !wasSkipped;
   } catch (error) {
     yield* keyImport.abandon();
-    isUnfinished = false;
+    needsCleanUp = false;
     throw error;
   } finally {
     // If the client leaves during a pause, the generator is aborted and cannot pause again. So clean up in one step.
-    if (isUnfinished) finish(keyImport.abandon());
+    if (needsCleanUp) finish(keyImport.abandon());
   }
 }

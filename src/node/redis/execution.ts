@@ -1,7 +1,6 @@
 /**
  * Executes a request: finds its command, checks the number of arguments and the permissions of the client, and runs it.
- * Also notifies the observers of commands: monitors, the audit log, the slow log, blocked clients and subscribers of
- * keyspace notifications. Every error becomes a reply.
+ * Also notifies its observers (command-observers.ts) and the audit log. Every error becomes a reply.
  *
  * `execute` has three outcomes:
  *
@@ -16,16 +15,18 @@
 import { isSteps, type Steps } from '../../base/steps.js';
 import { LONG_ANSWER_BYTES } from '../memory/read-pace.js';
 import { auditCommand, auditSteps } from './audit.js';
-import { acceptsCount, type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
+import { isUntimed, observeChanges, showMonitors, startTiming, withObservedChanges } from './command-observers.js';
+import { acceptsCount, type Blocked, type Context } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { expiredKeyRemoval } from './expired-keys.js';
 import { checkMaxMemory, runAsOneWrite } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
-import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
+import { executeInParts, splittingIfLong } from './long-requests.js';
 import { mayBePaced, runPaced } from './paced-reads.js';
 import { isLackOfRoom, RedisError, textOfError } from './redis-error.js';
+import { checkLength } from './request-limits.js';
 import type { Request } from './request.js';
-import { checkPermissions, keyPositionsIn } from './request-keys.js';
+import { checkPermissions } from './request-keys.js';
 
 /** An error reply quotes at most this many characters of the request. */
 const MAX_QUOTED_CHARACTERS = 128;
@@ -37,9 +38,9 @@ type Remainder = Steps<void> | Blocked | undefined;
 
 /**
  * Executes a request. Between MULTI and EXEC, `client.queue` exists, and the request is queued there instead.
- * @param isResumed whether this is the second call for the request, after its expired key was removed in steps
+ * @param isAfterRemoval whether this is the second call for the request, after its expired key was removed in steps
  */
-export function execute(context: Context, request: Request, isResumed = false): Remainder {
+export function execute(context: Context, request: Request, isAfterRemoval = false): Remainder {
   const { client, reply } = context;
   const replyStart = reply.size;
   let named: NamedCommand | undefined;
@@ -51,16 +52,16 @@ export function execute(context: Context, request: Request, isResumed = false): 
     checkClientState(context, named);
     client.lastCommand = named.name;
     const { command } = named;
-    if (!isResumed) showMonitors(context, command, request);
+    if (!isAfterRemoval) showMonitors(context, command, request);
     // Try the command's fast path, which returns false if it cannot handle this request.
     if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {
       request.wasQuick = true;
       return undefined;
     }
     checkLength(command, request);
-    if (!isResumed) checkMaxMemory(context, request);
+    if (!isAfterRemoval) checkMaxMemory(context, request);
     // If the command recreates a large expired key, remove the old elements in steps first, and then start over.
-    const removal = isResumed ? undefined : expiredKeyRemoval(context, named, request);
+    const removal = isAfterRemoval ? undefined : expiredKeyRemoval(context, named, request);
     if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
     // A very long request, such as SADD with thousands of elements, runs as several short ones.
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
@@ -144,22 +145,12 @@ function runWithinMemory(context: Context, { name, command }: NamedCommand, requ
 /** Completes the removal of an expired key, and then executes the request. */
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
   yield* removal;
-  const isResumed = true;
-  const remainder = execute(context, request, isResumed);
+  const isAfterRemoval = true;
+  const remainder = execute(context, request, isAfterRemoval);
   // A generator cannot hand a `Blocked` to the connection, so a command that would block times out at once. An example
   // is a change of a bounded counter that would have to wait for quota ("rights") from other nodes.
   if (isSteps(remainder)) yield* remainder;
   else remainder?.replyTimeout();
-}
-
-/**
- * Shows a request to the clients that have sent MONITOR. Omits administrative commands. Also omits the commands that
- * are allowed before authentication, such as AUTH, because they can contain credentials. The commands of a transaction
- * are shown when EXEC runs them.
- */
-function showMonitors({ server, client }: Context, command: Command, request: Request): void {
-  const isSecret = command.isAdministrative === true || command.allowsAnonymous === true;
-  if (!server.monitors.isEmpty && !isSecret && client.queue === undefined) server.monitors.show(client, request);
 }
 
 /** Whether `runQuickly` may be used. It skips queueing, permissions, `maxmemory`, notifications and the slow log. */
@@ -171,62 +162,6 @@ function allowsFastPath({ client, server }: Context): boolean {
     !server.keyEvents.isEnabled &&
     !server.gateway.slowLog.timesSmallWrites
   );
-}
-
-/**
- * Must be called before a command. Returns a function to call after it, which tells blocked clients and subscribers
- * which keys have changed. Undefined if there are no such clients, or if the command only reads.
- */
-function observeChanges(
-  { server }: Context,
-  { name, command }: NamedCommand,
-  request: Request,
-): (() => void) | undefined {
-  const { keyEvents, waiting } = server;
-  if (!keyEvents.isEnabled && waiting.count === 0) return undefined;
-  if (command.keys === undefined || !changesData(command)) return undefined;
-  const positions = keyPositionsIn(request, command.keys);
-  const keys = positions.map((i) => request.key(i));
-  const noteEvents = keyEvents.isEnabled ? keyEvents.observe(name, request, positions) : undefined;
-  return () => {
-    for (const key of keys) waiting.noteChange(key);
-    noteEvents?.();
-  };
-}
-
-/** Applies `observeChanges` to a blocked command: the attempt that succeeds may change keys. */
-function withObservedChanges(blocked: Blocked, context: Context, named: NamedCommand, request: Request): Blocked {
-  return {
-    ...blocked,
-    attempt() {
-      const noteChanges = observeChanges(context, named, request);
-      const outcome = blocked.attempt();
-      if (outcome !== false) noteChanges?.();
-      return outcome;
-    },
-  };
-}
-
-/**
- * Whether the slow log can skip a command. A command with one key and a fixed arity takes less than a millisecond,
- * unless it returns steps. It is timed only if the threshold of the slow log is very low (`timesSmallWrites`).
- */
-function isUntimed({ server }: Context, command: Command): boolean {
-  const hasFixedArity = command.arity > 0;
-  return hasFixedArity && hasOneKey(command) && !server.gateway.slowLog.timesSmallWrites;
-}
-
-/** Returns a function to call when the command ends, which adds the command to the slow log if it was slow. */
-function startTiming({ client, server }: Context, { name, command }: NamedCommand, request: Request): () => void {
-  const { slowLog } = server.gateway;
-  const began = performance.now();
-  const keyPosition = command.keys?.first ?? 0;
-  const hasKey = keyPosition > 0 && keyPosition < request.count;
-  const key = hasKey ? request.key(keyPosition) : '';
-  return () => {
-    const entry = { type: 'redis', method: name, key, from: client.connection.address };
-    slowLog.noteCommand(entry, performance.now() - began);
-  };
 }
 
 /**

@@ -19,7 +19,7 @@ import { DEL, eventsOf, NEW_CONSUMER } from './command-events.js';
 import { bytesOfName } from './names.js';
 import { RedisError } from './redis-error.js';
 import type { Request } from './request.js';
-import { bytesOf } from './strings.js';
+import { bytesOf } from './stored-text.js';
 import { redisTypeOf } from './types.js';
 
 /** The reserved (hidden) key that stores the setting. It replicates to all nodes like other data. */

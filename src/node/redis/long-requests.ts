@@ -6,19 +6,17 @@
  * The `Splitting` of a command states where its items begin, how many arguments each item has, and how the replies are
  * combined. Callers test a request with `splittingIfLong`, and then run it with `executeInParts`.
  *
- * A request that cannot be split blocks other clients while it runs. The `check…` functions limit the size of such
- * requests.
+ * request-limits.ts limits the requests that cannot be split.
  *
  * Cost: as the whole request, and a copy of the replies.
  */
 import { checkElement } from '../../base/element.js';
-import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
+import { MAX_ELEMENT_BYTES } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
 import { addsItems, completeWrites } from './full-memory.js';
 import { checkFreeMemory, isRefusalHarmless } from './large-reads.js';
 import { ITEMS_AT_ONCE, ReplyParts } from './long-replies.js';
-import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
 import { checkPermissions } from './request-keys.js';
@@ -27,14 +25,6 @@ import { checkPermissions } from './request-keys.js';
 const BYTES_PER_PART = 4 << 20;
 /** The estimated memory for the items of a request: a multiple of its length, and a fixed amount for each item. */
 const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
-/** The most keys of a request that must take effect as a whole. */
-const MAX_ATOMIC_KEYS = 1000;
-/** The maximum total length of the keys in `checkOpenedKeys`. A lookup takes time in proportion to the key length. */
-const MAX_OPENED_CHARACTERS = 100 * MAX_OPENED_KEYS;
-/** The most arguments of a request that reads all of them in one step. */
-const MAX_ARGUMENTS = 10_000;
-/** The most arguments of any request that cannot be split. Each takes up to a microsecond. */
-const MAX_UNSPLIT_ARGUMENTS = 50_000;
 /** A byte of a name takes at most this many bytes in the store, which happens if names.ts must escape it. */
 const MAX_ESCAPED_BYTES = 4;
 
@@ -53,29 +43,6 @@ const COMBINATIONS: Readonly<
     return whole.endInSteps();
   },
 };
-
-/** Limits the keys of a request that cannot be split. Errors: ERR. */
-export function checkKeyCount(command: string, keys: number, maxKeys: number = MAX_ATOMIC_KEYS): void {
-  if (keys > maxKeys) throw new RedisError(`ERR ${command} can have at most ${maxKeys} keys`);
-}
-
-/** Limits the keys of a request that opens (looks up) all of them in one step, such as BLPOP. Errors: ERR. */
-export function checkOpenedKeys(keys: readonly string[]): void {
-  checkKeyCount('this command', keys.length, MAX_OPENED_KEYS);
-  if (keys.reduce((sum, key) => sum + key.length, 0) <= MAX_OPENED_CHARACTERS) return;
-  throw new RedisError(`ERR the keys of this command can have at most ${MAX_OPENED_CHARACTERS} characters together`);
-}
-
-/** Limits the arguments of a request that reads all of them in one step. Errors: ERR. */
-export function checkArgumentCount(request: Request, max: number = MAX_ARGUMENTS): void {
-  if (request.count - 1 <= max) return;
-  throw new RedisError(`ERR this command can have at most ${max} arguments; divide it into several`);
-}
-
-/** Limits the arguments of every command that cannot be split. Errors: ERR. */
-export function checkLength({ splitting }: Command, request: Request): void {
-  if (splitting === undefined) checkArgumentCount(request, MAX_UNSPLIT_ARGUMENTS);
-}
 
 /**
  * Checks the elements, members or fields of a request with several, before the first is written. Errors: KEY_TOO_LONG.

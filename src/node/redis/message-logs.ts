@@ -15,7 +15,7 @@ import type { Engine } from '../../store/engine.js';
 import type { ReservedLog } from '../../store/handles/log.js';
 import type { Presence } from '../../store/handles/presence.js';
 import type { Timers } from '../timers.js';
-import type { Text } from './strings.js';
+import type { Text } from './stored-text.js';
 
 const SUBSCRIBERS = 'redis/subscribers';
 const LOGS = 'redis/messages/';

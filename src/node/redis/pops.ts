@@ -16,10 +16,10 @@ import { finish, type Steps } from '../../base/steps.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { atLeast, type Blocked, type Command, type Context, countedKeys, endOfCountedKeys } from './command.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
-import { checkOpenedKeys } from './long-requests.js';
 import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
+import { checkOpenedKeys } from './request-limits.js';
 import type { Request } from './request.js';
 
 /** How many steps one attempt of a blocked move spends on removing an expired target: about a millisecond. */
@@ -200,7 +200,7 @@ export function removingExpiredTarget(
 
 /** Completes the removal, and attempts the move once, like LMOVE. For transactions and scripts, which cannot block. */
 function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked, reply: ReplyWriter): Steps<void> {
-  yield* removal ?? [];
+  if (removal !== undefined) yield* removal;
   const outcome = blocked.attempt();
   if (outcome === false) reply.null();
   else if (outcome !== true) yield* outcome;

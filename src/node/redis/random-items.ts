@@ -6,7 +6,7 @@ import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
-import type { Text } from './strings.js';
+import type { Text } from './stored-text.js';
 
 /** The most items of a reply with repetitions. */
 const MAX_REPEATED_ITEMS = 1 << 20;

@@ -51,3 +51,7 @@ export function textOfError({ code, message }: MerganserError): string {
   const word = WORDS[code];
   return word === undefined ? `ERR ${code} ${message}` : `${word} ${message}`;
 }
+
+export function protocolError(cause: string): RedisError {
+  return new RedisError(`ERR Protocol error: ${cause}`);
+}

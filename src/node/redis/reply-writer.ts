@@ -128,41 +128,41 @@ export class ReplyWriter {
 
   /** A short text in ASCII. */
   status(text: string): void {
-    this.#line(STATUS, text);
+    this.#textLine(STATUS, text);
   }
 
   error(text: string): void {
     this.errorCounts?.add(text);
-    this.#line(ERROR, text.replaceAll(/[\r\n]+/g, ' '));
+    this.#textLine(ERROR, text.replaceAll(/[\r\n]+/g, ' '));
   }
 
   /** Drops a fraction, which clients could not parse. */
   integer(n: number | bigint): void {
-    if (typeof n === 'bigint') return this.#line(INTEGER, `${n}`);
-    if (!Number.isSafeInteger(n)) return this.#line(INTEGER, `${Math.trunc(n)}`);
-    this.#number(INTEGER, n);
+    if (typeof n === 'bigint') return this.#textLine(INTEGER, `${n}`);
+    if (!Number.isSafeInteger(n)) return this.#textLine(INTEGER, `${Math.trunc(n)}`);
+    this.#numberLine(INTEGER, n);
   }
 
   /** 1 for true and 0 for false, in both versions of the protocol. Most commands reply in this way. */
   oneOrZero(value: boolean): void {
-    this.#number(INTEGER, value ? 1 : 0);
+    this.#numberLine(INTEGER, value ? 1 : 0);
   }
 
   /** True or false; 1 or 0 in version 2. */
   boolean(value: boolean): void {
     if (this.respVersion === 2) this.oneOrZero(value);
-    else this.#line(BOOLEAN, value ? 't' : 'f');
+    else this.#textLine(BOOLEAN, value ? 't' : 'f');
   }
 
   /** A text or bytes; null for undefined. Errors: ERR if the reply becomes too large. */
   bulk(value: string | Uint8Array | undefined): void {
     if (value === undefined) return this.null();
-    if (isBytes(value)) return this.#bytes(value);
+    if (isBytes(value)) return this.#bulkBytes(value);
     const { length } = value;
     // A UTF-16 unit takes at most three bytes.
     this.#reserveWithinLimit(3 * length + NUMBER_BYTES);
     const bytes = Buffer.byteLength(value);
-    this.#number(BULK, bytes);
+    this.#numberLine(BULK, bytes);
     const isAscii = bytes === length;
     if (isAscii) this.#end += this.#block.write(value, this.#end, 'latin1');
     else this.#end += this.#block.write(value, this.#end);
@@ -171,7 +171,7 @@ export class ReplyWriter {
 
   /** An ASCII number or ID as a bulk. Skips the size limit, so the reply cannot fail after data has been changed. */
   shortBulk(text: string): void {
-    this.#number(BULK, text.length);
+    this.#numberLine(BULK, text.length);
     this.#reserve(text.length + NUMBER_BYTES);
     this.#end += this.#block.write(text, this.#end, 'latin1');
     this.#endLine();
@@ -180,9 +180,9 @@ export class ReplyWriter {
   /** Like `bulk`, for the bytes in [start, end). */
   bulkPart(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
-    if (length > SHORT_BYTES) return this.#bytes(bytes.subarray(start, end));
+    if (length > SHORT_BYTES) return this.#bulkBytes(bytes.subarray(start, end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
-    this.#number(BULK, length);
+    this.#numberLine(BULK, length);
     const block = this.#block;
     const to = this.#end;
     for (let i = 0; i < length; i++) block[to + i] = bytes[start + i] as number;
@@ -190,9 +190,9 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  #bytes(value: Uint8Array): void {
+  #bulkBytes(value: Uint8Array): void {
     this.#reserveWithinLimit(value.length + NUMBER_BYTES);
-    this.#number(BULK, value.length);
+    this.#numberLine(BULK, value.length);
     this.#block.set(value, this.#end);
     this.#end += value.length;
     this.#endLine();
@@ -200,41 +200,41 @@ export class ReplyWriter {
 
   /** The absence of a string. RESP 2 writes it as a string of the length -1. */
   null(): void {
-    if (this.respVersion === 3) this.#line(NULL, '');
-    else this.#number(BULK, -1);
+    if (this.respVersion === 3) this.#textLine(NULL, '');
+    else this.#numberLine(BULK, -1);
   }
 
   /** The absence of an array. RESP 2 writes it as an array of the length -1. */
   nullArray(): void {
-    if (this.respVersion === 3) this.#line(NULL, '');
-    else this.#number(ARRAY, -1);
+    if (this.respVersion === 3) this.#textLine(NULL, '');
+    else this.#numberLine(ARRAY, -1);
   }
 
   /** A floating-point number. */
   double(n: number): void {
-    if (this.respVersion === 3) this.#line(DOUBLE, textOfFloat(n));
+    if (this.respVersion === 3) this.#textLine(DOUBLE, textOfFloat(n));
     else this.shortBulk(textOfFloat(n));
   }
 
   /** Begins an array. The items must follow. */
   array(count: number): void {
-    this.#number(ARRAY, count);
+    this.#numberLine(ARRAY, count);
   }
 
   /** Begins a map. The names and values must follow. */
   map(count: number): void {
-    if (this.respVersion === 3) this.#number(MAP, count);
-    else this.#number(ARRAY, 2 * count);
+    if (this.respVersion === 3) this.#numberLine(MAP, count);
+    else this.#numberLine(ARRAY, 2 * count);
   }
 
   /** Begins a set. The members must follow. */
   set(count: number): void {
-    this.#number(this.respVersion === 3 ? SET : ARRAY, count);
+    this.#numberLine(this.respVersion === 3 ? SET : ARRAY, count);
   }
 
   /** Begins a pushed message, such as one for a subscriber. Its items must follow. */
   push(count: number): void {
-    this.#number(this.respVersion === 3 ? PUSH : ARRAY, count);
+    this.#numberLine(this.respVersion === 3 ? PUSH : ARRAY, count);
   }
 
   /** Names with their values, for a map that `map` has begun. */
@@ -253,7 +253,7 @@ export class ReplyWriter {
   }
 
   /** Writes a line with the first byte `kind` and an integer, without creating a string. */
-  #number(kind: number, n: number): void {
+  #numberLine(kind: number, n: number): void {
     this.#reserve(NUMBER_BYTES);
     const block = this.#block;
     let at = this.#end;
@@ -279,7 +279,7 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  #line(kind: number, text: string): void {
+  #textLine(kind: number, text: string): void {
     this.#reserve(3 * text.length + NUMBER_BYTES);
     this.#block[this.#end++] = kind;
     this.#end += this.#block.write(text, this.#end);

@@ -18,8 +18,9 @@
  * Source: the specification of RESP at redis.io.
  */
 import { unpooled } from '../unpooled.js';
+import { parseInlineRequest } from './inline-request.js';
 import { Request } from './request.js';
-import { RedisError } from './redis-error.js';
+import { protocolError } from './redis-error.js';
 
 /** The limit for one argument, except the payload of RESTORE. The store has lower limits, and reports those itself. */
 const MAX_ARGUMENT_BYTES = 16 << 20;
@@ -51,13 +52,6 @@ const MAX_LENGTH_DIGITS = 15;
 /** The shortest argument is the empty one: `$0 CRLF CRLF`. */
 const MIN_ARGUMENT_BYTES = 6;
 const NOTHING = Buffer.alloc(0);
-/** Arguments of a line: quoted with escapes, quoted literally, or plain. */
-const WORDS = /\s*(?:"(?<escaped>(?:\\.|[^"\\])*)"(?=\s|$)|'(?<literal>(?:\\'|[^'])*)'(?=\s|$)|(?<plain>[^\s"']+))/gsy;
-/** Lines of HTTP requests: the first one, which has a method and a path, and the header that every browser sends. */
-const HTTP_LINE = /^\s*(?:\S+ \/\S* HTTP\/\d|post\s|host:)/i;
-/** A byte below TAB marks a line as binary data. The headers of TLS and STUN contain such bytes (see `#readLine`). */
-const TAB = 9;
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
 export class RequestReader {
   /**
@@ -298,60 +292,18 @@ export class RequestReader {
     return isNegative ? -n : n;
   }
 
-  /** Reads a request that is a line of text. Its arguments are copied, because quoted ones contain escapes. */
+  /** Reads a request that is a line of text. Returns false if it is incomplete. */
   #readLine(): boolean {
     const end = this.#bytes.indexOf(LF, this.#at);
     const lengthSoFar = (end < 0 ? this.#bytes.length : end) - this.#start;
     if (lengthSoFar > MAX_LINE_BYTES) throw protocolError('too big inline request');
     if (end < 0) return false;
-    // Refuse binary data, to prevent cross-protocol attacks. A web page can make a browser send lines of commands in
-    // the session ID of a TLS handshake, or in the user name of a STUN request (WebRTC).
-    if (this.#bytes.subarray(this.#at, end).some((byte) => byte < TAB))
-      throw protocolError('binary data in inline request; use RESP, and TLS only if the node has a certificate');
-    const line = this.#bytes.toString('latin1', this.#at, end);
-    // Refuse HTTP too, because a web page could send a request to this port with commands in its body.
-    if (HTTP_LINE.test(line))
-      throw new RedisError('ERR this port serves only Redis clients; send HTTP requests to the port of --listen');
-    const words = wordsOf(line);
+    parseInlineRequest(this.#bytes.subarray(this.#at, end), this.request);
     this.#at = end + 1;
-    const { request } = this;
-    request.bytes = Buffer.from(words.join(''), 'latin1');
-    request.base = 0;
-    request.count = 0;
-    let at = 0;
-    for (const word of words) {
-      request.starts[request.count] = at;
-      at += word.length;
-      request.ends[request.count++] = at;
-    }
     return true;
   }
 }
 
 function isLineEnd(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === CR && bytes[at + 1] === LF;
-}
-
-/** Splits a line into arguments. Each character of the line and of the result stands for one byte (Latin-1). */
-function wordsOf(line: string): string[] {
-  const text = line.trim();
-  const words: string[] = [];
-  WORDS.lastIndex = 0;
-  while (WORDS.lastIndex < text.length) {
-    const groups = WORDS.exec(text)?.groups;
-    if (groups === undefined) throw protocolError('unbalanced quotes in request');
-    const { escaped, literal, plain } = groups;
-    words.push(plain ?? literal?.replaceAll("\\'", "'") ?? unescaped(escaped as string));
-  }
-  return words;
-}
-
-function unescaped(text: string): string {
-  return text.replaceAll(/\\(?:x(?<code>[\da-f]{2})|(?<character>.))/gis, (_, code?: string, character = '') =>
-    code === undefined ? (ESCAPES[character] ?? character) : String.fromCharCode(Number.parseInt(code, 16)),
-  );
-}
-
-function protocolError(cause: string): RedisError {
-  return new RedisError(`ERR Protocol error: ${cause}`);
 }

@@ -23,7 +23,7 @@ import { bytesOfName } from './names.js';
 import { NOT_INTEGER, RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
-import { type Text, textInSteps } from './strings.js';
+import { type Text, textInSteps } from './stored-text.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_ELEMENTS = 10_000;
@@ -158,11 +158,14 @@ export function* replyPage(
   const texts: Text[] = [];
   let bytes = 0;
   for (const [i, name] of names.entries()) {
-    const value = readValue && (yield* textInSteps(readValue(name)));
+    let length = 0;
     if (readValue === undefined) texts.push(bytesOfName(name));
-    // Another client may have removed the element during a pause.
-    else if (value !== undefined) texts.push(bytesOfName(name), value);
-    const length = value?.length ?? 0;
+    else {
+      const value = yield* textInSteps(readValue(name));
+      // Another client may have removed the element during a pause.
+      if (value !== undefined) texts.push(bytesOfName(name), value);
+      length = value?.length ?? 0;
+    }
     bytes += length;
     // Throws as soon as the values exceed the size limit for a reply.
     reply.checkRoom(bytes);

@@ -7,7 +7,7 @@ import type { Steps } from '../../base/steps.js';
 import type { Context } from './command.js';
 import { becomeLargeReader, countMemory, isLarge } from './large-reads.js';
 import { replyTexts } from './long-replies.js';
-import { needsSteps, textInSteps, textOf } from './strings.js';
+import { needsSteps, textInSteps, textOf } from './stored-text.js';
 
 /**
  * Replies with the values of several keys or fields. Errors: ERR if the reply would be too large (`checkRoom`);

@@ -9,7 +9,7 @@ import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import { floatIn, type Request } from './request.js';
 import { storedScore, withShownScore } from './scores.js';
-import { bytesOf } from './strings.js';
+import { bytesOf } from './stored-text.js';
 
 /** Ranks from `from` to `to`, which is not included. */
 export type Ranks = readonly [from: number, to: number];

@@ -7,52 +7,24 @@
  * GET, SET and INCR work on both types, and SDK clients can use the same keys. Increments of all regions add up; a
  * concurrent SET wins over them. SET replaces a key of any type. If an SDK client has set a register to another JSON
  * value, GET returns it as JSON text.
- *
- * The functions after the class also serve hashes and other types. They do the arithmetic of INCR and INCRBYFLOAT, and
- * convert stored values to `Text`. A stored value (`unknown`) has one of three forms:
- *
- *   a plain value       a string, bytes, or another JSON value
- *   an `EncodedValue`   not decoded yet, as `getInSteps` may return it. Only arrays and objects (`isNested`) are slow
- *                       to convert
- *   a generator         lists the elements of a set
  */
-import { isUtf8 } from 'node:buffer';
 import { LARGE_BYTES } from '../../base/encoded-items.js';
-import { EncodedValue } from '../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
-import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
-import { decodeShort } from '../../base/text.js';
-import { toStorable } from '../../base/value.js';
+import type { Steps } from '../../base/steps.js';
 import type { Move } from '../../store/moved-key.js';
-import { jsonPieces } from '../../store/export/json-text.js';
-import { toJson } from '../../store/export/json-value.js';
 import type { Engine } from '../../store/engine.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import type { Permissions } from '../access/permissions.js';
+import { addTo } from './increments.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
-import type { ReplyWriter } from './reply-writer.js';
-import { NOT_FLOAT, NOT_INTEGER, RedisError, wrongType } from './redis-error.js';
-import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from './request.js';
+import { wrongType } from './redis-error.js';
+import { bytesOf, checkSize, storedValueOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
-
-const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
-
-/** A value up to this length needs no exact size check: even when encoded, it stays well below the limit. */
-const ALWAYS_FITTING_BYTES = MAX_VALUE_BYTES / 2;
-
-/** The decimals in a sum of INCRBYFLOAT, as in Redis. */
-const DECIMALS = 17;
 
 /** Whether a key of this type of the store is a string for Redis. */
 export function isString(type: string | undefined): boolean {
   return type === 'register' || type === 'counter';
 }
-
-/** Text for docs/redis.md (`mergeNote`): the outcome if two regions increment the same number concurrently. */
-export const BOTH_COUNT = 'both count; a write that replaces the number wins over increments';
-
-/** A string of Redis: any bytes. A JavaScript string stands for its UTF-8. */
-export type Text = string | Uint8Array;
 
 export class Strings {
   readonly #store: Engine;
@@ -202,132 +174,4 @@ export class Strings {
       replace: (sum) => this.setKeepingExpiry(key, sum),
     });
   }
-}
-
-/** The two ways to change a stored number, which is a key or a field of a hash. */
-interface NumberChange {
-  increment(n: number): void;
-  /** Overwrites the number with the text of the sum. Used beyond ±2^53, where increments would not be exact. */
-  replace(sum: Buffer): void;
-}
-
-/**
- * Adds to a number that is kept as a counter or as a text, and returns the sum. Errors: ERR.
- * @param value undefined if there is none yet
- */
-export function addTo(n: bigint, value: Text | undefined, change: NumberChange, error: string = NOT_INTEGER): bigint {
-  const sum = integerOf(value ?? '0', error) + n;
-  if (sum > MAX_INT64 || sum < MIN_INT64) throw new RedisError('ERR increment or decrement would overflow');
-  if (isSafe(n) && isSafe(sum)) change.increment(Number(n));
-  else change.replace(Buffer.from(`${sum}`));
-  return sum;
-}
-
-/**
- * Adds to a number that is stored as a text, and returns the text of the sum. Errors: ERR.
- *
- * Redis adds with more precision than a double has: 12.3 − 13.1 gives `-0.8`, not `-0.7999999999999989`. To match that,
- * both operands are scaled to integers, added exactly, and scaled back.
- */
-export function addFloat(value: Text | undefined, n: number, error: string = NOT_FLOAT): string {
-  const before = value === undefined ? 0 : floatIn(bytesOf(value).toString());
-  if (before === undefined) throw new RedisError(error);
-  const sum = Number.isFinite(before + n) ? Number(`${fixedPointOf(before) + fixedPointOf(n)}e-${DECIMALS}`) : NaN;
-  if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
-  return formatDecimal(sum);
-}
-
-/** Formats a number with up to DECIMALS decimals, without an exponent or trailing zeros. */
-function formatDecimal(n: number): string {
-  const digits = `${fixedPointOf(Math.abs(n))}`.padStart(DECIMALS + 1, '0');
-  const text = `${digits.slice(0, -DECIMALS)}.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '');
-  return n < 0 ? `-${text}` : text;
-}
-
-/** The shortest decimal form of a number, times 10^DECIMALS and rounded. */
-function fixedPointOf(n: number): bigint {
-  if (n < 0) return -fixedPointOf(-n);
-  // Example: 12.3 is '1.23e+1'. Its digits 123 are shifted left by 17 + 1 − 2 = 16 places.
-  const [mantissa = '', exponent] = n.toExponential().split('e');
-  const digits = mantissa.replace('.', '');
-  const shift = DECIMALS + Number(exponent) - (digits.length - 1);
-  const factor = 10n ** BigInt(Math.abs(shift));
-  return shift >= 0 ? BigInt(digits) * factor : (BigInt(digits) + factor / 2n) / factor;
-}
-
-function isSafe(n: bigint): boolean {
-  return n <= LARGEST_SAFE && n >= -LARGEST_SAFE;
-}
-
-function integerOf(text: Text, error: string): bigint {
-  const n = typeof text === 'string' ? integerIn(text) : undefined;
-  if (n === undefined) throw new RedisError(error);
-  return n;
-}
-
-/** The value to store for these bytes: a string if they are valid UTF-8. `decodeShort` is a fast path for ASCII. */
-export function storedValueOf(bytes: Uint8Array): Text {
-  return decodeShort(bytes, 0, bytes.length) ?? (isUtf8(bytes) ? bytesOf(bytes).toString() : bytes);
-}
-
-/**
- * Checks all values of a request such as HSET, before the first is written. Errors: VALUE_TOO_LARGE.
- * @param step the distance between two values in the request
- */
-export function checkValues(request: Request, first: number, step = 1): void {
-  for (let i = first; i < request.count; i += step)
-    if (request.length(i) > ALWAYS_FITTING_BYTES) checkSize(request.bytesAt(i));
-}
-
-/** Throws VALUE_TOO_LARGE if the store would refuse these bytes. */
-function checkSize(bytes: Uint8Array): void {
-  toStorable(storedValueOf(bytes));
-}
-
-/** Converts the value of a register or field to the string that Redis clients receive. */
-export function textOf(value: unknown): Text | undefined {
-  if (EncodedValue.is(value)) return value.isNested ? finish(textInSteps(value)) : textOf(value.decode());
-  if (value === undefined || typeof value === 'string' || value instanceof Uint8Array) return value;
-  return JSON.stringify(toJson(value));
-}
-
-/** Like `textOf`, with pauses. `value` can also be a generator that lists the elements of a set. */
-export function* textInSteps(value: unknown): Steps<Text | undefined> {
-  if (!needsSteps(value)) return textOf(value);
-  if (!EncodedValue.is(value)) return textOf(yield* value as Steps<unknown>);
-  const pieces: Uint8Array[] = [];
-  for (const piece of jsonPieces(value)) {
-    pieces.push(piece);
-    yield;
-  }
-  return Buffer.concat(pieces).toString();
-}
-
-/** Like `textInSteps` for each value. An absent one gives an empty text. */
-export function* textsInSteps(values: readonly unknown[]): Steps<Text[]> {
-  const texts: Text[] = [];
-  for (const value of values) {
-    const text = (needsSteps(value) ? yield* textInSteps(value) : textOf(value)) ?? '';
-    texts.push(text);
-    if (texts.length % ITEMS_PER_STEP === 0 || text.length > LARGE_BYTES) yield;
-  }
-  return texts;
-}
-
-/** Whether converting a value to a text can take long. */
-export function needsSteps(value: unknown): boolean {
-  return typeof value === 'object' && (EncodedValue.is(value) ? value.isNested : isSteps(value));
-}
-
-/** Replies with one value, in steps if it is long. Accepts the same values as `textInSteps`. */
-export function replyValue(reply: ReplyWriter, value: unknown): Steps<void> | void {
-  return needsSteps(value) ? replyInSteps(reply, value) : reply.bulk(textOf(value));
-}
-
-function* replyInSteps(reply: ReplyWriter, value: unknown): Steps<void> {
-  reply.bulk(yield* textInSteps(value));
-}
-
-export function bytesOf(text: Text): Buffer {
-  return typeof text === 'string' ? Buffer.from(text) : Buffer.from(text.buffer, text.byteOffset, text.length);
 }

@@ -109,32 +109,33 @@ export class WaitingClients {
    */
   add(wait: Wait | undefined, attempt: () => void): () => void {
     const waiter: Waiter | undefined = wait && { wait, attempt };
-    const remove = (): void => {
-      this.count--;
-      if (waiter === undefined) return;
-      waiter.attempt = undefined;
-      this.#cleanups.add(this.#dequeue(waiter));
-    };
     // Free as much memory of ended waits as the new wait takes, so that the cleanup backlog stays bounded.
     this.#cleanups.free(waitBytes(wait));
     this.count++;
     try {
       if (waiter !== undefined) this.#enqueue(waiter);
     } catch (error) {
-      remove();
+      this.#remove(waiter);
       throw error;
     }
-    return remove;
+    return () => this.#remove(waiter);
+  }
+
+  #remove(waiter: Waiter | undefined): void {
+    this.count--;
+    if (waiter === undefined) return;
+    waiter.attempt = undefined;
+    this.#cleanups.add(this.#dequeue(waiter));
   }
 
   /** Appends a waiter to the queue of each of its keys. Creates missing queues and watchers. */
   #enqueue(waiter: Waiter): void {
     const { type, keys, endsWithKey } = waiter.wait;
-    if (endsWithKey === true) for (const key of keys) this.#countNeeded(key, 1);
+    if (endsWithKey === true) for (const key of keys) this.#changeNeededCount(key, 1);
     for (const key of keys) {
       const queue: Queue = this.#queues.get(key) ?? { waiters: new Set(), unwatchers: new Map() };
       if (!queue.unwatchers.has(type)) {
-        const unwatch = this.#store.watch(type, key, () => this.#defer(key));
+        const unwatch = this.#store.watch(type, key, () => this.#serveLater(key));
         queue.unwatchers.set(type, unwatch);
       }
       queue.waiters.add(waiter);
@@ -146,7 +147,7 @@ export class WaitingClients {
   *#dequeue(waiter: Waiter): Cleanup {
     const { keys, endsWithKey } = waiter.wait;
     for (const key of keys) {
-      if (endsWithKey === true) this.#countNeeded(key, -1);
+      if (endsWithKey === true) this.#changeNeededCount(key, -1);
       const queue = this.#queues.get(key);
       queue?.waiters.delete(waiter);
       if (queue?.waiters.size === 0) {
@@ -157,7 +158,7 @@ export class WaitingClients {
     }
   }
 
-  #countNeeded(key: string, change: 1 | -1): void {
+  #changeNeededCount(key: string, change: 1 | -1): void {
     const count = (this.#neededKeys.get(key) ?? 0) + change;
     if (count === 0) this.#neededKeys.delete(key);
     else this.#neededKeys.set(key, count);
@@ -179,7 +180,10 @@ export class WaitingClients {
       for (const cost of this.#serveQueue(key)) {
         costLeft -= cost;
         // Leave the remaining waiters to the deferred path. No wake-up is lost: the watchers fire for the same changes.
-        if (costLeft <= 0) return this.#readyKeys.clear();
+        if (costLeft <= 0) {
+          this.#readyKeys.clear();
+          return;
+        }
       }
     }
   }
@@ -219,7 +223,7 @@ export class WaitingClients {
   }
 
   /** The callback of the watchers: schedules the queue of a changed key to be served in a later turn. */
-  #defer(key: string): void {
+  #serveLater(key: string): void {
     this.#deferredKeys.add(key);
     if (this.#isDeferredScheduled) return;
     this.#isDeferredScheduled = true;

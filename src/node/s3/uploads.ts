@@ -8,11 +8,9 @@
  * An upload may name a checksum algorithm. Each part then stores its checksum among its headers, and the completion
  * joins these checksums into the checksum of the object.
  */
-import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { isCommonPrefix, listedName } from '../../objects/listing.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from '../../objects/object-store.js';
-import { etagsIn } from '../http/objects/object-answer.js';
 import { permissionKey } from '../http/objects/permission-key.js';
 import {
   addingChecksum,
@@ -22,16 +20,16 @@ import {
   checksumsIn,
   checksumType,
 } from './checksums.js';
+import { copyResult, openSource, queueCopy, sourceRange } from './copy-object.js';
 import { type Exchange, numberIn, readXml, sendXml, storedHeaders } from './exchange.js';
 import { checksumSettings, withJoinedChecksum } from './joined-checksum.js';
+import { matchUploadedParts, joinedEtag, listedEtag, listedNumber } from './listed-parts.js';
 import { OWNER } from './listings.js';
 import { MAX_LISTED, pageOfParts, partNumberIn } from './parts.js';
-import { queueCopy, copyResult, openSource, sourceRange, writeConditions } from './objects.js';
+import { writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
-import { textOf, type Xml } from './xml.js';
+import type { Xml } from './xml.js';
 
-/** The minimum size of every part except the last. */
-const MIN_PART_BYTES = 5 << 20;
 /** In a listing, marks an entry that stands for a common prefix of keys, and not for an upload. */
 const COMMON_PREFIX_ID = '';
 
@@ -133,12 +131,9 @@ async function assembleObject(exchange: Exchange, listed: readonly Xml[]): Promi
   const { store, request, query, bucket } = exchange;
   const { uploadId = '' } = query;
   const uploadHeaders = await checkUpload(exchange);
-  const expected = listed.map(({ PartNumber, ETag }) => ({
-    number: Number(textOf(PartNumber)),
-    etag: etagsIn(textOf(ETag))[0] as string,
-  }));
+  const expected = listed.map((part) => ({ number: listedNumber(part), etag: listedEtag(part) }));
   // If an expected part is missing here, `uploads.parts` first waits for the parts that other nodes have received.
-  const parts = checkParts(listed, await store.uploads.parts(bucket, uploadId, expected));
+  const parts = matchUploadedParts(listed, await store.uploads.parts(bucket, uploadId, expected));
   checkSize(exchange, parts);
   const headers = await withJoinedChecksum(uploadHeaders, parts, request.headers);
   const [checksumHeader] = Object.keys(checksumsIn(headers));
@@ -154,45 +149,6 @@ function checkSize({ request }: Exchange, parts: readonly Part[]): void {
   const size = parts.reduce((sum, part) => sum + part.size, 0);
   if (expected !== undefined && Number(expected) !== size)
     throw new S3Error('InvalidRequest', `the parts have ${size} bytes, which differs from x-amz-mp-object-size`);
-}
-
-/**
- * The ETag of a multipart object: the MD5 of its parts' ETags, then the number of parts. The ETags of `parts` come from
- * the client, and may be malformed.
- */
-function joinedEtag(parts: readonly Xml[]): string {
-  const hash = createHash('md5');
-  for (const { ETag } of parts) hash.update(Buffer.from(etagsIn(textOf(ETag))[0] as string, 'hex'));
-  return `${hash.digest('hex')}-${parts.length}`;
-}
-
-/**
- * Validates the client's list of parts against the parts that the store has received. Returns the uploaded parts
- * that are on the list, in order. Errors: EntityTooSmall, InvalidPart, InvalidPartOrder, MalformedXML.
- */
-function checkParts(listed: readonly Xml[], uploaded: readonly Part[]): Part[] {
-  if (listed.length === 0) throw new S3Error('MalformedXML', 'the document names no parts');
-  const uploadedByNumber = new Map(uploaded.map((part) => [part.number, part]));
-  // A client that has sent a part twice can name it twice; the last one counts.
-  const listedByNumber = new Map(listed.map((part) => [Number(textOf(part['PartNumber'])), part]));
-  const numbers = [...listedByNumber.keys()];
-  const isAscending = numbers.every((number, i) => i === 0 || number > (numbers[i - 1] as number));
-  if (!isAscending) throw new S3Error('InvalidPartOrder', 'the parts are not in the order of their numbers');
-  return [...listedByNumber].map(([number, elements], i) => {
-    const part = uploadedByNumber.get(number);
-    if (part === undefined || etagsIn(textOf(elements['ETag']))[0] !== part.etag)
-      throw new S3Error('InvalidPart', `part ${number} has not arrived, or has another ETag`);
-    // The list may omit the checksum of a part, but a listed checksum must match.
-    for (const [name, value] of Object.entries(checksumElements(part.headers)))
-      if (textOf(elements[name] ?? value) !== value)
-        throw new S3Error('InvalidPart', `part ${number} has another ${name}`);
-    if (i < numbers.length - 1 && part.size < MIN_PART_BYTES)
-      throw new S3Error(
-        'EntityTooSmall',
-        `part ${number} has ${part.size} bytes; only the last one may have less than 5 MiB`,
-      );
-    return part;
-  });
 }
 
 export async function abortUpload(exchange: Exchange): Promise<void> {

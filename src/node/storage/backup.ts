@@ -1,6 +1,6 @@
 /**
  * Backups: all data of one moment in one file, in the records and messages of a journal (records.ts,
- * sync/journal/journal-writer.ts).
+ * sync/journal/journal-writer.ts). This file writes them, and backup-reader.ts reads them.
  *
  *   header: JSON with the format, the cluster, the node, and whether bytes of objects are left out
  *   all data, as one full frame of replication in many messages; JSON records with the progress lie between them
@@ -13,32 +13,21 @@
  * data that changes before that is written again, in rounds (sync/bulk/bulk-send.ts). If clients change data faster
  * than the reader takes it, the rounds do not get shorter. The node then *runs ahead*: it encodes the rest into memory,
  * without waiting for the reader. If the node needs that memory, the backup fails, instead of the writes.
- *
- * Invariants: a backup counts only as a whole, and only its last message changes the replica that reads it. Restoring
- * merges as replication does. Data that the cluster has seen and removed stays removed, and restoring twice, or in two
- * regions at once, has the effect of restoring once.
  */
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_NAME_BYTES } from '../../base/limits.js';
-import { printable } from '../../base/printable.js';
 import { utf8 } from '../../base/text.js';
-import type { Engine } from '../../store/engine.js';
 import type { Replica } from '../../store/replica.js';
-import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { ClusterSecret } from '../access/secret.js';
 import { runAsBackground } from '../work-clock.js';
-import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js';
+import type { BackupEnd, BackupHeader } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
-import { type Readable, RecordEncoder, RecordReader } from './records.js';
-import { StreamedFile } from './streamed-file.js';
+import { RecordEncoder } from './records.js';
 import { Turn } from './turn.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
-const FORMAT = 1;
-/** The first byte of JSON records. No message begins with it. */
-const BRACE = 0x7b;
+export const FORMAT = 1;
 /** A longer frame is split into several messages, because a restore must buffer each message within its budget. */
 const FRAME_BYTES = 1 << 20;
 /** The number of bytes between two progress records. */
@@ -156,179 +145,6 @@ class BackupEncoder {
   }
 }
 
-export interface BackupVisitor {
-  /** Called with the share of the backup that was read, from 0 to 1. */
-  progress?(share: number): void;
-  /** Called with each message. */
-  message?(bytes: Uint8Array): void;
-}
-
-/**
- * Reads and validates a backup, but does not verify its signatures. Closes the stream. Errors: BAD_BACKUP, and those of
- * the visitor.
- */
-export function readBackup(backup: AsyncIterable<Uint8Array>, visitor: BackupVisitor = {}): Promise<BackupSummary> {
-  return readAndClose(new StreamedFile(backup), visitor);
-}
-
-/** @param secret must have signed the backup; undefined accepts every backup */
-async function readAndClose(
-  file: StreamedFile,
-  visitor: BackupVisitor,
-  secret?: ClusterSecret,
-): Promise<BackupSummary> {
-  try {
-    return await readRecords(new BackupDecoder(file, secret), visitor);
-  } finally {
-    await file.close();
-  }
-}
-
-/** Reads a backup to its end. The visitor receives the last message only after everything was checked. */
-async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Promise<BackupSummary> {
-  const header = await records.header();
-  // Each message is held back until the next one or the end has been read, because the last message applies the backup.
-  let heldBack: Uint8Array | undefined;
-  const turn = new Turn();
-  for (;;) {
-    // Yield to the event loop explicitly, because reading a stream that is already in memory never does.
-    await turn.pauseIfDue();
-    const record = await records.next();
-    const isMessage = record[0] !== BRACE;
-    if (isMessage) {
-      if (heldBack !== undefined) visitor.message?.(heldBack);
-      heldBack = record;
-      continue;
-    }
-    const { progress, time, keys } = parseJson(record);
-    if (typeof progress === 'number') {
-      visitor.progress?.(progress);
-      continue;
-    }
-    // A JSON record without `progress` is the end record.
-    const end: BackupEnd = { time: checkText('time', time), keys: Number(keys) };
-    if (heldBack !== undefined) visitor.message?.(heldBack);
-    return { ...header, ...end };
-  }
-}
-
-/**
- * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY. Also fails if the store
- * refuses writes, as on a stopping node, because the restored data might never reach the peers.
- * @param secret must have signed the backup; undefined accepts every backup
- */
-export async function restoreBackup(
-  store: Engine,
-  file: StreamedFile,
-  secret: ClusterSecret | undefined,
-): Promise<BackupSummary> {
-  const { replica } = store;
-  const reader = new JournalReader(replica, { isBackup: true });
-  const message = (bytes: Uint8Array): void => {
-    file.signal?.throwIfAborted();
-    store.checkWritable();
-    replica.checkMemoryForFrame();
-    reader.read(bytes);
-  };
-  try {
-    return await readAndClose(file, { message }, secret);
-  } catch (error) {
-    throw explainError(error);
-  } finally {
-    reader.close();
-  }
-}
-
-/** Turns the errors of replication into BAD_BACKUP, with a cause that concerns the file. */
-function explainError(error: unknown): unknown {
-  if (!(error instanceof MerganserError)) return error;
-  const { code, message } = error;
-  if (code === 'MALFORMED_MESSAGE') return new MerganserError('BAD_BACKUP', `the backup is inconsistent: ${message}`);
-  if (code !== 'DIVERGED_WRITES') return error;
-  const cause =
-    'the backup has writes of a node that were lost in a crash and replaced later, so it cannot be merged here';
-  return new MerganserError('BAD_BACKUP', `${cause}; restore it into a new cluster`);
-}
-
-/** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
-function parseHeader(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node, lacksObjectBytes } = parseUnverified(record);
-  if (typeof merganserBackup !== 'number')
-    throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
-  if (merganserBackup > FORMAT) {
-    const message = `the backup has format ${merganserBackup}, and this release reads formats up to ${FORMAT}`;
-    throw new MerganserError('BAD_BACKUP', `${message}: use a newer release`);
-  }
-  // Copy only the known fields, because the header is logged: an extra field `audit` could forge an audit log entry.
-  return {
-    merganserBackup,
-    cluster: checkText('cluster', cluster),
-    node: checkText('node', node),
-    ...(lacksObjectBytes === true && { lacksObjectBytes }),
-  };
-}
-
-/** Returns `value` if it is a short, printable string, and so is safe to log. Errors: BAD_BACKUP. */
-function checkText(field: string, value: unknown): string {
-  if (typeof value === 'string' && value.length <= MAX_NAME_BYTES && printable(value) === value) return value;
-  throw new MerganserError('BAD_BACKUP', `the backup has no valid "${field}"; use one that a node has written`);
-}
-
 function jsonBytes(content: object): Uint8Array {
   return utf8(JSON.stringify(content));
-}
-
-/** The fields of a record; none if it contains no JSON. */
-function parseJson(record: Uint8Array | undefined): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(new TextDecoder().decode(record)));
-  } catch {
-    return {};
-  }
-}
-
-/** The limit for the header and for a record of signatures. Real ones have a few hundred bytes. */
-const MAX_UNVERIFIED_BYTES = 1 << 20;
-
-/**
- * Like `parseJson`, for a record that is parsed before its signature is checked. Returns no fields for an oversized
- * record, because a forged file could otherwise fill the heap with JSON values.
- */
-function parseUnverified(record: Uint8Array | undefined): Readonly<Record<string, unknown>> {
-  return record === undefined || record.length > MAX_UNVERIFIED_BYTES ? {} : parseJson(record);
-}
-
-/** Reads the records of a backup, and checks their signatures. */
-class BackupDecoder {
-  readonly #records: RecordReader;
-  readonly #signed: SignedRecords | undefined;
-
-  constructor(file: Readable, secret: ClusterSecret | undefined) {
-    this.#records = new RecordReader(file);
-    this.#signed = secret && new SignedRecords(secret);
-  }
-
-  /** Reads the header. Call it once, before `next`. Errors: BAD_BACKUP. */
-  async header(): Promise<BackupHeader> {
-    const record = (await this.#records.next())?.slice();
-    const header = parseHeader(record);
-    await this.#verifySignatures(record);
-    return header;
-  }
-
-  /** Returns a copy of the next record. Errors: BAD_BACKUP. */
-  async next(): Promise<Uint8Array> {
-    return this.#verifySignatures((await this.#records.next())?.slice());
-  }
-
-  /** Reads the signatures that follow a record, checks them, and returns the record. Errors: BAD_BACKUP. */
-  async #verifySignatures(record: Uint8Array | undefined): Promise<Uint8Array> {
-    const signatures = await this.#records.next();
-    if (record === undefined || signatures === undefined) {
-      const message = `the backup is damaged or ends after ${this.#records.bytes} bytes, before its last record`;
-      throw new MerganserError('BAD_BACKUP', message);
-    }
-    this.#signed?.verify(record, parseUnverified(signatures));
-    return record;
-  }
 }

@@ -94,24 +94,20 @@ export class Journal implements DiskPort {
   readonly #pace: JournalPace;
   readonly #minCheckpointBytes: number;
   readonly #files: JournalFiles;
-  /** The run in progress. */
   #activeRun: Promise<void> | undefined;
-  /** When the run in progress began. */
-  #runBegan = 0;
-  /** The time of the last call of `step`. */
-  #steppedAt = 0;
+  #activeRunBeganAt = 0;
+  #lastStepAt = 0;
   /** Whether the next run begins without a pause, because a caller waits for a sync. */
   #skipsNextPause = false;
   /** The replica's version vector at the last sync request. The request is fulfilled once `synced` covers it. */
-  #requestedUpTo: VersionVector = new VersionVector();
-  /** Whether `requestSync` has scheduled a microtask. */
-  #isSyncScheduled = false;
+  #syncRequestedUpTo: VersionVector = new VersionVector();
+  #isSyncMicrotaskQueued = false;
   /** Set while the timer of the fsync policy `1s` is pending. */
   #cancelSyncTimer: (() => void) | undefined;
   /** Set while the timer of `#stepAfter` is pending. */
   #cancelStepTimer: (() => void) | undefined;
   /** The time of the last check whether the files still exist. */
-  #checkedAt = Number.NEGATIVE_INFINITY;
+  #filesCheckedAt = Number.NEGATIVE_INFINITY;
   /** After a failure of the disk, nothing is written before this time. */
   #retryAt = Number.NEGATIVE_INFINITY;
   /** Why the latest writes are not on disk; undefined once everything is there again. */
@@ -136,7 +132,7 @@ export class Journal implements DiskPort {
   get encodedRemovals(): VersionVector {
     const { current, checkpoint } = this.#files;
     // No removal may be dropped while a checkpoint is being encoded. An empty vector covers none.
-    if (checkpoint?.isComplete === false) return new VersionVector();
+    if (checkpoint !== undefined && !checkpoint.isComplete) return new VersionVector();
     const file = current ?? checkpoint;
     // Without a file, the disk has failed. The next file will be a checkpoint, which needs no earlier removals.
     return file === undefined ? this.#replica.vv : file.writer.top;
@@ -147,7 +143,7 @@ export class Journal implements DiskPort {
    * `step`, not up to now, so that a blocked event loop is not mistaken for a hanging disk.
    */
   get #hangProblem(): string | undefined {
-    const ms = this.#activeRun === undefined ? 0 : this.#steppedAt - this.#runBegan;
+    const ms = this.#activeRun === undefined ? 0 : this.#lastStepAt - this.#activeRunBeganAt;
     return ms < HANG_MS ? undefined : `the disk has not answered for ${Math.floor(ms / 1000)} s`;
   }
 
@@ -190,11 +186,11 @@ export class Journal implements DiskPort {
 
   /** Begins a run if there is something to write, unless one is in progress. The driver calls this after writes. */
   step(): void {
-    this.#steppedAt = this.#options.now();
+    this.#lastStepAt = this.#options.now();
     if (this.#activeRun !== undefined || this.#isClosed || !this.#hasWork) return;
     const { groupWaitMs } = this.#pace;
     if (groupWaitMs > 0 && !this.#skipsNextPause) return this.#stepAfter(groupWaitMs);
-    this.#runBegan = this.#steppedAt;
+    this.#activeRunBeganAt = this.#lastStepAt;
     this.#activeRun = this.#run().finally(() => this.#endRun());
   }
 
@@ -235,7 +231,8 @@ export class Journal implements DiskPort {
   }
 
   get #hasUnwrittenChanges(): boolean {
-    return this.#files.current?.written.covers(this.#replica.vv) === false;
+    const { current } = this.#files;
+    return current !== undefined && !current.written.covers(this.#replica.vv);
   }
 
   /**
@@ -255,24 +252,24 @@ export class Journal implements DiskPort {
 
   /** Calls `fsync` as soon as all changes up to now are written, regardless of the policy. */
   requestSync(): void {
-    if (this.#isSyncScheduled) return;
-    this.#isSyncScheduled = true;
+    if (this.#isSyncMicrotaskQueued) return;
+    this.#isSyncMicrotaskQueued = true;
     // Defer to a microtask: the caller may be within a transaction, and no change may be encoded before that ends.
     queueMicrotask(() => {
-      this.#isSyncScheduled = false;
+      this.#isSyncMicrotaskQueued = false;
       this.#beginSync();
     });
   }
 
   #beginSync(): void {
     this.#skipsNextPause = true;
-    this.#requestedUpTo = this.#replica.vv.clone();
+    this.#syncRequestedUpTo = this.#replica.vv.clone();
     this.step();
   }
 
   /** Whether the last call of `requestSync` is not fulfilled yet. A large group takes several runs until then. */
-  get #isSyncRequested(): boolean {
-    return !this.synced.covers(this.#requestedUpTo);
+  get #hasOpenSyncRequest(): boolean {
+    return !this.synced.covers(this.#syncRequestedUpTo);
   }
 
   /** Writes and syncs all changes up to now. Returns whether the disk has them. */
@@ -314,12 +311,12 @@ export class Journal implements DiskPort {
     // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
     const hasCheckpointWork = current === undefined || checkpoint !== undefined;
     if (hasCheckpointWork) return true;
-    const mustSync = this.#isSyncRequested && !this.synced.covers(current.written);
+    const mustSync = this.#hasOpenSyncRequest && !this.synced.covers(current.written);
     return this.#hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
   }
 
   get #mustCheckFiles(): boolean {
-    return this.#options.now() - this.#checkedAt >= CHECK_MS;
+    return this.#options.now() - this.#filesCheckedAt >= CHECK_MS;
   }
 
   /** Writes the next part of all open files, and syncs them if necessary. */
@@ -331,7 +328,7 @@ export class Journal implements DiskPort {
       const { current } = this.#files;
       if (current !== undefined) await this.#syncIfDue(current);
       // Without a current file, a sync request must wait for the whole checkpoint, so continue without a pause.
-      else this.#skipsNextPause = this.#isSyncRequested;
+      else this.#skipsNextPause = this.#hasOpenSyncRequest;
     } catch (error) {
       await this.#handleFailure(error as Error);
     }
@@ -383,7 +380,7 @@ export class Journal implements DiskPort {
     if (this.#mustCheckFiles) await this.#checkFilesExist();
     const { written } = file;
     if (this.synced.covers(written)) return;
-    if (fsync === 'always' || this.#isSyncRequested) {
+    if (fsync === 'always' || this.#hasOpenSyncRequest) {
       await Promise.all([file.sync(), this.#checkFilesExist()]);
       this.#noteSynced(written);
     } else if (fsync === '1s') {
@@ -396,7 +393,7 @@ export class Journal implements DiskPort {
 
   /** Throws if a file was deleted. Writes to a deleted file succeed, so only this check reveals the loss. */
   async #checkFilesExist(): Promise<void> {
-    this.#checkedAt = this.#options.now();
+    this.#filesCheckedAt = this.#options.now();
     await this.#files.checkNames();
   }
 

@@ -60,10 +60,8 @@ export class MemberFile {
   readonly #isAlone: () => boolean;
   /** The contents of the file at the start. */
   #loaded: SavedMembers | undefined;
-  /** The hash of the member table when `ensureSaved` last compared it with the file. Undefined forces a comparison. */
-  #checkedHash: number | undefined;
-  /** The value of `awaited` at that comparison. */
-  #checkedAwaited = this.awaited;
+  /** The hash of the member table, and `awaited`, at the last comparison with the file. Undefined forces another. */
+  #lastCompared: { readonly hash: number; readonly awaited: readonly MemberProcess[] } | undefined;
   /**
    * The result of `essentialsOf` for the last successful write. The file is rewritten only when that result changes.
    */
@@ -117,10 +115,9 @@ export class MemberFile {
     // Detect changes in two stages. The hash is cheap, but also changes for details such as a suspicion. So a new hash
     // only leads to a comparison of the essential fields.
     const { hash } = membership.table;
-    const isUnchanged = hash === this.#checkedHash && this.awaited === this.#checkedAwaited;
+    const isUnchanged = hash === this.#lastCompared?.hash && this.awaited === this.#lastCompared.awaited;
     if (isUnchanged || now < this.#retryAt || this.#isClosed) return true;
-    this.#checkedHash = hash;
-    this.#checkedAwaited = this.awaited;
+    this.#lastCompared = { hash, awaited: this.awaited };
     const members = { ...this.#membersToSave(membership), awaited: this.awaited.length > 0 ? this.awaited : undefined };
     const essentials = essentialsOf(members);
     if (essentials === this.#writtenEssentials) return true;
@@ -136,8 +133,8 @@ export class MemberFile {
    */
   #mayHaveWrongName({ own, table }: Membership): boolean {
     const hasOtherName = this.#loaded !== undefined && this.#loaded.node !== own.node;
-    // `ensureSaved` sets the hash only after this check has passed, so the file then belongs to this node.
-    const hasTakenOver = this.#checkedHash !== undefined;
+    // `ensureSaved` compares only after this check has passed, so the file then belongs to this node.
+    const hasTakenOver = this.#lastCompared !== undefined;
     return hasOtherName && !hasTakenOver && own.state !== 'alive' && table.size === 1;
   }
 
@@ -156,7 +153,7 @@ export class MemberFile {
   /** Forces the next write, because the folder was recreated and no longer has the file. */
   #noteReplacement(): void {
     this.#replacements = this.#disk.replacements;
-    this.#checkedHash = undefined;
+    this.#lastCompared = undefined;
     this.#writtenEssentials = '';
   }
 
@@ -172,7 +169,7 @@ export class MemberFile {
       await this.#replaceFile(members);
       this.#writtenEssentials = essentials;
     } catch (error) {
-      this.#checkedHash = undefined;
+      this.#lastCompared = undefined;
       this.#retryAt = now + RETRY_MS;
       this.#log.error({ code: 'DISK_FAILED', error: String(error) }, 'cannot write the members to the data folder');
     } finally {

@@ -22,6 +22,7 @@ import { crc32 } from 'node:zlib';
 import { MerganserError } from '../../base/error.js';
 import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
+import { CellPreallocation } from './cell-preallocation.js';
 import type { Disk, ReadableFile } from './disk.js';
 import { decodeHeader, journalName, numberOf } from './journal-file.js';
 import { RecordReader } from './records.js';
@@ -31,12 +32,6 @@ import { findSyncedLength, isMark } from './sync-mark.js';
 const TURN_MS = 10;
 /** Number of cells that are merged before the time and the memory are checked again. */
 const MERGED_TOGETHER = 100;
-/**
- * `#replay` preallocates cells by extrapolating from the part of the file that it has read. It does so first after
- * SAMPLE_CELLS new cells, and again each time their number has grown by the factor SAMPLE_GROWTH.
- */
-const SAMPLE_CELLS = 1000;
-const SAMPLE_GROWTH = 4;
 
 export interface RecoveryOptions {
   readonly disk: Disk;
@@ -222,9 +217,7 @@ export class Recovery {
   ): Promise<string | undefined> {
     const reader = new JournalReader(this.#replica);
     const bytesOfEarlierFiles = this.#readBytes;
-    const { cells } = this.#replica;
-    const firstNewCell = cells.end;
-    let sampleAt = SAMPLE_CELLS;
+    const preallocation = new CellPreallocation(this.#replica.cells);
     try {
       await records.next(); // Skips the header.
       for (let message = await records.next(); message !== undefined; message = await records.next()) {
@@ -235,13 +228,7 @@ export class Recovery {
         reader.read(message);
         if (isInCheckpoint) this.#checkpointBytes = records.bytes;
         this.#readBytes = bytesOfEarlierFiles + records.bytes;
-        const created = cells.end - firstNewCell;
-        if (created < sampleAt) continue;
-        // Preallocate cells for the rest of the file, because growing the index step by step would take a third of the
-        // recovery time. Cap the estimate at `sampleAt`, since it is far too high if the rest consists of long values.
-        const cellsInFile = created * (size / records.bytes);
-        sampleAt = created * SAMPLE_GROWTH;
-        cells.reserve(Math.min(cellsInFile, sampleAt) - created);
+        preallocation.noteProgress(records.bytes, size);
       }
     } catch (error) {
       // Only malformed data is damage. Other coded errors mean valid data that this release cannot read.

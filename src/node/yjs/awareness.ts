@@ -27,14 +27,13 @@
  *   at another node    `#states` without an editor, and `#remoteStates`
  *   removed            `#removedClocks`, and later `#olderRemovedClocks`
  */
-import * as decoding from 'lib0/decoding';
-import * as encoding from 'lib0/encoding';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
-import { toValue } from '../../base/value.js';
-import type { Member, Presence, PresenceShare } from '../../store/handles/presence.js';
+import type { PresenceShare } from '../../store/handles/presence-share.js';
+import type { Member, Presence } from '../../store/handles/presence.js';
 import type { Engine } from '../../store/engine.js';
 import type { Timers } from '../timers.js';
+import { type ClientState, decodeStatesInSteps, encodeStates, isPauseAfter, REMOVED } from './awareness-codec.js';
 
 /** The presence of a doc is an internal key, named by this prefix and the doc's key. */
 const PREFIX = 'doc/';
@@ -44,15 +43,6 @@ const MAX_SHARED = 1000;
 const MAX_READ_MEMBERS = 2 * MAX_SHARED;
 /** Maximum number of clients per editor. */
 const MAX_CLIENTS = 100;
-/**
- * Limits of an update. An editor publishes one or two clients, but providers echo all clients of a doc.
- */
-const MAX_UPDATE_BYTES = 4 << 20;
-const MAX_UPDATE_CLIENTS = 10_000;
-/** Clients of an update that are handled between two pauses. */
-const CLIENTS_PER_STEP = 16;
-/** Limit for the total length of the new states in an update. */
-const MAX_NEW_LENGTH = 1 << 18;
 /** Delays a cluster prompt. Editors often return together, and one prompt serves them all. */
 const PROMPT_DELAY_MS = 100;
 /**
@@ -65,19 +55,11 @@ const CLOCK_LEAP = 8;
  * MAX_READ_MEMBERS does not cut prompts off.
  */
 const PROMPT_MEMBER = '!';
-/** The state of a removed client. */
-const REMOVED = 'null';
 /** The clock of a client of which no state is known. */
 const UNSEEN = -1;
 /** Measured memory of a state besides its text, and of the last clock of a removed client. */
 const STATE_BYTES = 500;
 const REMOVED_CLOCK_BYTES = 80;
-
-/** A numbered state of a Yjs client, as JSON. */
-interface ClientState {
-  readonly clock: number;
-  readonly json: string;
-}
 
 /** The Yjs clients whose states an editor publishes. */
 interface Published {
@@ -160,7 +142,7 @@ export class RoomAwareness {
    */
   *receiveInSteps(editor: object, update: Uint8Array, isFirstUpdate: boolean): Steps<void> {
     const changed = new Set<number>();
-    const states = yield* this.#decodeInSteps(update);
+    const states = yield* decodeStatesInSteps(update, this.#states);
     for (const [i, [client, state]] of states.entries()) {
       if (isPauseAfter(i)) yield;
       const known = this.#states.get(client);
@@ -264,8 +246,9 @@ export class RoomAwareness {
 
   /** Adds a client's stored state to the bookkeeping in `#published` or `#remoteBytes`, or takes it out. */
   #accountState(client: number, change: 'add' | 'remove'): void {
-    const { editor, json } = this.#states.get(client) ?? {};
-    if (json === undefined) return;
+    const state = this.#states.get(client);
+    if (state === undefined) return;
+    const { editor, json } = state;
     // A character takes up to two bytes.
     const growth = (change === 'add' ? 1 : -1) * (STATE_BYTES + 2 * json.length);
     if (editor === undefined) {
@@ -277,35 +260,6 @@ export class RoomAwareness {
     published.bytes += growth;
     if (change === 'add') published.clients.add(client);
     else published.clients.delete(client);
-  }
-
-  /**
-   * Decodes clients with their states, and checks new states. Deeply nested ones are refused, because they would
-   * overflow the stack of other nodes. Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder.
-   */
-  *#decodeInSteps(update: Uint8Array): Steps<[client: number, state: ClientState][]> {
-    const decoder = decoding.createDecoder(update);
-    const count = decoding.readVarUint(decoder);
-    if (count > MAX_UPDATE_CLIENTS || update.length > MAX_UPDATE_BYTES) throw tooLarge(`${count} clients`);
-    const states: [number, ClientState][] = [];
-    let newLength = 0;
-    while (states.length < count) {
-      if (isPauseAfter(states.length)) yield;
-      const client = decoding.readVarUint(decoder);
-      const clock = decoding.readVarUint(decoder);
-      // Reject Infinity, which the decoder can return and which would make the encoder loop forever. There is no finite
-      // cap, because a node can raise a clock past any cap, and well-behaved editors would echo that clock.
-      if (!Number.isFinite(client) || !Number.isFinite(clock))
-        throw new MerganserError('MALFORMED_MESSAGE', `the awareness of client ${client} has the clock ${clock}`);
-      const json = decoding.readVarString(decoder);
-      const isKnown = json === REMOVED || json === this.#states.get(client)?.json;
-      if (!isKnown) newLength += json.length;
-      if (newLength > MAX_NEW_LENGTH) throw tooLarge(`new states of more than ${MAX_NEW_LENGTH} characters`);
-      // `toValue` throws if the state is nested too deeply. Null in another spelling, as with spaces, is a removal too.
-      const isOtherNull = !isKnown && toValue(JSON.parse(json)) === null;
-      states.push([client, { clock, json: isOtherNull ? REMOVED : json }]);
-    }
-    return states;
   }
 
   #broadcast(clients: readonly number[], except?: object): void {
@@ -387,14 +341,7 @@ export class RoomAwareness {
     this.#remoteStates = newestStatesIn(members);
     const changed: number[] = [];
     for (const [client, state] of this.#remoteStates) {
-      const known = this.#states.get(client);
-      if (known?.editor !== undefined) {
-        // Ignores the state of the other node if the editor is connected here, or has published a newer state here.
-        if (state.clock < known.clock || this.#options.isConnected(known.editor)) continue;
-      } else {
-        const isUnchanged = known !== undefined && before.get(client)?.clock === state.clock;
-        if (isUnchanged) continue;
-      }
+      if (!this.#acceptsRemoteState(client, state, before.get(client))) continue;
       // Raise the clock above the last one that the editors here have seen, or they would ignore the state.
       this.#setState(client, {
         ...state,
@@ -411,6 +358,15 @@ export class RoomAwareness {
     }
     this.#broadcast(changed);
   }
+
+  /** Whether a state from another node replaces the known one. `previous` is the one that was received before it. */
+  #acceptsRemoteState(client: number, state: ClientState, previous: ClientState | undefined): boolean {
+    const known = this.#states.get(client);
+    if (known === undefined) return true;
+    if (known.editor === undefined) return previous?.clock !== state.clock;
+    // A local client moves to the other node only after its editor here has disconnected.
+    return state.clock >= known.clock && !this.#options.isConnected(known.editor);
+  }
 }
 
 /** The newest state of each client among the members of the presence. */
@@ -422,25 +378,6 @@ function newestStatesIn(members: readonly Member[]): Map<number, ClientState> {
     if (isClientState(meta) && (newest.get(client)?.clock ?? UNSEEN) < meta.clock) newest.set(client, meta);
   }
   return newest;
-}
-
-function isPauseAfter(clients: number): boolean {
-  return clients > 0 && clients % CLIENTS_PER_STEP === 0;
-}
-
-function encodeStates(states: readonly (readonly [client: number, state: ClientState])[]): Uint8Array {
-  const encoder = encoding.createEncoder();
-  encoding.writeVarUint(encoder, states.length);
-  for (const [client, { clock, json }] of states) {
-    encoding.writeVarUint(encoder, client);
-    encoding.writeVarUint(encoder, clock);
-    encoding.writeVarString(encoder, json);
-  }
-  return encoding.toUint8Array(encoder);
-}
-
-function tooLarge(content: string): MerganserError {
-  return new MerganserError('VALUE_TOO_LARGE', `an awareness update has ${content}`);
 }
 
 function isClientState(meta: unknown): meta is ClientState {

@@ -21,7 +21,7 @@
  * The life cycle of an editor:
  *
  *   connected   in `#editors`       from `enter` on
- *   lost        in `#graceTimers`   its connection broke. Its awareness states stay visible while it reconnects
+ *   lost        in `#lostEditors`   its connection broke. Its awareness states stay visible while it reconnects
  *   forgotten   in neither          the grace period is over, or the editor has closed its connection on purpose
  *
  * The room ends when its last editor is forgotten. It also reports its memory (`usedBytes`), and a node that is short
@@ -29,10 +29,8 @@
  */
 import * as decoding from 'lib0/decoding';
 import type { WebSocket } from 'ws';
-import { joinBytes } from '../../base/byte-array.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { joinInSteps, type Steps } from '../../base/steps.js';
-import { encodeNumbers } from '../../crdt/doc-encoder.js';
 import type { Doc } from '../../store/handles/doc.js';
 import type { Engine } from '../../store/engine.js';
 import type { NewUpdate } from '../../store/yjs/yjs-document.js';
@@ -43,17 +41,20 @@ import type { MessagePace } from '../message-pace.js';
 import { TaskQueue } from '../task-queue.js';
 import { RoomAwareness } from './awareness.js';
 import { Editor } from './editor.js';
-import { divideUpdate } from './update-parts.js';
-
-/** Kinds of messages. */
-const SYNC = 0;
-const AWARENESS = 1;
-const QUERY_AWARENESS = 3;
-
-/** Messages of the kind SYNC: a request for missing operations, the answer, and a change. */
-const STEP_1 = 0;
-const STEP_2 = 1;
-const UPDATE = 2;
+import {
+  AWARENESS,
+  NO_STATES,
+  PADDED_NO_STATES,
+  QUERY_AWARENESS,
+  sendInParts,
+  sendStates,
+  statesMessage,
+  STEP_1,
+  STEP_2,
+  SYNC,
+  syncMessage,
+  UPDATE,
+} from './room-messages.js';
 
 /** Close codes. Providers do not reconnect after 4400 to 4499. */
 const REFUSED = 4400;
@@ -61,9 +62,6 @@ const DELETED = 4410;
 export const TRY_AGAIN = 1013;
 /** The connection ended without a close frame. */
 const BROKEN = 1006;
-
-/** Content up to this size is copied behind its header. Longer content is sent as a separate WebSocket fragment. */
-const MAX_COPIED_BYTES = 1 << 18;
 
 /** Approximate memory of an editor whose connection broke, with its closed WebSocket. */
 const LOST_EDITOR_BYTES = 8000;
@@ -76,16 +74,8 @@ const ROOM_BYTES = 11_000;
  */
 const MAX_REMOVALS = 5000;
 
-/** An awareness update without clients. */
-const NO_STATES = Uint8Array.of(0);
-/** `NO_STATES` with padding, which editors ignore. It is sent to measure the speed of a connection. */
-const PADDED_NO_STATES = new Uint8Array(1 << 16);
 /** An answer to STEP_1 above this size goes through `#sendLongAnswer`. */
 const LONG_ANSWER_BYTES = 1 << 18;
-/** The target for the transfer time of each part of a long answer. */
-const PART_MS = 8000;
-/** Parts grow beyond `PART_MS` if an answer would otherwise need more parts than this. */
-const MAX_PARTS = 64;
 /** Permanent errors. After any other one, the provider may try again. */
 const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'BAD_KEY',
@@ -124,11 +114,11 @@ export class Room {
    * Where `#catchUp` must start for each slow editor. Yjs identifies an operation by its author (client) and a sequence
    * number (clock). The inner map has the first missed clock of each client.
    */
-  readonly #missed = new Map<Editor, Map<number, number>>();
+  readonly #firstMissedClocks = new Map<Editor, Map<number, number>>();
   /** The state vector of each editor's unanswered STEP_1. */
   readonly #stateRequests = new Map<Editor, Uint8Array>();
   /** The *lost* editors: their connection broke, and they may return. Each value cancels the editor's grace timer. */
-  readonly #graceTimers = new Map<Editor, () => void>();
+  readonly #lostEditors = new Map<Editor, () => void>();
   /** Runs the work on the doc, one task at a time. */
   readonly #tasks: TaskQueue;
   /** A separate queue for sending long answers. If they waited behind `#tasks`, many could pile up in memory. */
@@ -155,7 +145,7 @@ export class Room {
     let unobserve = (): void => undefined;
     this.#enqueue(function* observed(this: Room) {
       yield* opening;
-      unobserve = this.#doc.observeShared((update) => this.#sendChange(update));
+      unobserve = this.#doc.observeShared((update) => this.#broadcastChange(update));
     });
     this.#awareness = new RoomAwareness({
       store,
@@ -184,7 +174,7 @@ export class Room {
 
   #lostBytes(): number {
     let bytes = 0;
-    for (const editor of this.#graceTimers.keys()) bytes += LOST_EDITOR_BYTES + this.#awareness.publishedBytes(editor);
+    for (const editor of this.#lostEditors.keys()) bytes += LOST_EDITOR_BYTES + this.#awareness.publishedBytes(editor);
     return bytes;
   }
 
@@ -193,7 +183,7 @@ export class Room {
    * and otherwise ends the room.
    */
   freeMemory(reason: MerganserError): void {
-    const removals = this.#graceTimers.size * this.#editors.size;
+    const removals = this.#lostEditors.size * this.#editors.size;
     if (removals <= MAX_REMOVALS && this.#lostBytes() > this.usedBytes() / 2) this.#forgetLostEditors();
     else this.release(reason);
   }
@@ -252,7 +242,10 @@ export class Room {
     try {
       for (let step = work.next(); step.done !== true; step = work.next()) {
         yield step.value;
-        if (this.#isReleased) return void work.return();
+        if (this.#isReleased) {
+          work.return();
+          return;
+        }
       }
     } catch (error) {
       this.#options.guard(() => {
@@ -264,7 +257,7 @@ export class Room {
     }
   }
 
-  /** Called when the key changes in the store. Queues a task that updates the Yjs doc, which triggers `#sendChange`. */
+  /** After a change of the key, queues a task that updates the Yjs doc, which triggers `#broadcastChange`. */
   #queueFollow(): void {
     if (this.#isFollowQueued) return;
     this.#isFollowQueued = true;
@@ -292,7 +285,7 @@ export class Room {
   }
 
   #forgetLostEditors(): void {
-    for (const [editor, cancel] of this.#graceTimers) {
+    for (const [editor, cancel] of this.#lostEditors) {
       cancel();
       this.#forget(editor);
     }
@@ -305,12 +298,12 @@ export class Room {
 
   #handleClose(editor: Editor, code: number): void {
     this.#editors.delete(editor);
-    this.#missed.delete(editor);
+    this.#firstMissedClocks.delete(editor);
     this.#stateRequests.delete(editor);
     const { timers, graceMs, guard, isStopping } = this.#options;
     const mayReturn = (code === BROKEN || code === TRY_AGAIN) && !isStopping() && !this.#isReleased;
     if (!mayReturn) return this.#forget(editor);
-    this.#graceTimers.set(
+    this.#lostEditors.set(
       editor,
       timers.after(graceMs, () => guard(() => this.#forget(editor))),
     );
@@ -318,13 +311,13 @@ export class Room {
 
   /** Removes the awareness states of a disconnected editor, and ends the room after its last editor. */
   #forget(editor: Editor): void {
-    this.#graceTimers.delete(editor);
+    this.#lostEditors.delete(editor);
     this.#awareness.leave(editor);
     this.#endIfEmpty();
   }
 
   #endIfEmpty(): void {
-    if (this.#editors.size > 0 || this.#graceTimers.size > 0) return;
+    if (this.#editors.size > 0 || this.#lostEditors.size > 0) return;
     this.#stopFollowing();
     this.#options.onEmpty();
   }
@@ -356,11 +349,11 @@ export class Room {
     const kind = decoding.readVarUint(decoder);
     if (kind === SYNC) yield* this.#processSync(editor, decoder);
     else if (kind === AWARENESS) {
-      // Until `#sendFirstStates` has greeted the editor, the editor knows no states of other users. So all states in
+      // Before `#greet`, the editor knows no states of other users. So all states in
       // this message are its own.
       const isFirst = !editor.isGreeted;
       yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
-      this.#sendFirstStates(editor);
+      this.#greet(editor);
     } else if (kind === QUERY_AWARENESS) sendStates(editor, this.#awareness.encodeAll());
     else throw new MerganserError('MALFORMED_MESSAGE', `unknown kind of message ${kind}`);
   }
@@ -374,7 +367,7 @@ export class Room {
       if (editor.hasDeletedDoc) return;
       yield* this.#doc.applyInSteps(bytes);
       // A provider sends its own awareness state, if any, before this message. So it can now receive the other states.
-      this.#sendFirstStates(editor);
+      this.#greet(editor);
       return;
     }
     if (step !== STEP_1) throw new MerganserError('MALFORMED_MESSAGE', `unknown sync step ${step}`);
@@ -387,8 +380,8 @@ export class Room {
   /** Sends an editor everything that it missed while it read slowly. */
   *#catchUp(editor: Editor): Steps<void> {
     if (this.#stateRequests.has(editor)) yield* this.#answerStateRequest(editor);
-    else if (this.#missed.has(editor))
-      this.#sendDoc(editor, UPDATE, yield* this.#doc.updateInSteps(this.#missed.get(editor)));
+    else if (this.#firstMissedClocks.has(editor))
+      this.#sendDoc(editor, UPDATE, yield* this.#doc.updateInSteps(this.#firstMissedClocks.get(editor)));
     if (editor.isGreeted) sendStates(editor, this.#awareness.encodeAll());
   }
 
@@ -407,7 +400,7 @@ export class Room {
    */
   #sendLongAnswer(editor: Editor, update: Uint8Array): void {
     if (!editor.send(...statesMessage(PADDED_NO_STATES))) return;
-    this.#missed.delete(editor);
+    this.#firstMissedClocks.delete(editor);
     this.#stateRequests.delete(editor);
     // Measure how long the editor takes to read the padding. All other messages to the editor are dropped until
     // `sendInParts` calls `sendHeld`.
@@ -419,7 +412,7 @@ export class Room {
   /** Sends everything that an editor lacks. If its socket has filled meanwhile, the next `#catchUp` tries again. */
   #sendDoc(editor: Editor, step: number, update: Uint8Array): void {
     if (!editor.send(...syncMessage(step, update))) return;
-    this.#missed.delete(editor);
+    this.#firstMissedClocks.delete(editor);
     this.#stateRequests.delete(editor);
   }
 
@@ -428,14 +421,14 @@ export class Room {
    * its own states: providers echo all states that they receive, and the room could not distinguish the editor's own
    * states from these echoes.
    */
-  #sendFirstStates(editor: Editor): void {
+  #greet(editor: Editor): void {
     if (editor.isGreeted) return;
     editor.isGreeted = true;
     sendStates(editor, this.#awareness.encodeAll());
   }
 
   /** Sends a change of the doc to all editors. `undefined` means that the doc was deleted. */
-  #sendChange(update: NewUpdate | undefined): void {
+  #broadcastChange(update: NewUpdate | undefined): void {
     if (update === undefined) {
       for (const editor of this.#editors) editor.hasDeletedDoc = true;
       return this.close(DELETED, 'NOT_FOUND');
@@ -446,8 +439,8 @@ export class Room {
 
   /** Remembers the first operation of each Yjs client in an update that was not sent. */
   #noteMissed(editor: Editor, update: NewUpdate): void {
-    const missed = this.#missed.get(editor) ?? new Map<number, number>();
-    this.#missed.set(editor, missed);
+    const missed = this.#firstMissedClocks.get(editor) ?? new Map<number, number>();
+    this.#firstMissedClocks.set(editor, missed);
     for (const [client, clock] of update.starts()) missed.set(client, Math.min(clock, missed.get(client) ?? clock));
   }
 
@@ -455,38 +448,4 @@ export class Room {
     const message = statesMessage(states);
     for (const editor of this.#editors) if (editor !== except && editor.isGreeted) editor.send(...message);
   }
-}
-
-/**
- * Sends a long answer in parts that each take about `PART_MS` at the measured speed.
- * @param ms the time that the editor took to read `PADDED_NO_STATES`
- */
-function* sendInParts(editor: Editor, update: Uint8Array, ms: number): Steps<void> {
-  const partBytes = Math.max((PADDED_NO_STATES.length * PART_MS) / ms, update.length / MAX_PARTS);
-  // If splitting fails, send the update whole, because the editor receives nothing else until `sendHeld`.
-  let parts = [update];
-  try {
-    parts = yield* divideUpdate(update, partBytes);
-  } finally {
-    // Only the last part is a STEP_2, because the provider treats that message as the end of the initial sync.
-    editor.sendHeld(parts.map((part, i) => syncMessage(i === parts.length - 1 ? STEP_2 : UPDATE, part)));
-  }
-}
-
-function sendStates(editor: Editor, states: Uint8Array): void {
-  editor.send(...statesMessage(states));
-}
-
-function syncMessage(step: number, bytes: Uint8Array): Uint8Array[] {
-  return messageOf([SYNC, step], bytes);
-}
-
-function statesMessage(states: Uint8Array): Uint8Array[] {
-  return messageOf([AWARENESS], states);
-}
-
-/** Encodes a message as fragments for `Editor.send`: a single one, or header and content if the content is long. */
-function messageOf(kind: readonly number[], content: Uint8Array): Uint8Array[] {
-  const parts = [encodeNumbers(...kind, content.length), content];
-  return content.length > MAX_COPIED_BYTES ? parts : [joinBytes(parts)];
 }

@@ -16,7 +16,7 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { joinInSteps, type Steps } from '../../base/steps.js';
 import { fromUtf8 } from '../../base/text.js';
-import { encodeNumbers } from '../../crdt/doc-encoder.js';
+import { encodeNumbers } from '../../crdt/doc-update-writer.js';
 import { UpdateReader } from '../../crdt/doc-flaws.js';
 import { headOfPiece, openSequence, type Position, skipOperation, skipPiece } from '../../crdt/doc-operations.js';
 

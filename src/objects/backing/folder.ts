@@ -16,9 +16,8 @@
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { type FileHandle, link, mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
+import { link, mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
 import { InOrder } from '../in-order.js';
@@ -28,8 +27,8 @@ import { syncFolder } from '../sync-folder.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { UnreadableObjectError } from './failure.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
+import { encodeDescription, readDescription } from './folder-description.js';
 
-const LENGTH_BYTES = 4;
 /** The beginning of the names of files that are being written. It occurs in no encoded key. */
 const UNFINISHED = '~new-';
 /** The longest name of a file. A longer name is cut, and all pieces but the last become folders: `-AAA/-BBB/CC`. */
@@ -131,10 +130,7 @@ export class FolderBacking implements BackingStore {
         await file.writeFile(chunk);
       }
       const info = { ...describeParts(key, parts, headers), md5: hash.digest('hex') };
-      const description = Buffer.from(JSON.stringify(info));
-      const length = Buffer.alloc(LENGTH_BYTES);
-      length.writeUInt32LE(description.length);
-      await file.writeFile(Buffer.concat([description, length]));
+      await file.writeFile(encodeDescription(info));
       await file.datasync();
       await this.#fileLocks.run(key.toLowerCase(), () => this.#publish(key, unfinished, condition, signal));
       await this.#syncFoldersOf(path);
@@ -207,7 +203,7 @@ export class FolderBacking implements BackingStore {
       // created by another key with a different case. So list the true key from the description, unless it lacks the
       // prefix.
       const info = await this.#infoOfKeyOrTwin(key);
-      const isOutsidePrefix = isTwin(info, key) && info?.key.startsWith(options.prefix) === false;
+      const isOutsidePrefix = info !== undefined && isTwin(info, key) && !info.key.startsWith(options.prefix);
       return isOutsidePrefix ? undefined : info;
     });
   }
@@ -242,30 +238,4 @@ function isTwin(info: Partial<BackedInfo> | undefined, key: string): boolean {
 
 function ignoreUnreadable(error: unknown): undefined {
   if (!(error instanceof UnreadableObjectError)) throw error;
-}
-
-/** Reads the description at the end of a file. Throws `UnreadableObjectError` if the file is damaged. */
-async function readDescription(file: FileHandle): Promise<BackedInfo> {
-  const { size } = await file.stat();
-  const length = (await readAt(file, size - LENGTH_BYTES, LENGTH_BYTES)).readUInt32LE();
-  const descriptionStart = size - LENGTH_BYTES - length;
-  const description = await readAt(file, descriptionStart, length);
-  try {
-    const info: unknown = JSON.parse(description.toString());
-    if (isPlainObject(info)) return info as unknown as BackedInfo;
-  } catch {
-    // The description is not valid JSON.
-  }
-  throw damagedFile();
-}
-
-async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
-  if (position < 0) throw damagedFile();
-  const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
-  if (bytesRead < length) throw damagedFile();
-  return buffer;
-}
-
-function damagedFile(): UnreadableObjectError {
-  return new UnreadableObjectError('a file of the folder is damaged');
 }

@@ -23,18 +23,29 @@ import {
 import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
-import { type ErrorCode, MerganserError } from '../../base/error.js';
-import { ALGORITHMS } from '../checksums.js';
+import { MerganserError } from '../../base/error.js';
 import { etagOfParts } from '../etag.js';
 import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
-import { parseHttpDate } from '../http-date.js';
 import { isCommonPrefix } from '../listing.js';
-import type { ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
+import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { AS_STORED, DirectReads, type ReadConditions, type SentRequest, WITH_CHECKSUM } from './direct-reads.js';
 import { UnreadableObjectError } from './failure.js';
 import { UNSIGNED_PAYLOAD } from './signing.js';
+import {
+  conditionOf,
+  encodedWord,
+  etagOf,
+  hasBytesFrom,
+  infoOf,
+  METADATA_PREFIX,
+  parametersOf,
+  percentEncoded,
+  quoted,
+  unquoted,
+} from './s3-headers.js';
+import { ignoringErrors, versionChanged, withKnownErrors } from './s3-errors.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -47,29 +58,13 @@ export interface S3Options {
   readonly silenceMs?: number;
 }
 
-/** Maps stored headers to the parameters with which the SDK sets them. */
-const PARAMETER_BY_HEADER = {
-  'cache-control': 'CacheControl',
-  'content-disposition': 'ContentDisposition',
-  'content-encoding': 'ContentEncoding',
-  'content-language': 'ContentLanguage',
-  'content-type': 'ContentType',
-  expires: 'Expires',
-} as const;
 /** Callers receive and report all errors, so the SDK need not write to the console. */
 const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-const METADATA_PREFIX = 'x-amz-meta-';
 /** Sorts after all other characters, so `a/` followed by it sorts after the keys in `a/`. */
 const LAST_CHARACTER = '\u{10ffff}';
 /** An uploaded body up to this length is buffered in memory. A longer one is streamed. */
 const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
-const NOT_ASCII = /[^\t -~]/g;
-const MD5 = /^[0-9a-f]{32}$/;
-/** The ETag of an object with 2 to 10,000 parts. Some servers end an ETag with `-1` to show that it is no MD5. */
-const ETAG_OF_PARTS = /^([0-9a-f]{32})-([2-9]|[1-9]\d{1,3}|10000)$/;
-/** A checksum in Base64. A composite checksum (computed from those of parts) ends with `-` and the number of parts. */
-const CHECKSUM = /^[\w+/]+={0,2}(?:-(?:[1-9]\d{0,3}|10000))?$/;
 /** Keys that some servers refuse: with `//`, a control character, or a path segment of only dots and spaces. */
 const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
 /** The longest path segment of a key on servers that keep objects in files. */
@@ -80,19 +75,6 @@ const MAX_FILE_NAME_BYTES = 255;
 const MAX_HEADER_BYTES = 2048;
 /** The limit of S3 for a part. */
 const MAX_PART_BYTES = 5 * 2 ** 30;
-/** Maps the names of permanent S3 errors, which no retry can fix, to the error codes of Merganser. */
-const PERMANENT_ERRORS: Readonly<Partial<Record<string, ErrorCode>>> = {
-  EntityTooLarge: 'MESSAGE_TOO_LARGE',
-  EntityTooSmall: 'BAD_ARGUMENT',
-  InvalidObjectName: 'BAD_KEY',
-  InvalidURI: 'BAD_KEY',
-  KeyTooLongError: 'BAD_KEY',
-  MetadataTooLarge: 'BAD_ARGUMENT',
-  NotImplemented: 'BAD_ARGUMENT',
-  RequestHeaderSectionTooLarge: 'BAD_ARGUMENT',
-  XMinioInvalidObjectName: 'BAD_KEY',
-  XMinioInvalidResourceName: 'BAD_KEY',
-};
 /** The S3 errors for an object that the node may not read, or that is encrypted with a customer's key (SSE-C). */
 const UNREADABLE = new Set(['AccessDenied', 'InvalidArgument', 'InvalidRequest']);
 
@@ -449,106 +431,6 @@ export class S3Backing implements BackingStore {
 
 function ignore(): void {}
 
-/** Whether an answer has exactly the bytes of an object from `start` to its end. */
-function hasBytesFrom(start: number, size: number, { statusCode, headers }: IncomingMessage): boolean {
-  const range = headers['content-range'];
-  if (range === undefined) return start === 0 && statusCode === 200;
-  return range === `bytes ${start}-${size - 1}/${size}`;
-}
-
-/** Describes an object by the headers of an answer that has its bytes from `start` on. */
-function infoOf(key: string, answer: IncomingHttpHeaders, start: number): BackedInfo {
-  const { 'content-length': length, 'last-modified': modified = '' } = answer;
-  // Without a length, the end of an answer could not be told from an interruption.
-  if (length === undefined) throw new Error('its answer lacks the header Content-Length');
-  // A proxy that compresses an answer marks its ETag as weak.
-  if (answer.etag?.startsWith('W/') === true && answer['content-encoding'] !== undefined)
-    throw new Error(`a proxy has compressed ${key}; turn its compression off`);
-  const headers: Record<string, string> = {};
-  for (const name of Object.keys(answer))
-    if (Object.hasOwn(PARAMETER_BY_HEADER, name) || name.startsWith(METADATA_PREFIX))
-      headers[name] = String(answer[name]);
-  const etag = etagOf({ ETag: answer.etag });
-  const size = start + Number(length);
-  return {
-    key,
-    size,
-    etag,
-    modified: parseHttpDate(modified) || 0,
-    headers,
-    ...checksumIn(answer, etag, start),
-  };
-}
-
-/**
- * Chooses the checksum with which the cluster verifies an object, from the headers of an answer. In order of
- * preference: an ETag that is a plain MD5, an `x-amz-checksum-*` header, a multipart ETag. Empty if none is usable.
- */
-function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): Pick<BackedInfo, 'md5' | 'checksum'> {
-  // The ETag has nothing to do with MD5 if S3 encrypts the object with a key of the user, and in S3 Express.
-  const isEtagOpaque =
-    String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
-    answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined ||
-    answer['x-amz-storage-class'] === 'EXPRESS_ONEZONE';
-  if (MD5.test(etag) && !isEtagOpaque) return { md5: etag };
-  // Ignore the checksum headers of a range response, because they may cover only one part.
-  if (start > 0) return {};
-  for (const algorithm of Object.keys(ALGORITHMS) as NamedChecksum['algorithm'][]) {
-    const value = String(answer[`x-amz-checksum-${algorithm}`] ?? '');
-    // Some servers omit the suffix `-N` from a composite checksum. So for a multipart object (with `-` in its ETag), a
-    // value without the suffix is usable only if it is declared to cover the full object.
-    const isUnambiguous = value.includes('-') || !etag.includes('-') || answer['x-amz-checksum-type'] === 'FULL_OBJECT';
-    if (CHECKSUM.test(value) && isUnambiguous) return { checksum: { algorithm, value } };
-  }
-  const [, md5, count] = ETAG_OF_PARTS.exec(etag) ?? [];
-  // As a last resort, use a multipart ETag as a composite MD5, but only from Amazon, or MinIO without encryption. Other
-  // servers compute this ETag differently, so correct objects would count as damaged.
-  const isPlainMinio = answer['server'] === 'MinIO' && answer['x-amz-server-side-encryption'] === undefined;
-  const hasStandardEtags = answer['server'] === 'AmazonS3' || isPlainMinio;
-  if (md5 === undefined || isEtagOpaque || !hasStandardEtags) return {};
-  return { checksum: { algorithm: 'md5', value: `${Buffer.from(md5, 'hex').toString('base64')}-${count}` } };
-}
-
-function conditionOf({ ifMatch, ifNoneMatch }: BackedWrite): { IfMatch?: string; IfNoneMatch?: string } {
-  return { ...(ifMatch && { IfMatch: quoted(ifMatch) }), ...(ifNoneMatch && { IfNoneMatch: quoted(ifNoneMatch) }) };
-}
-
-/**
- * Converts stored headers into parameters of the SDK. Encodes characters outside ASCII and replaces invalid dates,
- * because S3 would refuse them at every attempt.
- */
-function parametersOf(headers: StoredHeaders): object {
-  const parameters: Record<string, unknown> = {};
-  const metadata: Record<string, string> = {};
-  for (const [name, value] of Object.entries(headers)) {
-    if (name.startsWith(METADATA_PREFIX)) metadata[name.slice(METADATA_PREFIX.length)] = encodedWord(value);
-    // An invalid date stands for the past (RFC 9111, section 5.3).
-    else if (name === 'expires') parameters['Expires'] = new Date(parseHttpDate(value) || 0);
-    else if (name in PARAMETER_BY_HEADER)
-      parameters[PARAMETER_BY_HEADER[name as keyof typeof PARAMETER_BY_HEADER]] = percentEncoded(value);
-  }
-  return { ...parameters, Metadata: metadata };
-}
-
-/**
- * The bytes of a header's value. Node.js reads each byte of a request's header as one Latin-1 character. A value with
- * other characters comes from a program that embeds the node, and is encoded as UTF-8.
- */
-function bytesOf(value: string): Buffer {
-  return Buffer.from(value, /[^\t -\xff]/.test(value) ? 'utf8' : 'latin1');
-}
-
-/** The form in which S3 itself returns metadata that is not ASCII (RFC 2047). */
-function encodedWord(value: string): string {
-  return value.search(NOT_ASCII) === -1 ? value : `=?UTF-8?B?${bytesOf(value).toString('base64')}?=`;
-}
-
-function percentEncoded(value: string): string {
-  return bytesOf(value)
-    .toString('latin1')
-    .replace(NOT_ASCII, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`);
-}
-
 /** Concatenates chunks. Avoids the copy if they are adjacent views of one buffer, as the chunks of one slice are. */
 function joined(chunks: readonly Uint8Array[]): Buffer {
   const [first] = chunks;
@@ -574,54 +456,7 @@ async function* requireLength(
   if (left > 0) throw new Error(`the object ended ${left} bytes too early`);
 }
 
-function quoted(etags: readonly string[]): string {
-  return etags.map((etag) => (etag === '*' ? etag : `"${etag}"`)).join(', ');
-}
-
-function unquoted(etag = ''): string {
-  return etag.replace(/^(?:W\/)?"|"$/g, '');
-}
-
-/**
- * Returns the ETag without quotes. Throws if it is missing: such an answer does not come from S3, or would not tell
- * versions apart.
- */
-function etagOf({ ETag }: { readonly ETag?: string | undefined }): string {
-  const etag = unquoted(ETag);
-  if (etag === '') throw new Error('its answer lacks an ETag');
-  return etag;
-}
-
 /** Decodes a key in a listing, where `+` stands for a space. */
 function decodeKey(text: string): string {
   return decodeURIComponent(text.replaceAll('+', ' '));
-}
-
-/** Runs a request. Converts a failed condition to VERSION_CHANGED, and PERMANENT_ERRORS to their codes. */
-async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
-  try {
-    return await work();
-  } catch (error) {
-    const status = (error as S3ServiceException).$metadata?.httpStatusCode;
-    // 412: the condition does not hold. 409: another conditional write was faster.
-    if (status === 412 || status === 409) throw versionChanged();
-    const { name, message } = error as Error;
-    const code =
-      (status === 400 || status === 501) && Object.hasOwn(PERMANENT_ERRORS, name) ? PERMANENT_ERRORS[name] : undefined;
-    throw code === undefined ? error : new MerganserError(code, `the backing store refuses the object: ${message}`);
-  }
-}
-
-function versionChanged(): MerganserError {
-  return new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
-}
-
-/** Like `withKnownErrors`, but returns undefined for the `expected` errors: SDK error names or Merganser codes. */
-async function ignoringErrors<T>(expected: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
-  try {
-    return await withKnownErrors(work);
-  } catch (error) {
-    if (expected.includes(error instanceof MerganserError ? error.code : (error as Error).name)) return undefined;
-    throw error;
-  }
 }

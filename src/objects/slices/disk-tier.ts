@@ -232,7 +232,7 @@ export class DiskTier {
   async #writeNew(name: string, bytes: Uint8Array, isKept: boolean): Promise<boolean> {
     this.#writingBytes += bytes.length;
     try {
-      const hasRoom = await this.#makeRoom();
+      const hasRoom = await this.#evictForLimit();
       if (!hasRoom) {
         if (!isKept) return false;
         const limit = Math.round(this.limitBytes / 1e6);
@@ -240,27 +240,28 @@ export class DiskTier {
         throw new MerganserError('DISK_FAILED', message);
       }
       const path = this.#pathOf(name);
-      const isReserveFree = await this.#freeReserve();
+      const isReserveFree = await this.#evictForReserve();
       // A kept slice may use the reserve.
       if (!isReserveFree && !isKept) return false;
-      await onDisk('write', path, async () => {
-        const file = await this.#createFile(path + UNFINISHED);
-        try {
-          const { bytesWritten } = await file.writev([bytes, checksumOf(name, bytes)]);
-          if (bytesWritten < bytes.length + CHECKSUM_BYTES)
-            throw new Error('the disk has taken only a part; is it full?');
-        } catch (error) {
-          await rm(path + UNFINISHED, { force: true });
-          throw error;
-        } finally {
-          await file.close();
-        }
-        await rename(path + UNFINISHED, path);
-      });
+      await onDisk('write', path, () => this.#writeAtomically(path, name, bytes));
       return true;
     } finally {
       this.#writingBytes -= bytes.length;
     }
+  }
+
+  async #writeAtomically(path: string, name: string, bytes: Uint8Array): Promise<void> {
+    const file = await this.#createFile(path + UNFINISHED);
+    try {
+      const { bytesWritten } = await file.writev([bytes, checksumOf(name, bytes)]);
+      if (bytesWritten < bytes.length + CHECKSUM_BYTES) throw new Error('the disk has taken only a part; is it full?');
+    } catch (error) {
+      await rm(path + UNFINISHED, { force: true });
+      throw error;
+    } finally {
+      await file.close();
+    }
+    await rename(path + UNFINISHED, path);
   }
 
   /** Syncs a kept slice, unless the fsync policy leaves that to the background. Errors: DISK_FAILED. */
@@ -293,7 +294,7 @@ export class DiskTier {
   }
 
   /** Evicts slices until there is room for all that are being written. Returns false if only kept slices remain. */
-  async #makeRoom(): Promise<boolean> {
+  async #evictForLimit(): Promise<boolean> {
     while (this.bytes + this.#writingBytes > this.limitBytes || this.#slices.isCrowded) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
@@ -303,7 +304,7 @@ export class DiskTier {
   }
 
   /** Evicts slices until the writes in flight leave the file system's reserve free. Returns false if that fails. */
-  async #freeReserve(): Promise<boolean> {
+  async #evictForReserve(): Promise<boolean> {
     // The folder does not exist before the first write, and some file systems report no size.
     const space = await statfs(this.#folder).catch(() => undefined);
     if (space === undefined || space.blocks === 0) return true;

@@ -66,7 +66,8 @@ import type { CheckedQuery } from './query.js';
 import { LiveQueries, type Report } from './live-queries.js';
 import { type ListedCollection, ListedCollections } from './listed-collections.js';
 import { Memberships } from './memberships.js';
-import { MAX_SKIPPED, Search, WAIT_OR_BUILD } from './search.js';
+import { Search } from './search.js';
+import { MAX_SKIPPED, WAIT_OR_BUILD } from './skipped-documents.js';
 import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
 import { NO_FIELD, ValueIndex } from './value-index.js';
 
@@ -111,7 +112,7 @@ export class Catalog {
   readonly #memberships = new Memberships(this.#collections);
   /** A logical clock for `lastQuery`, by which the least recently queried collection is replaced. */
   #queryCount = 0;
-  /** The number of the collection that `#collectionByName` has found last. */
+  /** The number of the collection that `#collectionOfKey` has found last. */
   #lastCollectionNumber = 0;
   /** Changed cells that are not examined yet. */
   #changedCells: ChangesReader;
@@ -192,7 +193,7 @@ export class Catalog {
    */
   *listIfSmall(name: string): Steps<boolean> {
     for (;;) {
-      while (this.#access.replica.overlay !== undefined) yield LATER;
+      while (this.#isMergingFrame) yield LATER;
       const collection = this.#openForQuery(name);
       this.#applyChangedPolicies();
       // A short scan is run until the indexes are built too. A long scan stops once the collection proves large.
@@ -228,7 +229,7 @@ export class Catalog {
     // `allIndexes` includes the indexes that are being built; `indexes` has only the complete ones.
     const index = collection.allIndexes.find((each) => each.hasFields(names));
     if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
-    // Memory was too full to create the indexes, or `#relieveMemory` has dropped one.
+    // Memory was too full to create the indexes, or `#dropIndexesIfFull` has dropped one.
     const lackedMemory = collection.lacksIndexes || collection.hasDroppedIndex;
     if (lackedMemory && !collection.indexes.some((each) => each === index))
       throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
@@ -254,7 +255,7 @@ export class Catalog {
   /** Whether the collection is listed, and none of the wanted indexes is still being built. */
   #hasBuilt(name: string, wanted: StoredPolicy['indexes']): boolean {
     const collection = this.#collections.named(name);
-    if (collection?.isComplete !== true || this.#access.replica.overlay !== undefined) return false;
+    if (collection?.isComplete !== true || this.#isMergingFrame) return false;
     if (!collection.hasUnbuiltIndex) return true;
     return wanted.every((names) => collection.indexes.some((index) => index.hasFields(names)));
   }
@@ -266,8 +267,9 @@ export class Catalog {
     // The work for a changed cell in the last step, which is above 1 with large values or many indexes.
     let workPerCell = 1;
     for (let stalledSteps = 0; stalledSteps < MAX_STALLED_STEPS;) {
-      while (this.#access.replica.overlay !== undefined || !this.#tryToList(name)) yield LATER;
-      const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.workUnits];
+      while (this.#isMergingFrame || !this.#tryToList(name)) yield LATER;
+      const leftBefore = this.#changedCells.left;
+      const extraReadsBefore = this.documents.workUnits;
       // Extend the budget by the cost of the writes since the previous step, so that the backlog shrinks despite them.
       const workForWrites = Math.min(Math.max(0, leftBefore - backlog) * workPerCell, CELLS_PER_QUERY);
       // A step continues a long array if there is one, and otherwise examines changes.
@@ -367,14 +369,16 @@ export class Catalog {
   #watchLater(name: string, query: CheckedQuery, report: Report): () => void {
     // Run the query once and discard the result, so that its errors are thrown to the caller and not in `notify`.
     this.search(name, query).find();
-    // Until the query begins, `end` cancels the postponed start. Afterwards it ends the running query.
-    let end = (): void => void this.#postponedWatches.delete(begin);
+    let endQuery: (() => void) | undefined;
     const begin = (): void => {
-      end();
-      end = this.watch(name, { ...query, mayScan: true }, report);
+      this.#postponedWatches.delete(begin);
+      endQuery = this.watch(name, { ...query, mayScan: true }, report);
     };
     this.#postponedWatches.add(begin);
-    return () => end();
+    return () => {
+      if (endQuery === undefined) this.#postponedWatches.delete(begin);
+      else endQuery();
+    };
   }
 
   /**
@@ -406,7 +410,7 @@ export class Catalog {
 
   /** Reports changes to live queries. Errors: the first that a watcher threw, after all watchers were called. */
   notify(): void {
-    if (this.#access.replica.overlay !== undefined) return;
+    if (this.#isMergingFrame) return;
     for (const begin of this.#postponedWatches) begin();
     const collections = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
     if (collections.length === 0) return;
@@ -420,7 +424,7 @@ export class Catalog {
     const errors: unknown[] = [];
     for (const { live } of collections) {
       try {
-        if (mayReport && live?.isEmpty === false) live.notify();
+        if (mayReport && live !== undefined && !live.isEmpty) live.notify();
       } catch (error) {
         errors.push(error);
       }
@@ -456,15 +460,23 @@ export class Catalog {
 
   // Work that is left.
 
+  get #isScanning(): boolean {
+    return this.#nextCell !== NO_SCAN;
+  }
+
+  get #isMergingFrame(): boolean {
+    return this.#access.replica.overlay !== undefined;
+  }
+
   /** Whether new collections or indexes are not complete. */
   get isBuilding(): boolean {
-    const isMerging = !this.#collections.isEmpty && this.#access.replica.overlay !== undefined;
-    return this.#nextCell !== NO_SCAN || this.#changedPolicies.size > 0 || isMerging;
+    const isMerging = !this.#collections.isEmpty && this.#isMergingFrame;
+    return this.#isScanning || this.#changedPolicies.size > 0 || isMerging;
   }
 
   /** Whether the collection may have an index that is not complete. */
   isBuildingIndexOf(name: string): boolean {
-    const mayGetPolicy = this.#changedPolicies.has(name) || this.#access.replica.overlay !== undefined;
+    const mayGetPolicy = this.#changedPolicies.has(name) || this.#isMergingFrame;
     return mayGetPolicy || this.#collections.named(name)?.hasUnbuiltIndex === true;
   }
 
@@ -493,9 +505,9 @@ export class Catalog {
     const hasMoreChanges = this.#examineChanges(maxChangedCells ?? maxCells);
     // The guards must also run once memory is no longer full, to reset the size from which they measure growth.
     const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.isMemoryFull();
-    if (hasMoreChanges || hasRecovered) this.#relieveMemory();
+    if (hasMoreChanges || hasRecovered) this.#dropIndexesIfFull();
     this.#scanCells(maxCells);
-    if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
+    if (hasMoreChanges || this.#isScanning || this.isIndexingArrays) replica.changes.requestStep();
   }
 
   /** Does all pending work at once, except a long scan. */
@@ -510,7 +522,7 @@ export class Catalog {
 
   /** Completes new collections and indexes, however long that takes. */
   #finishScan(): void {
-    while (this.#nextCell !== NO_SCAN) this.#scanCells(CELLS_PER_QUERY);
+    while (this.#isScanning) this.#scanCells(CELLS_PER_QUERY);
     this.#finishArrays();
   }
 
@@ -520,16 +532,16 @@ export class Catalog {
 
   /** Runs one step for the first index in `#indexesWithArrayWork`. Returns false if that map is empty. */
   #continueArrays(): boolean {
-    if (this.isIndexingArrays) this.#relieveMemory();
-    for (const [index, collection] of this.#indexesWithArrayWork) {
-      // Skip an index that was discarded meanwhile. It no longer learns of dropped cells, so its cell numbers may be
-      // stale.
-      const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
-      if (isInUse) index.continueArrays(this.documents, (document) => this.#confirmShownOrRequeue(document));
-      if (!isInUse || !index.isUnfinished) this.#indexesWithArrayWork.delete(index);
-      return true;
-    }
-    return false;
+    if (this.isIndexingArrays) this.#dropIndexesIfFull();
+    const [first] = this.#indexesWithArrayWork;
+    if (first === undefined) return false;
+    const [index, collection] = first;
+    // Skip an index that was discarded meanwhile. It no longer learns of dropped cells, so its cell numbers may be
+    // stale.
+    const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
+    if (isInUse) index.continueArrays(this.documents, (document) => this.#confirmShownOrRequeue(document));
+    if (!isInUse || !index.isUnfinished) this.#indexesWithArrayWork.delete(index);
+    return true;
   }
 
   /**
@@ -544,24 +556,24 @@ export class Catalog {
 
   /** Completes new collections and indexes, if there are any, and if that takes only a few milliseconds. */
   #finishScanIfShort(): void {
-    if (this.#access.replica.overlay !== undefined) return;
+    if (this.#isMergingFrame) return;
     while (this.#hasFewCellsToScan && this.#extraReadsForScan > 0) {
       const { workUnits } = this.documents;
       this.#scanCells(CELLS_PER_STEP);
       // If the scan has ended, `#endScan` has just renewed the allowance, which must stay whole for the next scan.
-      if (this.#nextCell !== NO_SCAN) this.#extraReadsForScan -= this.documents.workUnits - workUnits;
+      if (this.#isScanning) this.#extraReadsForScan -= this.documents.workUnits - workUnits;
     }
   }
 
   /** Whether a scan is running, and near its end. */
   get #hasFewCellsToScan(): boolean {
-    return this.#nextCell !== NO_SCAN && this.#access.replica.cells.end - this.#nextCell <= CELLS_PER_QUERY;
+    return this.#isScanning && this.#access.replica.cells.end - this.#nextCell <= CELLS_PER_QUERY;
   }
 
   // Memory.
 
   /** Drops indexes that are about to exhaust the memory. They are built again when the policy changes. */
-  #relieveMemory(): void {
+  #dropIndexesIfFull(): void {
     const isFull = this.#access.replica.isMemoryFull();
     for (const guard of this.#memoryGuards) {
       const dropped = guard.check(this.#collections, isFull);
@@ -666,7 +678,7 @@ export class Catalog {
         // Check the memory within the loop: the budget may be infinite, and each array element can enlarge an index.
         if (this.documents.workUnits - extraReadsAtCheck > CELLS_PER_STEP) {
           extraReadsAtCheck = this.documents.workUnits;
-          this.#relieveMemory();
+          this.#dropIndexesIfFull();
         }
         lastParent = parent;
         listedIn = this.#stillListedIn(parent);
@@ -730,15 +742,15 @@ export class Catalog {
   /** Begins a scan. If one is running, `#endScan` begins the next. */
   #requestScan(collection: ListedCollection): void {
     this.#awaitingScan.add(collection);
-    if (this.#nextCell === NO_SCAN) this.#nextCell = FIRST_CELL;
+    if (!this.#isScanning) this.#nextCell = FIRST_CELL;
   }
 
   /**
    * Continues the scan at `#nextCell`, within a budget of `maxCells`. Lists and indexes the documents that it finds.
    */
   #scanCells(maxCells: number): void {
-    if (this.#nextCell === NO_SCAN) return;
-    this.#relieveMemory();
+    if (!this.#isScanning) return;
+    this.#dropIndexesIfFull();
     if (this.#nextCell === FIRST_CELL) {
       // A scan begins: fix the set of collections and indexes that it will complete.
       this.#inRunningScan = Array.from(this.#awaitingScan, (each) => [each, each.allIndexes]);
@@ -769,7 +781,7 @@ export class Catalog {
       this.#retryIndexes(collection);
     }
     this.#nextCell = this.#awaitingScan.size > 0 ? FIRST_CELL : NO_SCAN;
-    if (this.#nextCell === NO_SCAN) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
+    if (!this.#isScanning) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
   }
 
   /** Like `#examineKey`, and also tells the live queries of the collection that the document has changed. */
@@ -789,7 +801,7 @@ export class Catalog {
     }
     // Skip a map that is already known to belong to no collection in use.
     if (this.#memberships.isOutsideAll(key)) return undefined;
-    const collection = this.#memberships.collectionOf(key) ?? this.#collectionByName(key);
+    const collection = this.#memberships.collectionOf(key) ?? this.#collectionOfKey(key);
     if (collection === undefined) this.#memberships.setOutsideAll(key);
     else if (this.documents.isShown(key)) this.#addDocument(key, collection);
     else this.#removeDocument(key, collection);
@@ -797,7 +809,7 @@ export class Catalog {
   }
 
   /** The collection in use to which a key belongs by its name, `collection:id`; undefined if there is none. */
-  #collectionByName(key: number): ListedCollection | undefined {
+  #collectionOfKey(key: number): ListedCollection | undefined {
     const { cells } = this.#access.replica;
     // Try the previous result first. It is usually right, and comparing its prefix avoids decoding the key.
     const last = this.#collections.numbered(this.#lastCollectionNumber);

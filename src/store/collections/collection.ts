@@ -29,20 +29,12 @@
  * Cost: `get` is a look-up and 0.1 microseconds per field. A document that changed costs the next query a microsecond
  * or two, and less than that per index.
  */
-import {
-  checkFunction,
-  checkOptions,
-  describeValue,
-  isPlainObject,
-  withoutUndefined,
-  wrongArgument,
-} from '../../base/argument.js';
+import { checkFunction, checkOptions, withoutUndefined, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
-import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
-import { toStorable, type Value } from '../../base/value.js';
+import type { Value } from '../../base/value.js';
 import { namesOf } from '../../base/wide-objects.js';
 import { map } from '../../crdt/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
@@ -60,7 +52,8 @@ import { hashBytes } from '../indexes/key-index.js';
 import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
-import { type FieldName, isPath } from './field.js';
+import { changedFieldsOf, checkDocument, checkFieldCount, checkValues, listFields } from './document-checks.js';
+import type { FieldName } from './field.js';
 import type { Follower } from './followers.js';
 import { idInParts, newIdOf } from './key-parts.js';
 import {
@@ -420,7 +413,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
 
   /** Runs a query. For a live query, also records the found documents in its follower. */
   #findAndTrack(check: () => CheckedQuery, follower: Follower | undefined): Batches<Entry<T>> {
-    return follower?.track((found) => this.#readResultBatches(check, found)) ?? this.#readResultBatches(check);
+    if (follower === undefined) return this.#readResultBatches(check);
+    return follower.track((found) => this.#readResultBatches(check, found));
   }
 
   /**
@@ -474,15 +468,18 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    */
   *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
     // A follower that follows all changes may have a large result. Count first, to avoid a useless search.
-    const count = follower.followsAll() ? yield* this.#countWhenIndexed(query) : 0;
-    const max = MAX_TRACKED_BY_COUNT;
-    if (count > max) return count;
-    const search = this.#searchWhenIndexed(() => this.#planSearch({ ...query, limit: max + 1 }).findInSteps());
+    if (follower.followsAll()) {
+      const count = yield* this.#countWhenIndexed(query);
+      if (count > MAX_TRACKED_BY_COUNT) return count;
+    }
+    const search = this.#searchWhenIndexed(() =>
+      this.#planSearch({ ...query, limit: MAX_TRACKED_BY_COUNT + 1 }).findInSteps(),
+    );
     const length = yield* follower.track(function* (found): Steps<number> {
       found.push(...(yield* search));
       return found.length;
-    }, max);
-    return length > max ? yield* this.#countWhenIndexed(query) : length;
+    }, MAX_TRACKED_BY_COUNT);
+    return length > MAX_TRACKED_BY_COUNT ? yield* this.#countWhenIndexed(query) : length;
   }
 
   /**
@@ -604,8 +601,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     while (replica.overlay !== undefined) yield LATER;
     const { documents } = this.#catalog;
     const isDocument = (cell: number): boolean => replica.cells.tag(cell) === map.tag && documents.isShown(cell);
-    const pages = (...page: [prefix: string, after: string, limit: number]): Steps<string[]> =>
-      replica.keyOrder.page(...page, isDocument);
+    const pages = (keyPrefix: string, after: string, limit: number): Steps<string[]> =>
+      replica.keyOrder.page(keyPrefix, after, limit, isDocument);
     // `pages` already returns only documents, so the filter of `listIds` accepts every key.
     return yield* listIds(pages, () => true, this.#prefix, prefix, options);
   }
@@ -671,62 +668,4 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     this.#access.guard.checkReadable();
     return this.#catalog.search(this.name, query);
   }
-}
-
-/** Errors: BAD_VALUE, VALUE_TOO_LARGE. */
-function checkValues(fields: Readonly<Record<string, unknown>>): void {
-  for (const [field, value] of Object.entries(fields)) toStorable(value, field);
-}
-
-/** Errors: BAD_ARGUMENT. */
-function checkDocument(doc: unknown): Readonly<Record<string, unknown>> {
-  if (isPlainObject(doc)) return doc;
-  throw wrongArgument('a document must be a plain object', doc);
-}
-
-/**
- * Splits a document into parallel arrays of names and values, without undefined fields. Objects and arrays are encoded
- * now, so that none of their getters can run during the write. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE.
- */
-function listFields(fields: Readonly<Record<string, unknown>>): { names: string[]; values: unknown[] } {
-  const names = Object.keys(fields);
-  const values = Object.values(fields);
-  // The lengths differ if a getter has deleted a later field. Retry with a copy, which has no getters.
-  if (names.length !== values.length) return listFields({ ...fields });
-  let count = 0;
-  for (let i = 0; i < names.length; i++) {
-    const name = names[i] as string;
-    const value = values[i];
-    if (value === undefined) continue;
-    names[count] = name;
-    values[count++] = typeof value === 'object' ? toStorable(value, name) : value;
-  }
-  if (count < names.length) names.length = values.length = count;
-  checkFieldCount(names.length);
-  if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
-  return { names, values };
-}
-
-/**
- * Validates the changes of an update, and returns those that are not undefined. Refuses a path such as `customer.city`:
- * it would create a field with that literal name, which no query can find.
- */
-function changedFieldsOf(changes: object): Readonly<Record<string, unknown>> {
-  const names = Object.keys(checkDocument(changes));
-  checkFieldCount(names.length);
-  const path = names.find(isPath);
-  if (path === undefined) return withoutUndefined(changes);
-  throw new MerganserError(
-    'BAD_ARGUMENT',
-    `only whole fields can be changed, and ${describeValue(path)} is a path within one; pass the whole object or array. If a field really has this name, change the document with set, or as a map`,
-  );
-}
-
-/** Errors: BAD_ARGUMENT if a document has so many fields that writing it would delay other clients. */
-function checkFieldCount(fields: number): void {
-  if (fields <= MAX_DOCUMENT_FIELDS) return;
-  throw new MerganserError(
-    'BAD_ARGUMENT',
-    `a document has at most ${MAX_DOCUMENT_FIELDS} fields, not ${fields}; use a map, or put them into an object within one field`,
-  );
 }

@@ -33,6 +33,7 @@ import { FieldNames } from './field-names.js';
 import { type Filter, isMatch } from './query.js';
 import { MAX_COMPARED_CHARACTERS } from './value-order.js';
 import type { IndexedValue } from './value-places.js';
+import { addField, sortedFields } from './sorted-fields.js';
 
 const REGISTER = registers.register.tag;
 
@@ -55,8 +56,6 @@ const MIN_DECODED_BYTES = 32;
 
 /** `read` seals the changes feed itself after this many reads that it could not cache for lack of a seal. */
 const READS_PER_SEAL = 256;
-/** Up to this many fields are sorted by insertion, which is faster for few. */
-const MAX_INSERTION_SORT = 64;
 
 /** In a document for a client, large values stay encoded: the node copies their bytes into its answer. */
 export type Form = 'decoded' | 'for a client';
@@ -132,22 +131,23 @@ export class Documents {
     // A document may be cached only if `onMove` is certain to report its next change. That must also hold for removed
     // fields, which can be set again. So do not cache if `candidates` has omitted some of the removed fields.
     let mayCache = children.length === containers.size(document);
-    const maxDecoded = form === 'decoded' ? Infinity : Math.max(MIN_DECODED_BYTES, DECODED_BYTES / children.length);
+    const maxDecodedBytes =
+      form === 'decoded' ? Infinity : Math.max(MIN_DECODED_BYTES, DECODED_BYTES / children.length);
     slots.prefetchValues(children);
     for (const cell of children) {
       const isRegister = cells.tag(cell) === REGISTER;
       const isLive = cells.hasFlag(cell, LIVE);
       // This method reads only registers. The handle of a map reads all types.
       const needsHandle = cells.hasFlag(cell, CONTESTED) || (isLive && !isRegister);
-      if (needsHandle) return this.#readByHandle(document, form, maxDecoded);
+      if (needsHandle) return this.#readByHandle(document, form, maxDecodedBytes);
       // A change in the current batch of the feed rules out caching (see the header).
       if (changes.hasJustChanged(cell)) hasJustChanged = true;
       // At this point, a field that is not a register has been removed. It rules out caching, because a removed set has
       // cells for its elements, and this loop does not check them for recent changes.
       if (!isRegister) mayCache = false;
       if (!isLive) continue;
-      // `valueOnce` reads a register without caching its value, and leaves it encoded if it exceeds `maxDecoded` bytes.
-      const stored = registers.valueOnce(slots, cells.head(cell), maxDecoded);
+      // `valueOnce` reads a register without caching its value, and leaves it encoded if it exceeds `maxDecodedBytes`.
+      const stored = registers.valueOnce(slots, cells.head(cell), maxDecodedBytes);
       const value = inForm(this.#chargeForSize(stored), form);
       const name = this.#names.of(cell);
       addField(names, values, name, value);
@@ -162,19 +162,19 @@ export class Documents {
   }
 
   /** The slow path of `read`, for documents with fields other than registers. Its result is not cached. */
-  #readByHandle(document: number, form: Form, maxDecoded: number): Fields {
+  #readByHandle(document: number, form: Form, maxDecodedBytes: number): Fields {
     const names = this.#handle(document).fields();
-    const fields = names.map((name) => [name, inForm(this.#readAnyField(document, name, maxDecoded), form)]);
+    const fields = names.map((name) => [name, inForm(this.#readAnyField(document, name, maxDecodedBytes), form)]);
     return Object.freeze(Object.fromEntries(fields) as Fields);
   }
 
   /** The value of a field of any type. */
-  #readAnyField(document: number, name: string, maxDecoded?: number): LazyValue | undefined {
+  #readAnyField(document: number, name: string, maxDecodedBytes?: number): LazyValue | undefined {
     const { cells, slots } = this.#access.replica;
     const [cell] = this.#access.liveFields(document, name);
     const isRegister = cell !== undefined && cells.tag(cell) === REGISTER;
     const value = isRegister
-      ? registers.valueOnce(slots, cells.head(cell), maxDecoded)
+      ? registers.valueOnce(slots, cells.head(cell), maxDecodedBytes)
       : this.#handle(document).get(name);
     if (Array.isArray(value)) this.workUnits += Math.floor(value.length / ELEMENTS_PER_READ);
     return this.#chargeForSize(value);
@@ -314,29 +314,6 @@ export class Documents {
 /** Prepares a stored value for a reader. A client gets an encoded value as it is; otherwise the result is a copy. */
 function inForm(value: LazyValue | undefined, form: Form): Value {
   return (form === 'for a client' && EncodedValue.is(value) ? value : copyForCaller(value)) as Value;
-}
-
-/** Adds a field to two parallel lists. While they are short, they stay sorted by name. */
-function addField(names: string[], values: Value[], name: string, value: Value): void {
-  let i = names.length;
-  for (; i < MAX_INSERTION_SORT && i > 0 && (names[i - 1] as string) > name; i--) {
-    names[i] = names[i - 1] as string;
-    values[i] = values[i - 1] as Value;
-  }
-  names[i] = name;
-  values[i] = value;
-}
-
-/** An object with the fields from `addField`, in the order of their names. */
-function sortedFields(names: readonly string[], values: readonly Value[]): Fields {
-  const fields: Record<string, Value> = {};
-  if (names.length <= MAX_INSERTION_SORT) {
-    for (let i = 0; i < names.length; i++) fields[names[i] as string] = values[i] as Value;
-    return fields;
-  }
-  const order = [...names.keys()].sort((a, b) => ((names[a] as string) < (names[b] as string) ? -1 : 1));
-  for (const i of order) fields[names[i] as string] = values[i] as Value;
-  return fields;
 }
 
 /** A hash of 45 bits for one write to a cell. */

@@ -19,8 +19,8 @@
  *
  * The path of a change:
  *
- *   1. `note` adds the document to `#noted`.
- *   2. `notify` starts or resumes a comparison, which empties `#noted`, and adds the affected followers to `#toNotify`.
+ *   1. `note` adds the document to `#toCompare`.
+ *   2. `notify` runs a comparison, which empties `#toCompare`, and adds the affected followers to `#toNotify`.
  *   3. When the comparison has ended, `notify` calls the `changed` callback of each follower in `#toNotify`.
  *
  * A document is identified by the number of its *cell*, its record in the store. Some time after a deletion, the cell
@@ -90,11 +90,11 @@ export class Followers {
   readonly #anchors: Anchors<FollowerState>;
   /** For each document: the followers that had it in their last result. */
   readonly #byDocument = new Map<number, Set<FollowerState>>();
-  readonly #all = new Set<FollowerState>();
+  readonly #followers = new Set<FollowerState>();
   /** The followers that do not know their result, and so are notified of every change. */
   readonly #followingAll = new Set<FollowerState>();
   /** Documents that may have changed since they were last compared. */
-  readonly #noted = new Set<number>();
+  readonly #toCompare = new Set<number>();
   /** The followers that `notify` calls when the current comparison ends. */
   readonly #toNotify = new Set<FollowerState>();
   /** Whether any document was noted or released since the last call of `notify`. */
@@ -106,8 +106,7 @@ export class Followers {
   #pausesUnderWrites = 0;
   /** The additional budget for the next `notify`: BUDGET_PER_CHANGE for each newly noted document. */
   #budgetForChanges = 0;
-  /** The value of `workUnits` at which the comparison pauses. */
-  #pauseAt = 0;
+  #pauseAtWorkUnits = 0;
   /**
    * A logical clock that shows whether a document has changed since a read began. It advances in each call of `notify`
    * that has changes or a comparison to process.
@@ -131,7 +130,7 @@ export class Followers {
 
   /** Whether `notify` has documents to compare. */
   get hasWork(): boolean {
-    return this.#comparison !== undefined || this.#noted.size > 0;
+    return this.#comparison !== undefined || this.#toCompare.size > 0;
   }
 
   /**
@@ -141,10 +140,10 @@ export class Followers {
   add(query: CheckedQuery, changed: () => void): Follower {
     const follower: FollowerState = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
     const removeAnchor = this.#anchors.add(follower, query.filters);
-    this.#all.add(follower);
+    this.#followers.add(follower);
     this.#followingAll.add(follower);
     // A query is indexed under each value of its anchor. Estimate their number by the condition with the most values.
-    const anchorValues = Math.max(0, ...query.filters.map(({ values = [] }) => values.length));
+    const anchorValues = Math.max(0, ...query.filters.map(({ values }) => values?.length ?? 0));
     return {
       usedBytes: () => anchorValues * ANCHOR_VALUE_BYTES + follower.documents.size * TRACKED_BYTES,
       followsAll: () => this.#followingAll.has(follower),
@@ -157,30 +156,34 @@ export class Followers {
       end: () => {
         follower.hasEnded = true;
         removeAnchor();
-        this.#replaceDocuments(follower, []);
-        this.#all.delete(follower);
-        this.#followingAll.delete(follower);
-        this.#toNotify.delete(follower);
-        if (!this.isEmpty) return;
-        // The last follower has ended, so drop the pending work.
-        this.#comparison = undefined;
-        this.#noted.clear();
+        this.#remove(follower);
       },
     };
+  }
+
+  #remove(follower: FollowerState): void {
+    this.#replaceDocuments(follower, []);
+    this.#followers.delete(follower);
+    this.#followingAll.delete(follower);
+    this.#toNotify.delete(follower);
+    if (!this.isEmpty) return;
+    // The last follower has ended, so drop the pending work.
+    this.#comparison = undefined;
+    this.#toCompare.clear();
   }
 
   /** Notes a document that may have changed. */
   note(document: number): void {
     if (this.isEmpty) return;
-    const { size } = this.#noted;
-    this.#noted.add(document);
-    if (this.#noted.size > size) this.#budgetForChanges += BUDGET_PER_CHANGE;
+    const { size } = this.#toCompare;
+    this.#toCompare.add(document);
+    if (this.#toCompare.size > size) this.#budgetForChanges += BUDGET_PER_CHANGE;
     this.#hasChange = true;
   }
 
   /** Must be called before the cell of a deleted document is released. Queues the followers that had found it. */
   forget(document: number): void {
-    this.#noted.delete(document);
+    this.#toCompare.delete(document);
     if (this.#currentDocument === document) this.#currentDocument = NO_CELL;
     this.#hasChange = true;
     // Record the next round, so that the change also counts for a read that began in the current round.
@@ -198,25 +201,28 @@ export class Followers {
     if (hasChange || this.hasWork) this.#round++;
     if (hasChange) for (const follower of this.#followingAll) this.#toNotify.add(follower);
     this.#hasChange = false;
-    this.#pauseAt = this.#documents.workUnits + budget + this.#budgetForChanges;
+    this.#pauseAtWorkUnits = this.#documents.workUnits + budget + this.#budgetForChanges;
     this.#budgetForChanges = 0;
-    if (this.hasWork) {
-      this.#comparison ??= this.#compareNoted();
-      const hasPaused = this.#comparison.next().done !== true;
-      if (hasPaused) {
-        // A pause without new changes is harmless, because no backlog grows.
-        if (!hasChange) return;
-        this.#pausesUnderWrites++;
-        if (this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return;
-        // The comparison cannot keep up with the writes. Abandon it, and notify all followers instead.
-        this.#noted.clear();
-        for (const follower of this.#all) this.#toNotify.add(follower);
-      }
-      this.#comparison = undefined;
-      this.#pausesUnderWrites = 0;
-    }
+    if (this.hasWork && this.#advanceComparison(hasChange) === 'paused') return;
     // A callback may end another follower, so check that each follower is still in the set.
     for (const follower of Array.from(this.#toNotify)) if (this.#toNotify.delete(follower)) follower.changed();
+  }
+
+  #advanceComparison(hasNewChanges: boolean): 'paused' | 'ended' {
+    this.#comparison ??= this.#compareNoted();
+    const step = this.#comparison.next();
+    if (step.done !== true) {
+      // A pause without new changes is harmless, because no backlog grows.
+      if (!hasNewChanges) return 'paused';
+      this.#pausesUnderWrites++;
+      if (this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return 'paused';
+      // The comparison cannot keep up with the writes. Abandon it, and notify all followers instead.
+      this.#toCompare.clear();
+      for (const follower of this.#followers) this.#toNotify.add(follower);
+    }
+    this.#comparison = undefined;
+    this.#pausesUnderWrites = 0;
+    return 'ended';
   }
 
   /**
@@ -225,15 +231,15 @@ export class Followers {
    */
   *#compareNoted(): Steps<void> {
     const documents = this.#documents;
-    let left = this.#noted.size;
-    for (const document of this.#noted) {
+    let left = this.#toCompare.size;
+    for (const document of this.#toCompare) {
       if (left === 0) return;
       left--;
-      this.#noted.delete(document);
+      this.#toCompare.delete(document);
       this.#currentDocument = document;
       // This loop only drives the generator. At each possible pause, it checks the budget.
       for (const _ of this.#queueAffected(document)) {
-        if (documents.workUnits < this.#pauseAt) continue;
+        if (documents.workUnits < this.#pauseAtWorkUnits) continue;
         yield;
         // Skip the rest of this document if it was released, deleted or hidden during the pause.
         if (this.#currentDocument !== document || !documents.isShown(document)) break;
@@ -242,7 +248,7 @@ export class Followers {
       if (left === 0) continue;
       // Each document costs at least one unit of work.
       documents.workUnits++;
-      if (documents.workUnits >= this.#pauseAt) yield;
+      if (documents.workUnits >= this.#pauseAtWorkUnits) yield;
     }
   }
 

@@ -87,19 +87,19 @@ export class Homes {
   /** The names of the existing registers with a `Home`, with the time at which this node first noticed them. */
   readonly #homeRegisters = new Map<string, number>();
   /** Keys of documents that callers of this node need, with the time of the first request. */
-  readonly #wanted = new Map<string, number>();
+  readonly #wantedSince = new Map<string, number>();
   /** Whether a caller has needed a document since the last request was sent. */
-  #mustRequest = false;
+  #hasUnsentRequest = false;
   /** Whether this incarnation has ever sent a request. If not, it need not resign. */
-  #hasRequested = false;
+  #hasEverRequested = false;
   /** The nodes that have changed their request register. The next `run` answers them. */
   readonly #requesters = new Set<string>();
   /** By node: the incarnation that has resigned. */
-  readonly #resigned = new Map<string, number>();
+  readonly #resignedIncarnations = new Map<string, number>();
   /** The time that was last passed to `run`. */
   #now = 0;
   #requestedAt = Number.NEGATIVE_INFINITY;
-  #checkedAt = Number.NEGATIVE_INFINITY;
+  #unusedCheckedAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
     this.#access = access;
@@ -150,10 +150,10 @@ export class Homes {
    * the document is already wanted or the request is full; the request is then still sent again.
    */
   request(key: string): boolean {
-    this.#mustRequest = true;
+    this.#hasUnsentRequest = true;
     this.#access.replica.changes.requestStep();
-    if (this.#wanted.has(key) || this.#wanted.size === MAX_REQUESTED) return false;
-    this.#wanted.set(key, this.#now);
+    if (this.#wantedSince.has(key) || this.#wantedSince.size === MAX_REQUESTED) return false;
+    this.#wantedSince.set(key, this.#now);
     return true;
   }
 
@@ -164,7 +164,7 @@ export class Homes {
 
   /** Must be called when this node hands out a document, in the same transaction. */
   noteTaken(key: string): void {
-    this.#wanted.delete(key);
+    this.#wantedSince.delete(key);
     if (this.#homeRegisters.size === 0) return;
     const register = homeRegisterOf(key);
     if (this.#homeRegisters.has(register)) this.#openRegister(register).delete();
@@ -216,23 +216,23 @@ export class Homes {
    */
   resign(): void {
     const { node, incarnation } = this.#access.replica;
-    if (this.#hasRequested) this.#openRegister<number>(REQUEST_PREFIX + node).set(incarnation);
+    if (this.#hasEverRequested) this.#openRegister<number>(REQUEST_PREFIX + node).set(incarnation);
   }
 
   #sendRequest(): void {
     if (this.#now - this.#requestedAt < REQUEST_MS) return;
-    if (this.#mustRequest && this.#wanted.size > 0) {
+    if (this.#hasUnsentRequest && this.#wantedSince.size > 0) {
       this.#requestedAt = this.#now;
-      this.#hasRequested = true;
-      this.#openRegister<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted.keys()]);
+      this.#hasEverRequested = true;
+      this.#openRegister<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wantedSince.keys()]);
     }
-    this.#mustRequest = false;
-    for (const [key, since] of this.#wanted) if (this.#now - since >= WANTED_MS) this.#wanted.delete(key);
+    this.#hasUnsentRequest = false;
+    for (const [key, since] of this.#wantedSince) if (this.#now - since >= WANTED_MS) this.#wantedSince.delete(key);
   }
 
   #returnUnusedDocuments(): void {
-    if (this.#homeRegisters.size === 0 || this.#now - this.#checkedAt < CHECK_MS) return;
-    this.#checkedAt = this.#now;
+    if (this.#homeRegisters.size === 0 || this.#now - this.#unusedCheckedAt < CHECK_MS) return;
+    this.#unusedCheckedAt = this.#now;
     for (const [register, since] of this.#homeRegisters) this.#deleteIfUnused(register, since);
   }
 
@@ -240,7 +240,7 @@ export class Homes {
   #answerRequest(node: string): void {
     const request: unknown = this.#openRegister(REQUEST_PREFIX + node).get();
     // A number in place of the list of keys is a resignation (see `resign`).
-    if (typeof request === 'number') this.#resigned.set(node, request);
+    if (typeof request === 'number') this.#resignedIncarnations.set(node, request);
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
     for (const key of Array.isArray(request) ? request.filter(isKey) : []) {
@@ -273,7 +273,7 @@ export class Homes {
     if (!this.#homeRegisters.has(register)) return undefined;
     const home = this.#readHome(register);
     const { actors, cluster } = this.#access.replica;
-    if (home === undefined || this.#resigned.get(home.node) === home.incarnation) return undefined;
+    if (home === undefined || this.#resignedIncarnations.get(home.node) === home.incarnation) return undefined;
     const hasNotEnded = home.incarnation > actors.nodes.endedUpTo(home.node);
     if (hasNotEnded) return home;
     // `isFinal`: no further writes of the ended incarnation can arrive.

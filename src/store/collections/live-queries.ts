@@ -35,15 +35,14 @@ class LiveQuery {
   readonly documents = new Map<number, string>();
   /** Reports that are complete and not delivered yet. The first one is the result at the start of the query. */
   readonly undelivered: Changes[] = [];
-  /** For the next report: the documents that have entered or changed, each with whether it is new to the watcher. */
-  readonly changed = new Map<number, boolean>();
+  /** For the next report: the documents that have entered the result, or changed within it. */
+  readonly changed = new Map<number, 'entered' | 'updated'>();
   /** For the next report: the ids of the documents that have left the result. */
   readonly left: string[] = [];
   /**
-   * Whether the query must be rerun before its next report. Only a query with a limit becomes stale, because there one
-   * change can push another document out of the result, or make room for one.
+   * Set only for a query with a limit, where one change can push another document out of the result, or let one in.
    */
-  isStale = false;
+  needsRerun = false;
 
   constructor(query: CheckedQuery, report: Report) {
     this.query = query;
@@ -97,10 +96,10 @@ export class LiveQueries {
     live.undelivered.push(this.#buildReport(found, []));
     this.#toReport.add(live);
     // Apply the pending changes to the other queries before this query is registered. Its result already includes those
-    // changes, and the stamps that `#enter` stores would make `#updateResults` skip them.
+    // changes, and the stamps that `#putInResult` stores would make `#updateResults` skip them.
     this.#applyNotedChanges();
-    for (const document of found) this.#enter(live, document);
-    // `#enter` has marked the documents as changed, but the first report already contains them.
+    for (const document of found) this.#putInResult(live, document);
+    // `#putInResult` has marked the documents as changed, but the first report already contains them.
     live.changed.clear();
     const removeAnchor = this.#anchors.add(live, query.filters);
     return () => {
@@ -121,9 +120,9 @@ export class LiveQueries {
   forget(document: number): void {
     this.#noted.delete(document);
     for (const live of this.#byDocument.get(document)?.queries ?? []) {
-      this.#leave(live, document);
+      this.#removeFromResult(live, document);
       this.#toReport.add(live);
-      if (live.hasLimit) live.isStale = true;
+      if (live.hasLimit) live.needsRerun = true;
     }
   }
 
@@ -136,7 +135,7 @@ export class LiveQueries {
       // An earlier watcher may have written, or ended this query.
       this.#fetchAndApplyChanges();
       if (!this.#toReport.has(live)) continue;
-      if (live.isStale) this.#rerun(live);
+      if (live.needsRerun) this.#rerun(live);
       this.#toReport.delete(live);
       if (live.changed.size > 0 || live.left.length > 0)
         live.undelivered.push(this.#buildReport([...live.changed.keys()], live.left.splice(0)));
@@ -190,10 +189,10 @@ export class LiveQueries {
       const isInResult = live.documents.has(document);
       if (!fits && !isInResult) continue;
       this.#toReport.add(live);
-      if (live.hasLimit) live.isStale = true;
+      if (live.hasLimit) live.needsRerun = true;
       // A new match does not enter a result with a limit here: `#rerun` decides whether it is within the limit.
-      if (!fits) this.#leave(live, document);
-      else if (isInResult || !live.hasLimit) this.#enter(live, document);
+      if (!fits) this.#removeFromResult(live, document);
+      else if (isInResult || !live.hasLimit) this.#putInResult(live, document);
     }
   }
 
@@ -201,15 +200,15 @@ export class LiveQueries {
   #rerun(live: LiveQuery): void {
     // `mayScan` lifts the limit on the number of documents that a query may read without returning them.
     const found = new Set(this.#search({ ...live.query, mayScan: true }).find());
-    live.isStale = false;
-    for (const document of live.documents.keys()) if (!found.has(document)) this.#leave(live, document);
-    for (const document of found) if (!live.documents.has(document)) this.#enter(live, document);
+    live.needsRerun = false;
+    for (const document of live.documents.keys()) if (!found.has(document)) this.#removeFromResult(live, document);
+    for (const document of found) if (!live.documents.has(document)) this.#putInResult(live, document);
   }
 
   /** Records that a document has entered the result of a query, or has changed within it. */
-  #enter(live: LiveQuery, document: number): void {
+  #putInResult(live: LiveQuery, document: number): void {
     const isNew = !live.documents.has(document);
-    if (!live.changed.has(document)) live.changed.set(document, isNew);
+    if (!live.changed.has(document)) live.changed.set(document, isNew ? 'entered' : 'updated');
     if (!isNew) return;
     live.documents.set(document, this.#documents.keyOf(document).slice(this.#prefix.length));
     const tracked = this.#byDocument.get(document);
@@ -218,8 +217,8 @@ export class LiveQueries {
   }
 
   /** Removes a document from a result. That is not reported if the document has entered only since the last report. */
-  #leave(live: LiveQuery, document: number): void {
-    const isKnownToWatcher = live.changed.get(document) !== true;
+  #removeFromResult(live: LiveQuery, document: number): void {
+    const isKnownToWatcher = live.changed.get(document) !== 'entered';
     if (isKnownToWatcher) live.left.push(live.documents.get(document) as string);
     live.changed.delete(document);
     live.documents.delete(document);

@@ -193,45 +193,59 @@ export function restorePolicy(access: Access, name: string, repeated: StoredPoli
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const parts = readParts(access, name);
-  const { declared = EMPTY, restored } = parts;
-  const present = effectivePolicy(parts);
-  const isNew = parts.declared === undefined;
-  // The first declaration chooses the `ttl`. A later declaration may replace only a restored `ttl`, because a restored
-  // `ttl` may be outdated.
-  const mayChooseTtl = isNew || (declared.ttl === undefined && restored?.ttl !== undefined);
-  const isOtherTtl = needed.ttl !== undefined && needed.ttl !== (present.ttl ?? Number.POSITIVE_INFINITY);
-  if (!mayChooseTtl && isOtherTtl)
-    throw new MerganserError(
-      'CONFIG_CONFLICT',
-      `documents of ${name} have the ttl ${present.ttl ?? 'Infinity'}, not ${needed.ttl}; to change it, call collection('${name}').configure({ … })`,
-    );
-  const backing = needed.backing ?? declared.backing;
-  if (declared.backing !== undefined && backing !== declared.backing)
-    throw new MerganserError(
-      'CONFIG_CONFLICT',
-      `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
-    );
-  checkIndexCount(name, present, needed);
-
-  // There is no conflict. Merge the declaration, and stop if it changes nothing.
-  const policy = mergeWithTtl([declared, needed], needed.ttl ?? declared.ttl);
-  const addsIndex =
-    policy.indexes.length > declared.indexes.length || policy.unique?.length !== declared.unique?.length;
-  const choosesTtl = mayChooseTtl && needed.ttl !== undefined;
-  const isAlreadyDeclared = !isNew && !addsIndex && !choosesTtl && backing === declared.backing;
-  if (isAlreadyDeclared) return;
+  checkSameTtl(name, parts, needed);
+  checkSameBacking(name, parts.declared?.backing, needed.backing);
+  checkIndexCount(name, effectivePolicy(parts), needed);
+  if (isAlreadyDeclared(parts, needed)) return;
   if (access.guard.isInTransaction)
     throw new MerganserError(
       'BAD_ARGUMENT',
       `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
     );
-  // Keep the restored policy, but drop its `ttl` if this declaration has one. A declared Infinity is stored as an
-  // absent `ttl`, so the restored `ttl` would otherwise still apply.
-  const kept = restored && mergeWithTtl([restored], needed.ttl === undefined ? restored.ttl : undefined);
-  const version = { ...withoutEndlessTtl(policy), ...(kept && { restored: kept }) };
+  const version = versionAfterDeclaring(parts, needed);
   // Allow this write even while ordinary writes are refused for lack of memory. A handle with a refused declaration
   // could neither read nor delete, and both must work while memory is full.
   access.guard.withReplicationMemoryLimit(() => writeVersion(access, name, version));
+}
+
+/** The first declaration chooses the `ttl`. A later one may replace only a restored `ttl`, which may be outdated. */
+function mayChooseTtl({ declared, restored }: Parts): boolean {
+  return declared === undefined || (declared.ttl === undefined && restored?.ttl !== undefined);
+}
+
+function isAlreadyDeclared(parts: Parts, needed: StoredPolicy): boolean {
+  const { declared } = parts;
+  if (declared === undefined) return false;
+  if (needed.ttl !== undefined && mayChooseTtl(parts)) return false;
+  if (needed.backing !== undefined && needed.backing !== declared.backing) return false;
+  const all = indexesOfAll([declared, needed]);
+  return all.indexes.length === declared.indexes.length && all.unique?.length === declared.unique?.length;
+}
+
+function versionAfterDeclaring({ declared = EMPTY, restored }: Parts, needed: StoredPolicy): Version {
+  const policy = withoutEndlessTtl(mergeWithTtl([declared, needed], needed.ttl ?? declared.ttl));
+  if (restored === undefined) return policy;
+  // A declared Infinity is stored as an absent `ttl`, so the restored `ttl` would still apply if it were kept.
+  const restoredTtl = needed.ttl === undefined ? restored.ttl : undefined;
+  return { ...policy, restored: mergeWithTtl([restored], restoredTtl) };
+}
+
+function checkSameTtl(name: string, parts: Parts, needed: StoredPolicy): void {
+  if (needed.ttl === undefined || mayChooseTtl(parts)) return;
+  const present = effectivePolicy(parts);
+  if (needed.ttl === (present.ttl ?? Number.POSITIVE_INFINITY)) return;
+  throw new MerganserError(
+    'CONFIG_CONFLICT',
+    `documents of ${name} have the ttl ${present.ttl ?? 'Infinity'}, not ${needed.ttl}; to change it, call collection('${name}').configure({ … })`,
+  );
+}
+
+function checkSameBacking(name: string, declared: string | undefined, needed: string | undefined): void {
+  if (declared === undefined || needed === undefined || needed === declared) return;
+  throw new MerganserError(
+    'CONFIG_CONFLICT',
+    `documents of ${name} are saved in the bucket ${declared}, not ${needed}; to change it, call collection('${name}').configure({ … })`,
+  );
 }
 
 /** Throws CONFIG_CONFLICT if declaring `needed` would give the collection too many indexes. */
@@ -249,11 +263,18 @@ function checkIndexCount(name: string, present: StoredPolicy, needed: StoredPoli
 /** Whether a stored value has the form of a policy. A faulty member may have written anything. */
 function isPolicy(value: unknown): value is StoredPolicy {
   if (!isPlainObject(value)) return false;
-  // The defaults are arbitrary valid values, so that absent settings pass the checks.
-  const { indexes, unique = [], ttl = 1, backing = '' } = value;
+  const { indexes, unique, ttl, backing } = value;
+  return (
+    isIndexList(indexes) &&
+    (unique === undefined || isIndexList(unique)) &&
+    (ttl === undefined || (typeof ttl === 'number' && ttl > 0)) &&
+    (backing === undefined || typeof backing === 'string')
+  );
+}
+
+function isIndexList(list: unknown): boolean {
   const isIndex = (index: unknown): boolean => Array.isArray(index) && index.every((name) => typeof name === 'string');
-  const hasIndexes = [indexes, unique].every((list) => Array.isArray(list) && list.every(isIndex));
-  return hasIndexes && typeof ttl === 'number' && ttl > 0 && typeof backing === 'string';
+  return Array.isArray(list) && list.every(isIndex);
 }
 
 function registerOf(access: Access, name: string): Register {

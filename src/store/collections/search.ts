@@ -9,10 +9,7 @@
  * `region` and `status`, one of `agent`. The first one has two equalities, so it lists the documents. Each of them is
  * then looked up in the second one.
  *
- * A query is refused once it has read `MAX_SKIPPED` documents that it does not return. So every query is fast without
- * indexes while a collection is small, and a missing index is an error instead of a slow node. *Ties* are exempt from
- * this limit. Pages order equal values by id, which no index does, so a page must read all documents that have the same
- * sort value as its first or last document.
+ * A query is refused if it reads too many documents that it does not return (skipped-documents.ts).
  *
  * Throughout this file, a `document` is the number of the document's cell (storage record). `query.after` is the cursor
  * for pagination:
@@ -31,18 +28,15 @@
  *   4. `#confirm` tests the matches again. If some no longer match, phase 2 continues, to find replacements.
  */
 import { documentKey, documentPrefix } from '../../base/collection-name.js';
-import { MerganserError } from '../../base/error.js';
 import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
-import { asDeclared } from './policy.js';
 import { type CheckedQuery, compareSortKeys, type Filter, type Order, type SortKey } from './query.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
+import { type IndexedCollection, SkippedDocuments } from './skipped-documents.js';
 import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
 
-/** Reading this many documents takes a few milliseconds. */
-export const MAX_SKIPPED = 10_000;
 /** How many documents `findInSteps` and `countInSteps` may read synchronously, before they start over with pauses. */
 const FIRST_ATTEMPT_READS = 512;
 /** A query with pauses first lists this many candidates in addition to twice its limit. */
@@ -50,18 +44,8 @@ const SPARE_CANDIDATES = 2048;
 /** If the candidates do not suffice, the query starts again with this many times more. */
 const LISTING_GROWTH = 4;
 
-/** The remedy for a query that comes before the indexes are complete. */
-export const WAIT_OR_BUILD =
-  'try again in a moment, call buildIndexes() of the embedded collection first, or allow the query with scan: true';
-
-/** A collection and its indexes. */
-export interface Searched {
-  readonly name: string;
+export interface Searched extends IndexedCollection {
   readonly documents: CellSet;
-  /** The complete indexes. */
-  readonly indexes: readonly ValueIndex[];
-  /** All indexes, including those that are still being built. */
-  readonly allIndexes: readonly ValueIndex[];
 }
 
 /** Maintains the indexes (catalog.ts). */
@@ -127,10 +111,7 @@ export class Search {
   readonly #tests: ((document: number) => boolean)[];
   /** The visited documents, to skip duplicates: an index of a list such as `skills[]` has one entry per element. */
   readonly #seen = new Set<number>();
-  /** Number of documents that were read and are not returned. */
-  #skipped = 0;
-  /** How many of `#skipped` are ties of a page (see the header), which do not count towards MAX_SKIPPED. */
-  #ties = 0;
+  readonly #skipped: SkippedDocuments;
   /**
    * How many more documents `find` or `count` may read. Negative once the budget has run out and aborted the search.
    */
@@ -149,13 +130,14 @@ export class Search {
     this.#collection = collection;
     this.#query = query;
     this.#plan = choosePlan(collection.indexes, query);
+    this.#skipped = new SkippedDocuments(collection, query, this.#plan);
     this.#tests = this.#plan.rest.map((filter) => this.#testOf(filter));
   }
 
   /** The documents in the order of the query. Errors: MISSING_INDEX. */
   find(): number[] {
     const { order, limit, after } = this.#query;
-    if (order !== undefined && after !== undefined) return this.#findPage(order, after);
+    if (order !== undefined && after !== undefined) return this.#findPage(order);
     const { isOrdered, lookups } = this.#plan;
     const found: number[] = [];
     const mustSort = order !== undefined && (!isOrdered || lookups.length > 1);
@@ -167,7 +149,7 @@ export class Search {
       if (found.length >= end) continue;
       this.#forEachMatch(lookup, (document) => {
         found.push(document);
-        if (found.length > limit) this.#noteSkipped();
+        if (found.length > limit) this.#skipped.add();
         return found.length < end;
       });
     }
@@ -206,8 +188,7 @@ export class Search {
     const { isOrdered, lookups } = this.#plan;
     const firstMax = 2 * this.#query.limit + Math.ceil(SPARE_CANDIDATES / lookups.length);
     for (let max = isOrdered ? firstMax : Number.POSITIVE_INFINITY; ; max *= LISTING_GROWTH) {
-      this.#skipped = 0;
-      this.#ties = 0;
+      this.#skipped.reset();
       // `dropped.cells` collects the cells that are released during the pauses. They must not be read, because other
       // keys may reuse their numbers.
       const dropped = this.#documents.watchDrops();
@@ -323,8 +304,7 @@ export class Search {
     // A page cannot stop at `limit` items, because a later candidate may have the same value and a smaller id. It stops
     // at one of `checkpoints` instead.
     const maxItems = isOrdered && !hasPages ? limit : Number.POSITIVE_INFINITY;
-    // The `id` of an item is a whole key, so convert the cursor's id to a key before comparing them.
-    const previous = !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
+    const previous = this.#endOfPreviousPage();
     for (; listing.next < candidates.length && items.length < maxItems; listing.next++) {
       if (listing.next % ITEMS_PER_STEP === 0 || this.#consumePauseIfDue()) yield;
       const checkpoint = listing.checkpoints.get(listing.next);
@@ -332,14 +312,14 @@ export class Search {
       if (isPageComplete) return;
       const document = candidates[listing.next] as number;
       if (dropped.has(document) || !this.#documents.matches(document, filters)) {
-        this.#noteSkipped();
+        this.#skipped.add();
         continue;
       }
       const item = this.#itemOf(document, order);
       const isOnEarlierPage =
         previous !== undefined && order !== undefined && compareSortKeys(order, item, previous) <= 0;
       if (!isOnEarlierPage) items.push(item);
-      if (otherItems + items.length > limit) this.#noteSurplusMatch();
+      if (otherItems + items.length > limit) this.#skipped.addSurplusMatch();
     }
   }
 
@@ -384,35 +364,37 @@ export class Search {
     return true;
   }
 
-  #keyOf(id: string): string {
-    return documentKey(documentPrefix(this.#collection.name), id);
+  /** The cursor of the query, with a whole key as its `id`, so that it can be compared with items. */
+  #endOfPreviousPage(): SortKey | undefined {
+    const { after } = this.#query;
+    if (after === undefined || after === null) return undefined;
+    return { ...after, id: documentKey(documentPrefix(this.#collection.name), after.id) };
   }
 
   /**
    * Returns the page that follows `after`, sorted by value and then by id. The index does not order equal values by id,
    * so even when the page is full, reading continues until the value changes.
-   * @param after null for the first page
    */
-  #findPage(order: Order, after: SortKey | null): number[] {
+  #findPage(order: Order): number[] {
     const { limit } = this.#query;
     const { isOrdered, lookups } = this.#plan;
     const compare = (a: SortKey, b: SortKey): number => compareSortKeys(order, a, b);
-    const start = after === null ? null : { ...after, id: this.#keyOf(after.id) };
+    const start = this.#endOfPreviousPage();
     const found: Item[] = [];
     for (const lookup of lookups) {
       const page: Item[] = [];
       const accept = (document: number): boolean => {
         const item = this.#itemOf(document, order);
-        const isOnEarlierPage = start !== null && compare(item, start) <= 0;
+        const isOnEarlierPage = start !== undefined && compare(item, start) <= 0;
         const isFull = isOrdered && page.length >= limit;
         if (isFull && compareValues(item.value, page.at(-1)?.value) !== 0) return false;
         // Without the order of an index, all matches are read and sorted, and only `limit` of them are returned.
         const isBeyondLimit = isOrdered ? isFull : found.length + page.length >= limit;
-        if (isOnEarlierPage || isBeyondLimit) this.#noteSurplusMatch();
+        if (isOnEarlierPage || isBeyondLimit) this.#skipped.addSurplusMatch();
         if (!isOnEarlierPage) page.push(item);
         return true;
       };
-      this.#forEachMatch(lookup, accept, start ?? undefined);
+      this.#forEachMatch(lookup, accept, start);
       for (const item of page) found.push(item);
     }
     return found
@@ -461,7 +443,7 @@ export class Search {
       index: index?.fields.map(({ name }) => name),
       tested: rest.map(({ field }) => field.name),
       sortsResult: !isOrdered,
-      skipped: this.#skipped,
+      skipped: this.#skipped.count,
       returned,
     };
   }
@@ -481,7 +463,7 @@ export class Search {
       const { workUnits } = this.#documents;
       // The index can list documents that readers do not see, such as expired ones. `isShown` excludes them.
       const isFound = this.#documents.isShown(document) && this.#tests.every((test) => test(document));
-      if (!isFound) this.#noteSkipped();
+      if (!isFound) this.#skipped.add();
       const mayContinue = !isFound || accept(document);
       // Large values cost more than the one read that was charged above.
       this.#readsLeft -= this.#documents.workUnits - workUnits;
@@ -516,47 +498,6 @@ export class Search {
     );
     if (index === undefined || values === undefined) return (document) => this.#documents.fulfils(document, filter);
     return index.testOf(values);
-  }
-
-  /**
-   * Counts a document that matches, but is beyond the limit or on an earlier page. If a page is read in index order,
-   * the document counts as a tie.
-   */
-  #noteSurplusMatch(): void {
-    if (this.#plan.isOrdered && this.#query.after !== undefined) this.#ties++;
-    this.#noteSkipped();
-  }
-
-  /** Counts a document that was read but is not returned. Errors: MISSING_INDEX after too many. */
-  #noteSkipped(): void {
-    this.#skipped++;
-    if (this.#skipped - this.#ties <= MAX_SKIPPED || this.#query.mayScan) return;
-    this.#refuseQuery();
-  }
-
-  /** Throws MISSING_INDEX, with the remedy for this query. */
-  #refuseQuery(): never {
-    // If a suitable index is still being built, the remedy is to wait.
-    const { name: collection, indexes, allIndexes } = this.#collection;
-    const { index, benefit } = choosePlan(allIndexes, this.#query);
-    if (index !== undefined && benefit > 0 && !indexes.includes(index)) {
-      const declared = asDeclared(index.fields.map(({ name }) => name));
-      throw new MerganserError(
-        'MISSING_INDEX',
-        `the index ${declared} of ${collection} is still being built; ${WAIT_OR_BUILD}`,
-      );
-    }
-    // Otherwise suggest the ideal index: the fields with equalities, followed by the field of the order or a range.
-    const { filters, order } = this.#query;
-    const equal = filters.filter(({ values }) => values !== undefined).map(({ field }) => field.name);
-    const next = order?.field.name ?? filters.find(({ range }) => range !== undefined)?.field.name;
-    const wanted = asDeclared([...new Set(next === undefined ? equal : [...equal, next])]);
-    const exists = indexes.some(({ fields }) => asDeclared(fields.map(({ name }) => name)) === wanted);
-    const remedy = exists ? `, despite the index ${wanted}; narrow its conditions` : `; declare the index ${wanted}`;
-    throw new MerganserError(
-      'MISSING_INDEX',
-      `the query read ${MAX_SKIPPED} documents of ${collection} that it does not return${remedy}, or allow the query with scan: true`,
-    );
   }
 
   #sortWithinBudget(found: number[]): void {

@@ -163,11 +163,34 @@ function* shortlistOf(
  * Errors: INSUFFICIENT_RIGHTS if no candidate has its home here, or if the caller must wait for an earlier candidate.
  */
 export function chooseToTake(access: Access, taking: TakeCall, candidates: readonly number[]): number {
+  const { collection, waiter } = taking;
+  const { homes } = catalogOf(access);
+  const { waiters } = homes;
+  const { chosen, requestable, otherHomes } = chooseOrWait(access, taking, candidates);
+  const keys = [...requestable];
+  requestOne(homes, keys);
+  const isRefused = chosen === NO_CELL && otherHomes.size > 0;
+  if (!isRefused) {
+    if (waiter !== undefined) waiters.noteServed(waiter);
+    return chosen;
+  }
+  if (waiter !== undefined) {
+    waiters.noteRefused(waiter);
+    requestFurtherDown(homes, keys, waiters.waitedMs(waiter));
+  }
+  throw refusal(access, collection, otherHomes);
+}
+
+/** Passes over candidates until one can be taken here (`chosen`, else NO_CELL), or the caller is to wait for one. */
+function chooseOrWait(
+  access: Access,
+  taking: TakeCall,
+  candidates: readonly number[],
+): { chosen: number; requestable: ReadonlySet<string>; otherHomes: ReadonlySet<string> } {
   const { collection, query, atLeastOnce, waiter } = taking;
   const { cells } = access.replica;
   const { homes } = catalogOf(access);
-  const { waiters } = homes;
-  const hasTime = waiters.hasTime(waiter);
+  const hasTime = homes.waiters.hasTime(waiter);
   const homeOf = homes.finder();
   const otherHomes = new Set<string>();
   /** The keys of the candidates that were passed over and have a reachable home, in query order. */
@@ -191,18 +214,7 @@ export function chooseToTake(access: Access, taking: TakeCall, candidates: reado
     const isHeadOfQueue = requestable.size === 1 && query.order !== undefined;
     if (isHeadOfQueue && tryToWaitFor(homes, waiter, collection, key)) break;
   }
-  const keys = [...requestable];
-  requestOne(homes, keys);
-  const isRefused = chosen === NO_CELL && otherHomes.size > 0;
-  if (!isRefused) {
-    if (waiter !== undefined) waiters.noteServed(waiter);
-    return chosen;
-  }
-  if (waiter !== undefined) {
-    waiters.noteRefused(waiter);
-    requestFurtherDown(homes, keys, waiters.waitedMs(waiter));
-  }
-  throw refusal(access, collection, otherHomes);
+  return { chosen, requestable, otherHomes };
 }
 
 /**

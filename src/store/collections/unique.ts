@@ -71,12 +71,7 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
       catalog.uniqueLookups++;
       if (catalog.uniqueLookups > maxLookups)
         throw new MerganserError('BAD_VALUE', `a write can add at most ${MAX_UNIQUE_LOOKUPS} values to unique indexes`);
-      // `completeIndex` first brings the index up to date with all writes.
-      const index = catalog.completeIndex(collection, names);
-      // `visit` stops, and returns false, at the first other visible document that has this key.
-      const isHarmless = (other: number): boolean => other === document || !documents.isShown(other);
-      const isDuplicate = index?.visit(key, NO_RANGE, IN_ASCENDING_ORDER, isHarmless) === false;
-      if (!isDuplicate) continue;
+      if (!isKeyTaken(catalog, collection, names, key, document)) continue;
       // The writer may have no permission to read, so the message has only values that it has sent.
       const values = fields
         .map((field, i) => (isWritten(field) ? `${field.name} ${describeValue(key[i])}` : `the same ${field.name}`))
@@ -84,6 +79,21 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
       throw new MerganserError('UNIQUE_VIOLATION', `another document of ${collection} has ${values}`);
     }
   }
+}
+
+/** Whether a visible document other than `document` has the key in the index of the fields `names`. */
+function isKeyTaken(
+  catalog: Catalog,
+  collection: string,
+  names: readonly string[],
+  key: IndexKey,
+  document: number,
+): boolean {
+  const index = catalog.completeIndex(collection, names);
+  if (index === undefined) return false;
+  const isHarmless = (other: number): boolean => other === document || !catalog.documents.isShown(other);
+  const areAllHarmless = index.visit(key, NO_RANGE, IN_ASCENDING_ORDER, isHarmless);
+  return !areAllHarmless;
 }
 
 /**
@@ -114,15 +124,10 @@ function addedKeys(
     const addsKey = !areScalarsUnchanged && after.every(isPresent);
     return addsKey ? [checkKey(fields, after)] : [];
   }
-  const value = after[listAt];
-  const isNonArray = isPresent(value) && !Array.isArray(value);
-  // A value that is not an array is tolerated only if the document already had it.
-  const isNewNonArray = isNonArray && (Array.isArray(before[listAt]) || !isSameInIndex(before[listAt], value));
-  if (isNewNonArray)
-    throw new MerganserError('BAD_VALUE', `${fields[listAt]?.name} has a unique index, so it takes an array or null`);
+  checkListValue(fields[listAt] as Field, before[listAt], after[listAt]);
   // If another field of the index changes, the keys of all elements are new.
   const known = new Set(areScalarsUnchanged ? elementsOf(before[listAt]) : []);
-  const added = elementsOf(value).filter((element) => !known.has(element));
+  const added = elementsOf(after[listAt]).filter((element) => !known.has(element));
   if (added.length > MAX_ELEMENTS)
     throw new MerganserError(
       'BAD_VALUE',
@@ -130,6 +135,13 @@ function addedKeys(
     );
   const keys = added.map((element) => after.with(listAt, element));
   return keys.filter((key) => key.every(isPresent)).map((key) => checkKey(fields, key));
+}
+
+/** A value that is not an array is tolerated only if the document already had it. Errors: BAD_VALUE. */
+function checkListValue(field: Field, before: Value | undefined, after: Value | undefined): void {
+  if (!isPresent(after) || Array.isArray(after)) return;
+  if (!Array.isArray(before) && isSameInIndex(before, after)) return;
+  throw new MerganserError('BAD_VALUE', `${field.name} has a unique index, so it takes an array or null`);
 }
 
 /**

@@ -117,12 +117,12 @@ export class ValueIndex {
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
   readonly #listPlaces: Map<number, number[]> | undefined;
   /**
-   * The queue of `continueArrays`: documents with lists too long for one step, each with true for `put` or false for
-   * `remove`. The lists themselves are not queued, because together they may not fit into the heap.
+   * The queue of `continueArrays`: documents with lists too long for one step.
+   * The lists themselves are not queued, because together they may not fit into the heap.
    */
-  readonly #queuedLists = new Map<number, boolean>();
+  readonly #queuedLists = new Map<number, 'put' | 'remove'>();
   /** The document of `#queuedLists` that is being processed, with its paused work. */
-  #current: { readonly document: number; readonly steps: Steps<void> } | undefined;
+  #listInProgress: { readonly document: number; readonly steps: Steps<void> } | undefined;
   /** Number of documents in `#positions`. */
   #positionCount = 0;
   /** Number of places in `#listPlaces`. */
@@ -153,13 +153,13 @@ export class ValueIndex {
   put(document: number, source: FieldSource): void {
     if (this.#listPlaces !== undefined) return this.#putOrRemoveList(document, source);
     const last = this.fields.length - 1;
-    const before = this.#positions.get(document);
+    const oldPosition = this.#positions.get(document);
     // Try the old place before a hash look-up, because often the document stays there, or only its number changes.
-    const guess = placeOf(before);
+    const guess = placeOf(oldPosition);
     let above = this.#places.root;
     for (let i = 0; i < last; i++)
       above = this.#places.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field), guess);
-    this.#putLast(document, before, above, source);
+    this.#putLast(document, oldPosition, above, source);
   }
 
   /**
@@ -178,34 +178,33 @@ export class ValueIndex {
    */
   putFrom(document: number, field: number, source: FieldSource): void {
     const isLastField = field === this.fields.length - 1;
-    const before = isLastField ? this.#positions.get(document) : NOT_LISTED;
-    if (before === NOT_LISTED) return this.put(document, source);
-    const above = isInNumbers(before) ? placeOf(before) : this.#places.above(before);
-    this.#putLast(document, before, above, source);
+    const oldPosition = isLastField ? this.#positions.get(document) : NOT_LISTED;
+    if (oldPosition === NOT_LISTED) return this.put(document, source);
+    const above = isInNumbers(oldPosition) ? placeOf(oldPosition) : this.#places.above(oldPosition);
+    this.#putLast(document, oldPosition, above, source);
   }
 
   /**
    * Lists a document under the value of the last field.
-   * @param before the document's previous position
    * @param above the place that stands for the values of all fields but the last
    */
-  #putLast(document: number, before: number, above: number, source: FieldSource): void {
+  #putLast(document: number, oldPosition: number, above: number, source: FieldSource): void {
     const value = source.indexedValueOf(document, this.fields[this.fields.length - 1] as Field);
     const isNumber = typeof value === 'number';
-    const position = isNumber ? inNumbersOf(above) : this.#places.findOrCreate(above, value, placeOf(before));
-    if (position === before) {
+    const position = isNumber ? inNumbersOf(above) : this.#places.findOrCreate(above, value, placeOf(oldPosition));
+    if (position === oldPosition) {
       if (isNumber) this.#numbers.update(above, document, value);
       return;
     }
     this.#positions.set(document, position);
     // The old number is removed first, because a document can be in only one tree of `#numbers`.
-    this.#removeNumber(before, document);
+    this.#removeNumber(oldPosition, document);
     if (isNumber) this.#numbers.update(above, document, value);
     else this.#documents.add(position, document);
     // Leave the old place last. Leaving prunes empty ancestors, and could otherwise prune one that the new position
     // needs.
-    if (before === NOT_LISTED) this.#positionCount++;
-    else this.#leave(before, document);
+    if (oldPosition === NOT_LISTED) this.#positionCount++;
+    else this.#leave(oldPosition, document);
   }
 
   /** Loads the entries of these documents into the processor's cache. */
@@ -336,14 +335,14 @@ export class ValueIndex {
    * @param source undefined to remove the document
    */
   #putOrRemoveList(document: number, source: FieldSource | undefined): void {
-    if (this.#current?.document === document) this.#current = undefined;
+    if (this.#listInProgress?.document === document) this.#listInProgress = undefined;
     const elements = this.#elementsOf(document, source);
     // A large set arrives as an iterator of unknown length, and is always queued.
     const count = Array.isArray(elements) ? elements.length : Number.POSITIVE_INFINITY;
     if (source !== undefined) source.workUnits += Math.min(count, ELEMENTS_PER_STEP);
     const oldCount = this.#listPlaces?.get(document)?.length ?? 0;
     if (count + oldCount > ELEMENTS_PER_STEP) {
-      this.#queuedLists.set(document, source !== undefined);
+      this.#queuedLists.set(document, source === undefined ? 'remove' : 'put');
       return;
     }
     this.#queuedLists.delete(document);
@@ -377,18 +376,17 @@ export class ValueIndex {
    * @param mayRead whether a document can still be read; otherwise it leaves the index
    */
   continueArrays(source: FieldSource, mayRead: (document: number) => boolean): void {
-    // The loop only fetches the head of the queue: every path returns in the first iteration.
-    for (const [document, isToBeListed] of this.#queuedLists) {
-      if (this.#current === undefined) {
-        const from = isToBeListed && mayRead(document) ? source : undefined;
-        const steps = this.#listInSteps(document, this.#valuesOf(document, from), this.#elementsOf(document, from));
-        this.#current = { document, steps };
-      }
-      if (this.#current.steps.next().done !== true) return;
-      this.#queuedLists.delete(this.#current.document);
-      this.#current = undefined;
-      return;
+    const [next] = this.#queuedLists;
+    if (next === undefined) return;
+    if (this.#listInProgress === undefined) {
+      const [document, action] = next;
+      const from = action === 'put' && mayRead(document) ? source : undefined;
+      const steps = this.#listInSteps(document, this.#valuesOf(document, from), this.#elementsOf(document, from));
+      this.#listInProgress = { document, steps };
     }
+    if (this.#listInProgress.steps.next().done !== true) return;
+    this.#queuedLists.delete(this.#listInProgress.document);
+    this.#listInProgress = undefined;
   }
 
   /**

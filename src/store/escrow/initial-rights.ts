@@ -73,8 +73,7 @@ export class InitialRights {
   #ownerships: readonly Ownership[] = UNASSIGNED;
   /** A `PartSet` is a bit mask with one bit per part, so `&` intersects two sets. */
   #ownedAtLastCheck: PartSet = NO_PARTS;
-  /** Whether `#recordRestart` has run. It must run only once per process. */
-  #isRestartHandled = false;
+  #isRestartRecorded = false;
   /** The dot (sequence number) of this node's last write to the list of owners. */
   #lastWriteDot = 0;
   /** Whether that write would survive a crash of this node, as of the last check. */
@@ -192,7 +191,7 @@ export class InitialRights {
   handOver(): void {
     const receiver = this.#reachableMember() ?? this.#replica.cluster.servers()[0] ?? NO_HOLDER;
     const current = readOwnerships(this.#replica);
-    const next = this.#recordRestart(current).map((part) => stateAfterHandover(part, this.#self, receiver));
+    const next = this.#recordRestartOnce(current).map((part) => stateAfterHandover(part, this.#self, receiver));
     this.#writeIfChanged(current, next);
     this.#ownedAtLastCheck = NO_PARTS;
   }
@@ -202,9 +201,9 @@ export class InitialRights {
    * passes all parts on, so any part that this node holds at startup was left by a crash. Must run before this process
    * changes any part. Later calls return the list unchanged.
    */
-  #recordRestart(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
-    if (this.#isRestartHandled) return current;
-    this.#isRestartHandled = true;
+  #recordRestartOnce(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
+    if (this.#isRestartRecorded) return current;
+    this.#isRestartRecorded = true;
     return current.map((part) => stateAfterRestart(part, this.#self, time));
   }
 
@@ -218,7 +217,9 @@ export class InitialRights {
 
   /** The `crashedAt` of the crashes that are too old to matter: known here for RECENT_CRASH_MS or more. */
   #oldCrashes(now: number): number[] {
-    return [...this.#crashesSeenAt].flatMap(([crashedAt, at]) => (now - at >= RECENT_CRASH_MS ? [crashedAt] : []));
+    return [...this.#crashesSeenAt]
+      .filter(([, seenAt]) => now - seenAt >= RECENT_CRASH_MS)
+      .map(([crashedAt]) => crashedAt);
   }
 
   /** Advances each part by part-transitions.ts. Then passes on surplus parts, or all parts if this node is ending. */
@@ -234,7 +235,7 @@ export class InitialRights {
       needsOwners: this.#needsOwners && !isEnding,
       lastWriteDot: this.#lastWriteDot,
     };
-    const advanced = this.#recordRestart(current, check.time).map((part) => nextState(part, check));
+    const advanced = this.#recordRestartOnce(current, check.time).map((part) => nextState(part, check));
     if (!isEnding) return distributeParts(advanced, check.self, replica.cluster.servers());
     const receiver = this.#reachableMember();
     return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));

@@ -144,7 +144,8 @@ export class Rebalancer {
 
   /** Whether this node has published a limit that no other node is known to have yet. */
   #isLimitPending(head: number): boolean {
-    return publishedLimits(this.#replica.slots, head)?.areBackedUp === false;
+    const limits = publishedLimits(this.#replica.slots, head);
+    return limits !== undefined && !limits.areBackedUp;
   }
 
   /**

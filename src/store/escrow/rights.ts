@@ -15,7 +15,7 @@
  *   this node has gained rights                `#queueCountersWithNewRights`
  *   its next check is due                      `#queueDueCounters`
  *
- * A counter is *settled* if it needs no attention until it changes again. An unsettled one stays in `#active`, and is
+ * A counter is *settled* if it needs no attention until it changes again. Any other one stays in `#unsettled`, and is
  * checked again with exponential back-off.
  *
  * Example: `us` sells the last of its seats, and the next sale is refused. `noteRefused` records the demand, and the
@@ -61,7 +61,7 @@ const MIN_CHECK_MS = 50;
 const JOIN_PROBLEM_MS = 60_000;
 
 /** A counter that needs attention: this node has used it recently, or a request for its rights is open. */
-interface ActiveCounter {
+interface UnsettledCounter {
   /** For each side, the recent spending and refusals at this node, from which the rebalancer estimates its need. */
   readonly demands: Demands;
   /** The generation of the counter to which the demand belongs. Each delete of the counter begins a new generation. */
@@ -87,16 +87,16 @@ export class Rights {
   readonly #initialRights: InitialRights;
   readonly #rebalancer: Rebalancer;
   readonly #handover: Handover;
-  /** The unsettled counters, by cell. */
-  readonly #active = new Map<number, ActiveCounter>();
+  /** By cell. */
+  readonly #unsettled = new Map<number, UnsettledCounter>();
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
-  /** When `#active` was last searched for counters whose check is due. */
+  /** When `#unsettled` was last searched for counters whose check is due. */
   #lastSearchAt = Number.NEGATIVE_INFINITY;
   /** The actor of this node at the last call of `run`. */
   #lastActor: number;
   /** The next cell in the scan that queues all counters after a restart; undefined if no scan is running. */
-  #nextToScan: number | undefined;
+  #nextCellToScan: number | undefined;
   /** When an operation was last refused because of a joining member. */
   #refusedForJoinAt = Number.NEGATIVE_INFINITY;
 
@@ -112,7 +112,7 @@ export class Rights {
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
       for (const cell of dropped) {
-        this.#active.delete(cell);
+        this.#unsettled.delete(cell);
         replica.countersToRebalance.delete(cell);
       }
     });
@@ -122,14 +122,14 @@ export class Rights {
 
   /** Records a completed operation. */
   noteSpent(cell: number, side: Side, n: number): void {
-    const counter = this.#active.get(cell) ?? this.#ensureActive(cell);
+    const counter = this.#unsettled.get(cell) ?? this.#ensureUnsettled(cell);
     counter.demands[side].noteSpent(n, this.#now);
     this.rebalanceSoon(cell);
   }
 
   /** Records an operation that was refused for lack of rights, so that this node requests more. */
   noteRefused(cell: number, bounds: Bounds, side: Side, n: number): void {
-    const counter = this.#ensureActive(cell);
+    const counter = this.#ensureUnsettled(cell);
     counter.declaredBounds = bounds;
     counter.intervalMs = MIN_CHECK_MS;
     counter.demands[side].noteRefused(n, this.#now);
@@ -155,7 +155,7 @@ export class Rights {
 
   /** Rebalances a counter at once. Used if an operation lacks rights that this node can get without another node. */
   rebalanceNow(cell: number): void {
-    this.#rebalance(cell, this.#ensureActive(cell));
+    this.#rebalance(cell, this.#ensureUnsettled(cell));
   }
 
   /** Rebalances a counter in the next step. */
@@ -184,13 +184,13 @@ export class Rights {
     const continuesAsEarlierActor = this.#lastActor !== this.#replica.self;
     if (continuesAsEarlierActor) {
       this.#lastActor = this.#replica.self;
-      this.#active.clear();
+      this.#unsettled.clear();
     }
     const mayTakeOverOldRights = this.#previousActors.update(this.#now);
-    if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextToScan = FIRST_CELL;
+    if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextCellToScan = FIRST_CELL;
     this.#continueScan();
     const hasGainedParts = this.#initialRights.update(this.#now);
-    if (hasGainedParts) for (const cell of this.#active.keys()) this.rebalanceSoon(cell);
+    if (hasGainedParts) for (const cell of this.#unsettled.keys()) this.rebalanceSoon(cell);
   }
 
   /**
@@ -199,21 +199,21 @@ export class Rights {
    */
   #continueScan(): void {
     const { cells, changes, overlay } = this.#replica;
-    const from = this.#nextToScan;
+    const from = this.#nextCellToScan;
     if (from === undefined || overlay !== undefined) return;
     const to = from + CELLS_PER_STEP;
     const queueCounter = (cell: number): void => {
       if (cells.tag(cell) === bounded.tag) this.rebalanceSoon(cell);
     };
     cells.forEach(queueCounter, from, to);
-    this.#nextToScan = to < cells.end ? to : undefined;
+    this.#nextCellToScan = to < cells.end ? to : undefined;
     if (to < cells.end) changes.requestStep();
   }
 
   #queueDueCounters(): void {
-    if (this.#active.size === 0 || this.#now - this.#lastSearchAt < MIN_CHECK_MS) return;
+    if (this.#unsettled.size === 0 || this.#now - this.#lastSearchAt < MIN_CHECK_MS) return;
     this.#lastSearchAt = this.#now;
-    for (const [cell, { nextCheckAt }] of this.#active) if (nextCheckAt <= this.#now) this.rebalanceSoon(cell);
+    for (const [cell, { nextCheckAt }] of this.#unsettled) if (nextCheckAt <= this.#now) this.rebalanceSoon(cell);
   }
 
   #rebalanceQueuedCounters(): void {
@@ -222,9 +222,9 @@ export class Rights {
     for (const cell of queue) {
       if (++count > COUNTERS_PER_STEP) return;
       queue.delete(cell);
-      const counter = this.#ensureActive(cell);
+      const counter = this.#ensureUnsettled(cell);
       const { isSettled } = this.#rebalance(cell, counter);
-      if (isSettled) this.#active.delete(cell);
+      if (isSettled) this.#unsettled.delete(cell);
       else {
         counter.nextCheckAt = this.#now + counter.intervalMs;
         counter.intervalMs = Math.min(MAX_CHECK_MS, counter.intervalMs * 2);
@@ -232,19 +232,19 @@ export class Rights {
     }
   }
 
-  #rebalance(cell: number, counter: ActiveCounter): RebalanceOutcome {
+  #rebalance(cell: number, counter: UnsettledCounter): RebalanceOutcome {
     const outcome = this.#rebalancer.rebalance(cell, counter.demands, counter.declaredBounds, this.#now);
     if (outcome.hasWritten) counter.intervalMs = MIN_CHECK_MS;
     return outcome;
   }
 
-  /** Returns the entry of a counter in `#active`. Creates it if there is none, or if the counter was deleted since. */
-  #ensureActive(cell: number): ActiveCounter {
+  /** Returns a counter's entry in `#unsettled`. Creates it if there is none, or if the counter was deleted since. */
+  #ensureUnsettled(cell: number): UnsettledCounter {
     const { cells, slots } = this.#replica;
     const generation = generationOf(slots, cells.head(cell));
-    const known = this.#active.get(cell);
+    const known = this.#unsettled.get(cell);
     if (known?.generation === generation) return known;
-    const counter: ActiveCounter = {
+    const counter: UnsettledCounter = {
       demands: { down: new Demand(this.#now), up: new Demand(this.#now) },
       generation,
       declaredBounds: undefined,
@@ -252,8 +252,8 @@ export class Rights {
       intervalMs: MIN_CHECK_MS,
     };
     // Delete first, so that a recreated counter moves to the end of the map, and is queued last like any new one.
-    this.#active.delete(cell);
-    this.#active.set(cell, counter);
+    this.#unsettled.delete(cell);
+    this.#unsettled.set(cell, counter);
     return counter;
   }
 
@@ -322,7 +322,7 @@ export class Rights {
     const unreachable = cluster.unreachable();
     if (unreachable.length === 0 || !cluster.knowsAllNodes()) return undefined;
     let count = 0;
-    for (const [cell, { declaredBounds, demands }] of this.#active) {
+    for (const [cell, { declaredBounds, demands }] of this.#unsettled) {
       const lacksRights = demands.down.hasRefused || demands.up.hasRefused;
       if (!lacksRights || declaredBounds === undefined) continue;
       // Count the counter if some of its initial rights are still untaken. This node has already taken its own parts,

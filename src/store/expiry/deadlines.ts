@@ -16,6 +16,7 @@
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
 import { NO_CELL } from '../cells.js';
+import { CellStack } from './cell-stack.js';
 
 /** The width of the narrowest bucket in milliseconds. Times are counted in this unit. */
 const UNIT_MS = 64;
@@ -24,9 +25,6 @@ const PRECISION = 1 / 8;
 /** `#unitOfCell` is split into segments. A cell number's high bits select the segment, and MASK the entry in it. */
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
-/** A `CellStack` grows in chunks, each twice as long as the one before, within these limits. */
-const FIRST_CHUNK_LENGTH = 8;
-const MAX_CHUNK_LENGTH = 1024;
 /** A bucket is dissolved once its stale entries exceed the others by this number. */
 const TOLERATED_STALE = 1024;
 /** Each time any entry becomes stale, this many entries are removed from a bucket that is being dissolved. */
@@ -36,42 +34,6 @@ const NO_UNIT = 0;
 const FIRST_UNIT = 1;
 /** Times that are more than eight years away are not distinguished. */
 const LAST_UNIT = 2 ** 32 - 1;
-
-/** A list of cells that grows without being copied. */
-class CellStack {
-  length = 0;
-  readonly #chunks: Int32Array[] = [];
-  /** Number of cells in the last chunk. */
-  #used = 0;
-
-  push(cell: number): void {
-    let chunk = this.#chunks.at(-1);
-    if (chunk === undefined || this.#used === chunk.length) {
-      const length = chunk === undefined ? FIRST_CHUNK_LENGTH : Math.min(MAX_CHUNK_LENGTH, chunk.length * 2);
-      chunk = new Int32Array(length);
-      this.#chunks.push(chunk);
-      this.#used = 0;
-    }
-    chunk[this.#used++] = cell;
-    this.length++;
-  }
-
-  pop(): number | undefined {
-    const chunk = this.#chunks.at(-1);
-    if (chunk === undefined) return undefined;
-    const cell = chunk[--this.#used];
-    this.length--;
-    if (this.#used === 0) {
-      this.#chunks.pop();
-      this.#used = this.#chunks.at(-1)?.length ?? 0;
-    }
-    return cell;
-  }
-
-  get bytes(): number {
-    return this.#chunks.reduce((sum, { byteLength }) => sum + byteLength, 0);
-  }
-}
 
 class Bucket extends CellStack {
   /** Number of entries that are not stale. */
@@ -170,7 +132,10 @@ export class Deadlines {
 
   #add(unit: number, cell: number): void {
     let bucket = this.#buckets.get(unit);
-    if (bucket === undefined) this.#buckets.set(unit, (bucket = new Bucket()));
+    if (bucket === undefined) {
+      bucket = new Bucket();
+      this.#buckets.set(unit, bucket);
+    }
     this.#earliestUnit = Math.min(this.#earliestUnit, unit);
     this.#segmentOf(cell)[cell & MASK] = unit;
     bucket.push(cell);
@@ -200,17 +165,20 @@ export class Deadlines {
     const staleCount = bucket.length - bucket.scheduled;
     if (staleCount > bucket.scheduled + TOLERATED_STALE) this.#dissolving.add(unit);
     // Continue with the bucket that has been dissolving the longest.
-    if (this.#dissolving.size > 0) this.#dissolve(this.#dissolving.values().next().value as number);
+    if (this.#dissolving.size > 0) this.#continueDissolving(this.#dissolving.values().next().value as number);
   }
 
   /**
    * Removes a few entries of a bucket, and deletes the bucket once only stale ones are left. Valid entries move to the
    * preceding unit. That is safe, because the wheel may return a cell early.
    */
-  #dissolve(unit: number): void {
+  #continueDissolving(unit: number): void {
     const bucket = this.#buckets.get(unit);
     // Give up if this would delete the open bucket, or move entries into it. Both buckets are emptied soon anyway.
-    if (bucket === undefined || unit - 1 <= this.#openUnit) return void this.#dissolving.delete(unit);
+    if (bucket === undefined || unit - 1 <= this.#openUnit) {
+      this.#dissolving.delete(unit);
+      return;
+    }
     for (let left = DISSOLVED_AT_ONCE; left > 0 && bucket.scheduled > 0; left--) {
       const cell = bucket.pop() as number;
       if (this.#segmentOf(cell)[cell & MASK] !== unit) continue;

@@ -82,8 +82,6 @@ export class ExpiryCleanup {
   readonly #replica: Replica;
   /** The write path of the store. It refuses all writes while `isFenced`: the node was evicted, or is stopping. */
   readonly #access: Access;
-  /** The monotonic time of the current call of `removeDueKeys`. */
-  #now = 0;
   /**
    * When this node last found a key that was blocked by an unreachable member. For TAKEOVER_MS after that, it
    * leaves all keys to their responsible nodes (`#isResponsible`).
@@ -113,7 +111,6 @@ export class ExpiryCleanup {
 
   /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
   removeDueKeys(now: number): void {
-    this.#now = now;
     this.hasBacklog = false;
     this.#blockedCount = 0;
     const { changes, expiryIndex, overlay } = this.#replica;
@@ -121,8 +118,8 @@ export class ExpiryCleanup {
     // Wait while a large frame from a peer is only partly merged (`overlay`). Expired keys stay invisible meanwhile,
     // because each read checks the time.
     if (overlay !== undefined) return;
-    if (this.#backgroundRemoval !== undefined) this.#continueInBackground();
-    const hasMoreKeys = this.#examineDueKeys();
+    if (this.#backgroundRemoval !== undefined) this.#continueInBackground(now);
+    const hasMoreKeys = this.#examineDueKeys(now);
     if (hasMoreKeys) changes.requestStep();
     // A backlog takes time from the application. So report none if most keys only wait for an unreachable member, even
     // if a register is removed now and then.
@@ -132,7 +129,7 @@ export class ExpiryCleanup {
   }
 
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
-  #examineDueKeys(): boolean {
+  #examineDueKeys(now: number): boolean {
     const { cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
@@ -150,7 +147,7 @@ export class ExpiryCleanup {
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
       // While a large key is being removed, other keys are only hidden.
       if (this.#backgroundRemoval !== undefined) this.#postpone(expiryCell);
-      else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
+      else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll, now);
     }
     return true;
   }
@@ -202,27 +199,27 @@ export class ExpiryCleanup {
    * Removes an expired key if that is safe now and this node is responsible. Otherwise schedules another attempt.
    * @param horizon the time up to which this replica has all writes of the members that matter for this key
    */
-  #removeIfSafe(expiryCell: number, horizon: Horizon | undefined): void {
+  #removeIfSafe(expiryCell: number, horizon: Horizon | undefined, now: number): void {
     const { cells, expiryIndex, slots } = this.#replica;
     const expiresAt = expiryIndex.timeOf(expiryCell);
     const wallNow = expiryIndex.timeToCompareWith(expiryCell);
     const ageMs = wallNow - expiresAt;
     const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
     if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) {
-      this.#lastUnreachableAt = this.#now;
+      this.#lastUnreachableAt = now;
       this.#blockedCount++;
     }
-    const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
+    const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs, now);
     const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
-    this.#lastProgressAt = this.#now;
+    this.#lastProgressAt = now;
     if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
     const key = cells.name(expiryCell);
     this.#backgroundRemoval = { key, steps: this.#deletionSteps(key) };
-    return this.#continueInBackground();
+    return this.#continueInBackground(now);
   }
 
   /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
@@ -234,19 +231,19 @@ export class ExpiryCleanup {
   }
 
   /** Whether this node must remove a key that expired `ageMs` ago. */
-  #isResponsible(expiryCell: number, ageMs: number): boolean {
+  #isResponsible(expiryCell: number, ageMs: number, now: number): boolean {
     const { actors, cluster, expiryIndex, slots } = this.#replica;
     // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
-    const isOverdue = ageMs >= TAKEOVER_MS && this.#now - this.#lastUnreachableAt >= TAKEOVER_MS;
+    const isOverdue = ageMs >= TAKEOVER_MS && now - this.#lastUnreachableAt >= TAKEOVER_MS;
     const setter = slots.actor(expiryIndex.expirySlotOf(expiryCell));
     const isSetterOrHeir = cluster.isSelfOrHeirOf(actors.get(setter).node);
     return isSetterOrHeir || isOverdue;
   }
 
   /** Advances `#backgroundRemoval` by about CELLS_PER_CALL cells, and clears the field when the removal has ended. */
-  #continueInBackground(): void {
+  #continueInBackground(now: number): void {
     const { key, steps } = this.#backgroundRemoval as { key: string; steps: Steps<void> };
-    this.#lastProgressAt = this.#now;
+    this.#lastProgressAt = now;
     this.#withExpiredVisible(() => {
       for (let left = CELLS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
         const hasMoreSteps = this.#runOneStep(key, steps);

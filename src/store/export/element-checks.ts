@@ -6,7 +6,7 @@
  * only after it has deleted the old content.
  *
  * Each function returns a stateful check, which must receive all elements of one key in order. The check ignores
- * malformed elements, because the write refuses them. formats.ts describes the elements of each type.
+ * malformed elements, because the write refuses them. The format of each type describes its elements.
  */
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';

@@ -1,6 +1,7 @@
 /**
  * The formats in which the keys of built-in types are exported and imported (key-format.ts). Most types use the value
- * that their handle returns. Estimates (`unique`, `quantiles`) export their whole sketch instead.
+ * that their handle returns. Estimates (`unique`, `quantiles`) export their whole sketch instead. Maps and streams
+ * are in map-format.ts and stream-format.ts.
  *
  * A format can have these members. They receive the key's *handle* (the API of its type), or `access` (its raw cells):
  *
@@ -19,55 +20,37 @@
  * Gauges, presences and bounded counters are exported, but cannot be imported: their content belongs to running nodes
  * and clients, or consists of rights that a copy must not multiply.
  */
-import {
-  checkAhead,
-  checkBoolean,
-  checkSafeInteger,
-  describeValue,
-  isPlainObject,
-  wrongArgument,
-} from '../../base/argument.js';
+import { checkAhead, checkSafeInteger } from '../../base/argument.js';
 import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
-import { checkKnown } from '../../base/known-options.js';
-import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
+import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS } from '../../base/limits.js';
 import { type Batches, ITEMS_PER_STEP, sortInSteps, convertBatches } from '../../base/steps.js';
-import { toStorable, type Value } from '../../base/value.js';
-import { counter as counterType } from '../../crdt/counter.js';
 import * as docs from '../../crdt/doc.js';
 import { blankDeleted } from '../../crdt/doc-blanking.js';
 import * as logs from '../../crdt/log.js';
-import * as maps from '../../crdt/map.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
-import { isInteger } from '../../crdt/register-sums.js';
 import * as sets from '../../crdt/set.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import { sorted as sortedType } from '../../crdt/sorted.js';
 import { isScore } from '../../crdt/sorted-slots.js';
-import { FIRST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
 import { listedBytesOf } from '../handles/container.js';
 import type { Counter } from '../handles/counter.js';
 import type { Doc } from '../handles/doc.js';
 import type { List } from '../handles/list.js';
 import { Log } from '../handles/log.js';
-import type { MapHandle } from '../handles/map.js';
 import type { Presence } from '../handles/presence.js';
 import type { Quantiles } from '../handles/quantiles.js';
 import { Register } from '../handles/register.js';
 import type { SetHandle } from '../handles/set.js';
 import type { Sorted } from '../handles/sorted.js';
-import type { Stream } from '../handles/stream.js';
-import { checkId, StreamCells, type Trace } from '../handles/stream-cells.js';
-import type { PendingEntry, Progress } from '../handles/stream-group.js';
 import { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
-import { ascendingIds, compatibleFields, safeBuckets, withinCap, withinSize } from './element-checks.js';
+import { safeBuckets, withinCap, withinSize } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
@@ -84,7 +67,7 @@ export function wholeValue<Handle>(
 }
 
 /** For values that are a list of elements, each of which takes one write. */
-const LIST: ElementFormat = { parse: listOf, show: (elements) => elements, writesFor: () => 1 };
+export const LIST: ElementFormat = { parse: listOf, show: (elements) => elements, writesFor: () => 1 };
 
 /** Like `headOf`, but also for a key that was deleted, has expired or has another type by now. */
 function rawHeadOf({ replica: { cells } }: Access, tag: number, key: string): number {
@@ -97,7 +80,7 @@ function headOf(access: Access, tag: number, key: string): number {
 }
 
 /** The elements of a set, or of a field that is a set, in order. */
-function sortedElements({ replica }: Access, set: number): Batches<string> {
+export function sortedElements({ replica }: Access, set: number): Batches<string> {
   return convertBatches(sortedNames(replica, set), (name) => {
     // `listedBytes` lets the node measure the memory that a large read takes.
     replica.listedBytes += listedBytesOf(name);
@@ -165,85 +148,6 @@ export const listFormat: KeyFormat<List> = {
     for (const element of listOf(value)) list.append(fromJson(element));
   },
 };
-
-/**
- * A list with these kinds of elements:
- *
- *   [id, value]                  an entry
- *   { last, deleted, removed }   the history: the largest identifier ever used, the largest one that was deleted, and
- *                                the number of removed entries
- *   { group, after, read }       a consumer group, which has delivered all entries up to the identifier `after`; `read`
- *                                is their number, which Redis clients show
- *   { group, consumer, … }       a consumer of the group, with the times `seenAt` and `activeAt` if they are known
- *   { group, id, consumer, … }   a pending entry of the group
- */
-export const streamFormat: KeyFormat<Stream> = {
-  elements: { ...LIST, newCheck: ({ key }) => ascendingIds(key) },
-  read: (stream) => ({ value: streamElements(stream) }),
-  write(stream, { value }, access) {
-    const entries = new ImportedEntries(access, stream.key);
-    for (const element of listOf(value)) {
-      if (Array.isArray(element)) entries.insert(element[0] as string, fromJson(element[1]));
-      else writeStreamMetadata(stream, element);
-    }
-  },
-};
-
-function* streamElements(stream: Stream): Batches<unknown> {
-  yield* convertBatches(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
-  const { last, deleted, removed } = stream.history();
-  const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
-  // Omit the history if the entries imply it. But an empty stream needs it, because an import without any element would
-  // not create the stream.
-  if (!isImplied || stream.size() + stream.groups().length === 0) yield [{ last, deleted, removed }];
-  for (const name of stream.groups()) {
-    const group = stream.group(name);
-    // The largest identifier up to which the group has delivered all entries.
-    const after = yield* group.settledInSteps();
-    const progress = group.progress() as Progress;
-    // If the group has delivered nothing yet, keep the count that it was created with. Otherwise count the entries up
-    // to and including `after`, plus the removed ones.
-    const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, /* orEqual */ true);
-    yield [{ group: name, after, ...(read !== undefined && { read }) }];
-    yield* convertBatches(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
-      group: name,
-      consumer,
-      seenAt,
-      ...(activeAt !== undefined && { activeAt }),
-    }));
-    yield* convertBatches(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
-  }
-}
-
-/** Writes entries directly, because `Stream.add` refuses them during an import. `ascendingIds` checks their order. */
-class ImportedEntries extends StreamCells {
-  insert(id: string, value: unknown): void {
-    this.writeValue(sortKeyOf(checkId(id)), toStorable(value));
-  }
-}
-
-const STREAM_FIELDS = Object.fromEntries(
-  'last deleted removed group after read consumer seenAt activeAt id deliveredAt deliveries'
-    .split(' ')
-    .map((name) => [name, true]),
-);
-
-/** Imports an element that is not an entry. Its fields show which kind it is: see the table at `streamFormat`. */
-function writeStreamMetadata(stream: Stream, element: unknown): void {
-  if (!isPlainObject(element)) throw wrongArgument('an element of a stream must be a pair or an object', element);
-  const { group: name, after, ...rest } = checkKnown(element, STREAM_FIELDS, 'field');
-  if (name === undefined) {
-    const { last, deleted, removed } = rest as unknown as Trace;
-    return stream.setHistory(last, deleted, removed);
-  }
-  const group = stream.group(name as string);
-  if (after !== undefined) group.startAfter(after as string, rest.read as number | undefined);
-  else if ('id' in rest) {
-    const { id, consumer, deliveredAt, deliveries } = rest as unknown as PendingEntry;
-    group.assign(id, consumer, deliveredAt, deliveries);
-  } else if (rest.seenAt === undefined) group.noteConsumer(rest.consumer as string);
-  else group.setConsumer(rest.consumer as string, rest.seenAt as number, rest.activeAt as number | undefined);
-}
 
 /** The cap of a log, also of an expired one that is not removed yet. */
 function storedCap(key: string, access: Access): number | undefined {
@@ -425,115 +329,3 @@ export const topFormat: KeyFormat<Top> = {
     for (const [item, count] of pairsIn<string, number>(value)) top.add(item, count);
   },
 };
-
-/** A field of a map, with its type: `["name", { "register": "Ann" }]`. */
-type Field = readonly [name: string, typed: Readonly<Record<string, unknown>>];
-
-/** An object with a typed value for each field: `{ "name": { "register": "Ann" }, "calls": { "counter": 3 } }`. */
-export const mapFormat: KeyFormat<MapHandle> = {
-  elements: {
-    parse: (value) => splitLargeSets(fieldsIn(value)),
-    // An object is easier to read than a list of fields.
-    show: (fields) => Object.fromEntries(fields as readonly Field[]),
-    writesFor: (field) => writesForField(field as Field),
-    newCheck: ({ key }, isReplacement, access) =>
-      isReplacement ? compatibleFields((field) => ownSumOf(access, key, field)) : undefined,
-  },
-  read: (map, access) => ({ value: sortedFields(map, access) }),
-  write(map, { value }) {
-    for (const [name, typed] of value as readonly Field[])
-      for (const [type, content] of Object.entries(typed)) writeField(map, name, type, content);
-  },
-};
-
-/**
- * The total that this node has ever added to a counter field. Deleting the field does not reset this total, so
- * `compatibleFields` needs it to check that the imported amount will not overflow.
- */
-function ownSumOf(access: Access, key: string, field: string): number {
-  const { cells, slots, self } = access.replica;
-  const mapCell = cells.findKey(maps.map.tag, key);
-  const cell = mapCell === NO_CELL ? NO_CELL : access.elementCell(counterType.tag, mapCell, field);
-  const slot = cell === NO_CELL ? NO_SLOT : slots.find(cells.head(cell), self);
-  return slot === NO_SLOT ? 0 : slots.value(slot);
-}
-
-/** Yields the fields of a map for an export, in the order of their names. */
-function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
-  const mapCell = access.readableCell(maps.map.tag, map.key);
-  for (const names of sortedNames(access.replica, mapCell)) {
-    // Anything but a batch of names is a pause, which is passed on.
-    if (typeof names !== 'object') yield names;
-    else
-      for (const name of names) {
-        const type = map.type(name) as string;
-        if (type === 'set')
-          yield* setFieldInParts(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
-        else {
-          const value = map.getInSteps(name);
-          access.replica.listedBytes += listedBytesOf([name, value]);
-          yield [[name, { [type]: toLazyJson(value) }]];
-        }
-      }
-  }
-}
-
-/** Yields a set field in parts of at most MAX_TRANSACTION_WRITES elements, each under the same name. */
-function* setFieldInParts(name: string, elements: Batches<string>): Batches<Field> {
-  const set: string[] = [];
-  for (const batch of elements) {
-    if (typeof batch === 'object') set.push(...batch);
-    // Yield a part if one is full. Otherwise only pause.
-    if (set.length > MAX_TRANSACTION_WRITES) yield [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES) }]];
-    else yield undefined;
-  }
-  yield [[name, { set }]];
-}
-
-/** Errors: BAD_ARGUMENT. */
-function fieldsIn(value: unknown): readonly Field[] {
-  const fields = isPlainObject(value) ? Object.entries(value) : undefined;
-  if (fields?.every(([, field]) => isPlainObject(field) && Object.keys(field).length === 1) === true)
-    return fields as unknown as Field[];
-  throw wrongArgument(
-    'the value must have an object with one type for each field, as {"name":{"register":"Ann"}}',
-    value,
-  );
-}
-
-/** Divides sets with too many elements for one step. The same field can then occur several times. */
-function splitLargeSets(fields: readonly Field[]): readonly Field[] {
-  return fields.flatMap((field) => {
-    if (writesForField(field) <= MAX_TRANSACTION_WRITES) return [field];
-    const [name, { set }] = field;
-    const parts: Field[] = [];
-    for (let i = 0; i < (set as unknown[]).length; i += MAX_TRANSACTION_WRITES)
-      parts.push([name, { set: (set as unknown[]).slice(i, i + MAX_TRANSACTION_WRITES) }]);
-    return parts;
-  });
-}
-
-function writesForField([, { set }]: Field): number {
-  return Array.isArray(set) ? set.length : 1;
-}
-
-/**
- * Imports one field. Another writer may have created the field during the import, and that write must survive: an
- * existing register, or a field of another type, is left alone. A counter or set gets the imported content added.
- */
-function writeField(map: MapHandle, name: string, type: string, content: unknown): void {
-  const existing = map.type(name);
-  if (existing === 'counter' && type === 'register') {
-    // Exception: an imported register that holds an integer is added to the other writer's counter.
-    if (isInteger(content as Value) && Number.isSafeInteger(Number(content))) map.increment(name, Number(content));
-    return;
-  }
-  const hasOtherType = existing !== undefined && existing !== type;
-  if (existing === 'register' || hasOtherType) return;
-  if (type === 'register') map.set(name, fromJson(content));
-  else if (type === 'counter') map.increment(name, content as number);
-  else if (type === 'flag') {
-    if (checkBoolean('a flag', content)) map.enable(name);
-  } else if (type === 'set') for (const element of listOf<string>(content)) map.add(name, element);
-  else throw new MerganserError('BAD_ARGUMENT', `a field cannot be a ${describeValue(type)}`);
-}

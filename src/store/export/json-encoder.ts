@@ -31,9 +31,9 @@ const HAS_LONG_INTEGER = /(?:^|[\s,:[-])\d{16}/;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 /** How much of the text an error message quotes. */
 const SHOWN_CHARACTERS = 20;
-/** Character codes. `[` and `{` differ only in BRACE_BIT, as do `]` and `}`, so one comparison can test for both. */
+/** Character codes. */
 const [QUOTE, BACKSLASH, COMMA, COLON, SPACE] = [0x22, 0x5c, 0x2c, 0x3a, 0x20];
-const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE, BRACE_BIT] = [0x5b, 0x5d, 0x7b, 0x7d, 0x20];
+const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = [0x5b, 0x5d, 0x7b, 0x7d];
 
 /**
  * Encodes a JSON text for storage. Errors: MALFORMED_MESSAGE, with the position, if the text is not JSON; BAD_VALUE or
@@ -45,10 +45,9 @@ export function parseJsonInSteps(text: string): Steps<EncodedValue> {
 
 /** An array or object that is open: its closing character has not been read yet. */
 interface Container {
-  /** The code of the character that closes it. */
-  readonly end: number;
+  readonly closingCode: number;
   /** The number of items that the parser has not reached yet. */
-  left: number;
+  itemsLeft: number;
   /** Whether the next item is the first, which has no comma before it. */
   isFirst: boolean;
 }
@@ -73,18 +72,18 @@ class JsonEncoder {
     this.#commas = yield* countCommas(this.#text);
     for (let count = 1; ; count++) {
       this.#encodeNext();
-      // Close all containers that this value completes. The text must end when the outermost one is closed.
-      let container = this.#open.at(-1);
-      for (; container?.left === 0; container = this.#open.at(-1)) {
-        this.#expect(container.end);
-        this.#open.pop();
-      }
+      this.#closeCompletedContainers();
+      const container = this.#open.at(-1);
       if (container === undefined) break;
       this.#beginItem(container);
       if (count % ITEMS_PER_STEP === 0) yield;
     }
     if (this.#peek() !== undefined) throw this.#syntaxError();
     return new EncodedValue(this.#writer.finish());
+  }
+
+  #closeCompletedContainers(): void {
+    while (this.#open.at(-1)?.itemsLeft === 0) this.#expect((this.#open.pop() as Container).closingCode);
   }
 
   /** Writes a scalar, or the beginning of an array or object. */
@@ -107,7 +106,7 @@ class JsonEncoder {
       return this.#writer.object(count);
     }
     // The wrapper is not written. Its only field is consumed below, so `encode` must expect just its closing brace.
-    (this.#open.at(-1) as Container).left = 0;
+    (this.#open.at(-1) as Container).itemsLeft = 0;
     this.#expect(COLON);
     const code = this.#peek();
     if (name === BYTES) this.#writer.any(bytesIn(code === QUOTE ? this.#readString() : undefined));
@@ -116,21 +115,21 @@ class JsonEncoder {
   }
 
   /** Begins an array or object. Returns the number of its items. */
-  #openContainer(end: number): number {
+  #openContainer(closingCode: number): number {
     this.#at++;
     const commas = this.#commas[this.#openedCount++] as number;
-    const isEmpty = commas === 0 && this.#peek() === end;
-    const left = isEmpty ? 0 : commas + 1;
-    this.#open.push({ end, left, isFirst: true });
-    return left;
+    const isEmpty = commas === 0 && this.#peek() === closingCode;
+    const itemsLeft = isEmpty ? 0 : commas + 1;
+    this.#open.push({ closingCode, itemsLeft, isFirst: true });
+    return itemsLeft;
   }
 
   /** Consumes the text before an item's value: the comma and, in an object, the name and colon. Writes the name. */
   #beginItem(container: Container): void {
     if (!container.isFirst) this.#expect(COMMA);
     container.isFirst = false;
-    container.left--;
-    if (container.end === CLOSING_BRACKET) return;
+    container.itemsLeft--;
+    if (container.closingCode === CLOSING_BRACKET) return;
     if (this.#peek() !== QUOTE) throw this.#syntaxError();
     const name = this.#readString();
     if (name === PROTO) throw new MerganserError('BAD_VALUE', 'a field called __proto__ cannot be stored');
@@ -197,12 +196,12 @@ function* countCommas(text: string): Steps<number[]> {
     const code = text.charCodeAt(at);
     if (code === QUOTE) at = endOfString(text, at) - 1;
     else if (code === COMMA) commas[open.at(-1) as number]!++;
-    else if ((code | BRACE_BIT) === OPENING_BRACE) {
+    else if (code === OPENING_BRACKET || code === OPENING_BRACE) {
       open.push(commas.length);
       if (open.length > MAX_VALUE_DEPTH)
         throw new MerganserError('BAD_VALUE', `the value is nested deeper than ${MAX_VALUE_DEPTH} levels`);
       commas.push(0);
-    } else if ((code | BRACE_BIT) === CLOSING_BRACE) open.pop();
+    } else if (code === CLOSING_BRACKET || code === CLOSING_BRACE) open.pop();
     if (at < pauseAt) continue;
     pauseAt = at + STEP_CHARACTERS;
     yield;

@@ -1,6 +1,6 @@
 /**
  * How the keys of a data type are exported and imported. Each type has one `KeyFormat` (data-type.ts); those of the
- * built-in types are in formats.ts. plain-key.ts checks the objects, and splits large keys.
+ * built-in types are in and beside formats.ts. plain-key.ts checks the objects, and splits large keys.
  *
  * Example: a counter is exported as `{ key: 'price', type: 'counter', value: 9.99, scale: 2 }`. `scale` is its
  * *setting*: the one option of a key that an export must preserve. A large value, such as a set with many elements, is

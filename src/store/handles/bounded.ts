@@ -56,12 +56,12 @@ export interface Lost {
 
 export class Bounded extends Handle {
   /** The bounds in the options of this handle; undefined if it relies on the bounds that the key already has. */
-  readonly #declared: Bounds | undefined;
+  readonly #declaredBounds: Bounds | undefined;
 
   /** Errors: BAD_ARGUMENT for invalid options. */
   constructor(access: Access, key: string, options: BoundedOptions) {
     super(access, key, crdt.bounded.tag);
-    this.#declared = boundsIn(options);
+    this.#declaredBounds = boundsIn(options);
   }
 
   /**
@@ -69,10 +69,10 @@ export class Bounded extends Handle {
    * reached, but only that this node lacks the rights.
    */
   static hasRoomFor(counter: Bounded, change: number): boolean {
-    const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } =
-      crdt.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declared ?? {};
+    const bounds = crdt.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declaredBounds;
     const next = counter.value() + change;
-    return change < 0 ? next >= min : next <= max;
+    if (change < 0) return next >= (bounds?.min ?? Number.NEGATIVE_INFINITY);
+    return next <= (bounds?.max ?? Number.POSITIVE_INFINITY);
   }
 
   /**
@@ -93,7 +93,7 @@ export class Bounded extends Handle {
   /** The current value, as known here. */
   value(options?: NoOptions): number {
     refuseOptions(options);
-    return crdt.value(this.access.replica.slots, this.head, this.#declared?.initial ?? 0);
+    return crdt.value(this.access.replica.slots, this.head, this.#declaredBounds?.initial ?? 0);
   }
 
   /** The largest decrement that is possible here now; 2^53 − 1 without a `min`. */
@@ -166,7 +166,7 @@ export class Bounded extends Handle {
     const bounds = this.#boundsForWrite(cell);
     if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
     const change = side === 'up' ? n : -n;
-    this.#checkRange(cell, bounds, change);
+    this.#checkOverflow(cell, bounds, change);
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
     this.access.rights.noteSpent(cell, side, n);
   }
@@ -192,7 +192,7 @@ export class Bounded extends Handle {
   /** The rights that `#acquireRights` would grant now, including those that it would collect by a rebalance. */
   #available(side: Side): number {
     const { head } = this;
-    const bounds = crdt.boundsOf(this.access.replica.slots, head) ?? this.#declared;
+    const bounds = crdt.boundsOf(this.access.replica.slots, head) ?? this.#declaredBounds;
     if (bounds === undefined) return 0;
     if (!isBounded(bounds, side)) return Number.MAX_SAFE_INTEGER;
     const { own } = this.access.rights;
@@ -261,7 +261,7 @@ export class Bounded extends Handle {
   /** The bounds of the key, or else those of this handle. Errors: CONFIG_CONFLICT, BAD_ARGUMENT. */
   #boundsForWrite(cell: number): Bounds {
     const stored = crdt.boundsOf(this.access.replica.slots, this.#headOf(cell));
-    const declared = this.#declared;
+    const declared = this.#declaredBounds;
     if (stored === undefined) {
       if (declared !== undefined) return declared;
       throw this.#abortWith(cell, 'BAD_ARGUMENT', `${describeValue(this.key)} has no bounds yet: pass min or max`);
@@ -272,7 +272,7 @@ export class Bounded extends Handle {
   }
 
   /** Errors: COUNTER_OVERFLOW. */
-  #checkRange(cell: number, bounds: Bounds, change: number): void {
+  #checkOverflow(cell: number, bounds: Bounds, change: number): void {
     const { min = 0, max = 0, initial } = bounds;
     const next = crdt.value(this.access.replica.slots, this.#headOf(cell), initial) + change;
     // The distances to the bounds are the total rights of each side, so they must be safe integers as well.

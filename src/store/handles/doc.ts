@@ -31,8 +31,8 @@ import type { Reserve } from '../../crdt/doc-update.js';
 import type { Access } from '../access.js';
 import { finish, joinInSteps, LATER, type Steps } from '../../base/steps.js';
 import { NO_CELL } from '../cells.js';
-import { type SortedUpdate, sortUpdate } from '../yjs/doc-integration.js';
 import { docToJsonInSteps } from '../yjs/doc-json.js';
+import { type SortedUpdate, sortUpdate } from '../yjs/doc-sorted-update.js';
 import { LiveDoc, type LocalChange } from '../yjs/live-doc.js';
 import type { DocumentFunction, NewUpdate } from '../yjs/yjs-document.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
@@ -55,11 +55,11 @@ const DECODING_FACTOR = 1.5;
 
 export class Doc extends Handle {
   /** The Yjs document in memory. */
-  readonly #live: LiveDoc;
+  readonly #liveDoc: LiveDoc;
 
   constructor(access: Access, key: string) {
     super(access, key, type.doc.tag);
-    this.#live = new LiveDoc(
+    this.#liveDoc = new LiveDoc(
       () => access.nextYjsClient(),
       // Throws if the node is running out of memory. The check exempts commands that report a small size, but hundreds
       // of small documents can grow at once. So report an infinite size, which forces the check.
@@ -88,7 +88,7 @@ export class Doc extends Handle {
     }
     checkFunction('the argument of transact', change);
     finish(this.#loadStoredUpdates());
-    const { result, update } = this.#live.change(change);
+    const { result, update } = this.#liveDoc.change(change);
     if (update !== undefined) this.#storeInCell(update);
     return result;
   }
@@ -97,7 +97,7 @@ export class Doc extends Handle {
   apply(update: Uint8Array, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.apply(update));
     const bytes = finish(copyOf(update));
-    const decoded = finish(this.#live.decodeNew(bytes));
+    const decoded = finish(this.#liveDoc.decodeNew(bytes));
     finish(this.#applyAndStore(bytes, decoded));
   }
 
@@ -116,7 +116,7 @@ export class Doc extends Handle {
       // measurement. So measure again, and retry once if the estimate has fallen.
       const isTooLarge = error instanceof MerganserError && error.code === 'VALUE_TOO_LARGE';
       if (!isTooLarge) throw error;
-      const hasEstimateFallen = yield* this.#live.measureAgain();
+      const hasEstimateFallen = yield* this.#liveDoc.measureAgain();
       if (!hasEstimateFallen) throw error;
       yield* this.#applyWithinLimit(bytes);
     }
@@ -131,7 +131,7 @@ export class Doc extends Handle {
     const onlyDeletes = update[0] === 0;
     // Deletions may shrink a document that is over the limit, so ignore its size here. `LiveDoc.apply` checks
     // afterwards whether they have enlarged it.
-    const usedBytes = onlyDeletes ? 0 : this.#live.usedBytes * GROWTH_MARGIN;
+    const usedBytes = onlyDeletes ? 0 : this.#liveDoc.usedBytes * GROWTH_MARGIN;
     // An update can repeat content that the document has already. Repeated content must not count twice, but is known
     // only after decoding. So assume that the whole update is repeated, and deduct its length as a credit.
     // Example: an update of 10 kB gets a credit of 10 kB. If only 3 kB are repeated, `#decodeAndApply` pays back 7 kB.
@@ -148,18 +148,18 @@ export class Doc extends Handle {
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     // Pay back the part of the credit that has turned out not to be repeated content.
-    const repeatedBytes = yield* this.#live.repeatedBytes(decoded);
+    const repeatedBytes = yield* this.#liveDoc.repeatedBytes(decoded);
     reserve(Math.max(0, credit - repeatedBytes));
     // A deletion that begins or ends inside an operation splits it, which takes memory. `limitBytes` caps that growth.
-    const splits = yield* this.#live.countSplits(decoded);
-    const marginBytes = (this.#live.operationCount + splits) * DELETION_MARGIN_BYTES;
+    const splits = yield* this.#liveDoc.countSplits(decoded);
+    const marginBytes = (this.#liveDoc.operationCount + splits) * DELETION_MARGIN_BYTES;
     const { limit } = this.access.replica.docMemory;
     // The margin for deletions must never exceed the margin for insertions.
     const limitBytes = Math.max(limit - marginBytes, limit / GROWTH_MARGIN);
     // For a document that is over the limit already, its current size serves as the limit. Measure that size again,
     // because an estimate that includes deleted content would let the document grow.
-    if (splits > 0 && this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
-    while (this.#live.isBusy) yield LATER;
+    if (splits > 0 && this.#liveDoc.usedBytes > limitBytes) yield* this.#liveDoc.measureAgain();
+    while (this.#liveDoc.isBusy) yield LATER;
     yield* this.#applyAndStore(bytes, decoded, limitBytes);
   }
 
@@ -169,17 +169,17 @@ export class Doc extends Handle {
     // Use the cached cell, because a new lookup would throw if another type has taken the name by now.
     const storedBytes = this.lastCell === NO_CELL ? 0 : type.size(slots, cells.head(this.lastCell));
     // The stored size stands in for a document that is not built yet.
-    return Math.max(this.#live.usedBytes, storedBytes);
+    return Math.max(this.#liveDoc.usedBytes, storedBytes);
   }
 
   /** Whether an `…InSteps` method is in the middle of changing the Yjs document. */
   get isBusy(): boolean {
-    return this.#live.isBusy;
+    return this.#liveDoc.isBusy;
   }
 
   /** Sets the function that is called whenever `usedBytes` grows because of an update. */
   set onGrowth(observer: () => void) {
-    this.#live.onGrowth = observer;
+    this.#liveDoc.onGrowth = observer;
   }
 
   /** Passes the current document to `reader`, which must not change it. Returns the result. */
@@ -187,7 +187,7 @@ export class Doc extends Handle {
     refuseOptions(options);
     checkFunction('the argument of read', reader);
     finish(this.#loadStoredUpdates());
-    return reader(this.#live.expose());
+    return reader(this.#liveDoc.expose());
   }
 
   /** The whole document as plain data, by the names of its roots. A text becomes a string. Errors: OUT_OF_MEMORY. */
@@ -196,10 +196,9 @@ export class Doc extends Handle {
     return finish(this.#convertToJson());
   }
 
-  /** The Yjs document, after all stored updates were applied to it. */
-  #current(): Y.Doc {
+  #loadedDoc(): Y.Doc {
     finish(this.#loadStoredUpdates());
-    return this.#live.doc;
+    return this.#liveDoc.doc;
   }
 
   /** Loads the new updates of the cell, and notifies observers. */
@@ -225,11 +224,11 @@ export class Doc extends Handle {
   /** Converts the loaded document, and checks the free memory as the result grows. Errors: OUT_OF_MEMORY. */
   *#convertToJson(): Steps<Record<string, unknown>> {
     const { replica } = this.access;
-    const contentBytes = Math.min(this.#live.usedBytes, type.size(replica.slots, this.head));
+    const contentBytes = Math.min(this.#liveDoc.usedBytes, type.size(replica.slots, this.head));
     // V8 joins a text in one allocation, with up to two bytes per character. A document that was written at a node with
     // a higher limit may be too large for that, so make room first.
     if (contentBytes > replica.docMemory.limit) replica.makeRoomFor(2 * contentBytes);
-    return yield* this.#live.whileRoomIsLeft(docToJsonInSteps(this.#live.doc));
+    return yield* this.#liveDoc.whileRoomIsLeft(docToJsonInSteps(this.#liveDoc.doc));
   }
 
   /**
@@ -240,15 +239,15 @@ export class Doc extends Handle {
     refuseOptions(options);
     // An empty vector means that the client has no operations.
     const isEmpty = isBytes(stateVector) && stateVector.length === 0;
-    if (stateVector === undefined || isEmpty) return Y.encodeStateAsUpdate(this.#current());
+    if (stateVector === undefined || isEmpty) return Y.encodeStateAsUpdate(this.#loadedDoc());
     checkStateVector(stateVector);
-    return Y.encodeStateAsUpdate(this.#current(), stateVector);
+    return Y.encodeStateAsUpdate(this.#loadedDoc(), stateVector);
   }
 
   /** The state vector of the document, in the encoding of Yjs. */
   *stateVectorInSteps(): Steps<Uint8Array> {
     yield* this.#waitAndLoad();
-    return yield* encodeStateVector(this.#live.doc);
+    return yield* encodeStateVector(this.#liveDoc.doc);
   }
 
   /**
@@ -257,14 +256,15 @@ export class Doc extends Handle {
    */
   *updateInSteps(since?: Uint8Array | ReadonlyMap<number, number>): Steps<Uint8Array> {
     yield* this.#waitAndLoad();
-    const { doc } = this.#live;
-    return yield* since instanceof Map ? encodeSince(doc, since) : encodeInSteps(doc, since as Uint8Array | undefined);
+    const { doc } = this.#liveDoc;
+    if (since instanceof Map) return yield* encodeSince(doc, since);
+    return yield* encodeInSteps(doc, since as Uint8Array | undefined);
   }
 
   /** Encodes the operations that `update` omits because their dependencies have not arrived; undefined if none. */
   *waitingUpdateInSteps(): Steps<Uint8Array | undefined> {
     yield* this.#waitAndLoad();
-    return yield* this.#live.waitingUpdate();
+    return yield* this.#liveDoc.waitingUpdate();
   }
 
   /**
@@ -280,7 +280,7 @@ export class Doc extends Handle {
 
   /** Like `observe`, without a copy of each update. */
   observeShared(observer: (update: NewUpdate | undefined) => void): () => void {
-    const { onUpdate, onReset } = this.#live;
+    const { onUpdate, onReset } = this.#liveDoc;
     const reset = (): void => observer(undefined);
     onUpdate.add(observer);
     onReset.add(reset);
@@ -306,14 +306,14 @@ export class Doc extends Handle {
   *#loadStoredUpdates(): Steps<void> {
     const { slots } = this.access.replica;
     const { head } = this;
-    yield* this.#live.applyNewUpdates(type.logs(slots, head));
+    yield* this.#liveDoc.applyNewUpdates(type.logs(slots, head));
   }
 
   /** Waits for other work on the document, and then loads the new updates of the cell. */
   *#waitAndLoad(): Steps<void> {
-    while (this.#live.isBusy) yield LATER;
+    while (this.#liveDoc.isBusy) yield LATER;
     // A build takes much memory, so it waits in the queue `docBuilds`. A transaction cannot wait, and skips the queue.
-    const mustQueue = this.#live.isUnbuilt && !this.access.guard.isInTransaction;
+    const mustQueue = this.#liveDoc.isUnbuilt && !this.access.guard.isInTransaction;
     if (!mustQueue) return yield* this.#loadStoredUpdates();
     const { slots, docBuilds } = this.access.replica;
     yield* docBuilds.run(type.size(slots, this.head), this.#buildWhenIdle());
@@ -321,14 +321,14 @@ export class Doc extends Handle {
 
   /** The queued build. It checks `isBusy` again, because other work may have begun while it was waiting. */
   *#buildWhenIdle(): Steps<void> {
-    while (this.#live.isBusy) yield LATER;
+    while (this.#liveDoc.isBusy) yield LATER;
     yield* this.#withBackoff('build', this.#loadStoredUpdates());
   }
 
   /** Applies a client's update to the Yjs document, and stores it in the cell if it contains anything new. */
   *#applyAndStore(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {
     yield* this.#loadStoredUpdates();
-    const newPart = yield* this.#live.apply(bytes, decoded, limitBytes);
+    const newPart = yield* this.#liveDoc.apply(bytes, decoded, limitBytes);
     if (newPart !== undefined) this.#storeInCell(newPart);
   }
 
@@ -342,16 +342,16 @@ export class Doc extends Handle {
         // Record that the Yjs document already has this update, so that it is not loaded again. `dot` is the sequence
         // number of this write. `previousDot` reveals whether another handle has stored an update in between.
         const previousDot = type.logs(slots, head).get(self)?.at(-1)?.dot ?? 0;
-        this.#live.noteStored(doc, self, previousDot, { dot, bytes });
+        this.#liveDoc.noteStored(doc, self, previousDot, { dot, bytes });
         return type.append(slots, head, self, dot, bytes);
       });
     } catch (error) {
       // The Yjs document already contains the update that could not be stored. Discard the document, so that the next
       // use rebuilds it from the cell.
-      this.#live.discard();
+      this.#liveDoc.discard();
       throw error;
     }
-    this.#live.notifyObservers(reported);
+    this.#liveDoc.notifyObservers(reported);
   }
 }
 

@@ -252,18 +252,22 @@ export class MapHandle extends ContainerHandle {
    */
   assign(fields: Readonly<Record<string, unknown>>, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
-    const { registerFields } = this.access;
-    const mapCell = this.readableCell();
-    // The fast path, for register fields only. `prepare` validates the values and buffers them for `write`. It returns
-    // false if the general path below is needed.
-    const names = isPlainObject(fields) && !EncodedValue.is(fields) ? Object.keys(fields) : undefined;
-    const values = names?.map((name) => fields[name]) ?? [];
-    if (names !== undefined && registerFields.prepare(mapCell, names, values)) {
-      if (names.length === 0) return;
-      return registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
-    }
+    if (this.#tryAssignRegisters(fields)) return;
     const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#prepareChange(field, value)));
     this.#applyAtomically(changes);
+  }
+
+  /** The fast path of `assign`, for register fields only. Returns false if the general path is needed. */
+  #tryAssignRegisters(fields: Readonly<Record<string, unknown>>): boolean {
+    const { registerFields } = this.access;
+    const mapCell = this.readableCell();
+    if (!isPlainObject(fields) || EncodedValue.is(fields)) return false;
+    const names = Object.keys(fields);
+    const values = names.map((name) => fields[name]);
+    // `prepare` validates the values and buffers them for `write`.
+    if (!registerFields.prepare(mapCell, names, values)) return false;
+    if (names.length > 0) registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
+    return true;
   }
 
   /** Applies all changes or none. The map keeps its expiry. */
@@ -317,7 +321,7 @@ export class MapHandle extends ContainerHandle {
       elements.add(checkElement(item));
       if (++count % ITEMS_PER_STEP === 0) yield;
     }
-    const [cell = NO_CELL] = this.#liveCells(field);
+    const cell = this.#liveCells(field)[0] ?? NO_CELL;
     const applyInSteps = (): Steps<void> => this.#replaceElements(field, elements);
     const apply = (): void => finish(applyInSteps());
     const isLong = Math.max(elements.size, this.access.replica.containers.size(cell)) > FIELDS_PER_STEP;
@@ -334,7 +338,9 @@ export class MapHandle extends ContainerHandle {
     if (type === 'flag') {
       if (typeof value !== 'boolean') throw wrongArgument(`${describeValue(field)} is a flag: true or false`, value);
       // A flag field exists only while it is on, so `true` changes nothing.
-      return () => (value ? undefined : this.disable(field));
+      return () => {
+        if (!value) this.disable(field);
+      };
     }
     checkField(field);
     const storable = toStorable(value, field);

@@ -7,7 +7,7 @@
  * function of the CRDT, and stores the result.
  */
 import { Writer } from '../../base/bytes.js';
-import { utf8, ownText } from '../../base/text.js';
+import { utf8 } from '../../base/text.js';
 import { checkWhole, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
@@ -21,6 +21,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { OrderTrees } from '../indexes/order-tree.js';
 import { ContainerHandle } from './container.js';
+import { PresenceShare } from './presence-share.js';
 
 /** A member that is present. */
 export interface Member {
@@ -45,8 +46,6 @@ const CLIENT_PREFIX = '\u0000';
 const SESSION_NAME = /^[\x20-\x7e]{0,128}$/;
 const NO_META = toValue({});
 const PAGE_SIZE = 1000;
-/** Members removed per call when a session ends, about a millisecond of work. */
-const MEMBERS_PER_CALL = 500;
 
 export class Presence extends ContainerHandle {
   constructor(access: Access, key: string) {
@@ -174,52 +173,6 @@ export class Presence extends ContainerHandle {
       replica.presenceSeenAt.set(keyCell, visibilityVersion);
     }
     return this.sortedIndex();
-  }
-}
-
-/** The members that one session has announced in one presence. */
-export class PresenceShare {
-  readonly #join: (member: string, meta: unknown) => void;
-  readonly #leave: (member: string) => void;
-  readonly #members = new Set<string>();
-
-  constructor(join: (member: string, meta: unknown) => void, leave: (member: string) => void) {
-    this.#join = join;
-    this.#leave = leave;
-  }
-
-  /** Errors: as `Presence.join`. */
-  join(member: string, meta: unknown): void {
-    this.#join(member, meta);
-    // Copy the name, because it may be a slice that keeps a much longer string in memory.
-    this.#members.add(ownText(member));
-  }
-
-  /** Errors: TYPE_CONFLICT; then the member is still present. */
-  leave(member: string): void {
-    this.#leave(member);
-    this.#members.delete(member);
-  }
-
-  has(member: string): boolean {
-    return this.#members.has(member);
-  }
-
-  get size(): number {
-    return this.#members.size;
-  }
-
-  get isEmpty(): boolean {
-    return this.size === 0;
-  }
-
-  /** Removes up to MEMBERS_PER_CALL members. Call it repeatedly until `isEmpty`. Errors: TYPE_CONFLICT. */
-  end(): void {
-    let left = MEMBERS_PER_CALL;
-    for (const member of this.#members) {
-      if (left-- === 0) return;
-      this.leave(member);
-    }
   }
 }
 

@@ -141,7 +141,7 @@ export abstract class StreamCells extends OrderedValues {
       if (!isNewEntry(slots, head, covered)) continue;
       const value = this.valueIn(cell) as LazyValue;
       // If the reader has no room, stop before this entry, so that the next read examines it again.
-      if (reserve?.(value) === false) return { entries, rank: rank - 1, isAtEnd: true };
+      if (reserve !== undefined && !reserve(value)) return { entries, rank: rank - 1, isAtEnd: true };
       // Marks the entry as received.
       for (const slot of writesIn(slots, head)) covered.raise(slots.actor(slot), slots.dot(slot));
       entries.push({ id: idOfSortKey(cells.name(cell)), value });

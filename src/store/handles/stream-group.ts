@@ -28,13 +28,14 @@ import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
-import { copyForCaller, type LazyValue, type Storable, toStorable, type Value } from '../../base/value.js';
+import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
-import { FIRST_ID, idOfSortKey, isAfter, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
+import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
-import { type LogCursor, readCursor, writeCursor } from '../tokens/log-cursor.js';
+import { writeCursor } from '../tokens/log-cursor.js';
+import { type Progress, progressOf, type StoredProgress, toRecord } from './group-progress.js';
 import { checkId, isNewEntry, laterOf, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 
 /** An entry that was delivered and not acknowledged. */
@@ -53,36 +54,6 @@ export interface Consumer {
   /** When the consumer last received entries; undefined if it never has. */
   readonly activeAt: number | undefined;
 }
-
-/** Records which entries a group has delivered. To *move* a group is to restart it with `startAfter`. */
-export interface Progress {
-  /** Timestamp of the write that created or moved the group. */
-  readonly movedAt: number;
-  /**
-   * Orders the moves of the group: of concurrent records, the one with the highest `since` wins. Usually equals
-   * `movedAt`. It is higher if the previous move came from a clock that was ahead, because a move must outrank the
-   * records that it replaces.
-   */
-  readonly since: number;
-  /** Entries up to this identifier count as delivered. */
-  readonly start: string;
-  /** The largest identifier that was delivered. */
-  readonly last: string;
-  /** The number of read entries that the group was created with. Redis clients can set it. */
-  readonly read: number | undefined;
-  /** A version vector that covers the delivered entries: the last delivered write of each writer. */
-  readonly delivered: LogCursor;
-}
-
-/** The form in which `Progress` is stored. `movedAt` is omitted if it equals `since`. */
-type StoredProgress = readonly [
-  since: number,
-  start: string,
-  last: string,
-  read: number | null,
-  cursor: string,
-  movedAt?: number,
-];
 
 /** The form in which a `Consumer` is stored. */
 type StoredConsumer = readonly [seenAt: number, activeAt: number | null];
@@ -214,8 +185,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const first = this.countBefore(this.#pendingCellName(from));
     const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), INCLUSIVE));
     return this.mapCellsInSteps(cells, (cell) => {
-      const { cells: names } = this.access.replica;
-      return this.#decodePending(names.name(cell).slice(this.#pendingPrefix.length), copyForCaller(this.valueIn(cell)));
+      const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix.length);
+      return this.#decodePending(sortKey, copyForCaller(this.valueIn(cell)));
     });
   }
 
@@ -318,11 +289,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** Which entries were delivered; undefined if the group does not exist. */
   progress(options?: NoOptions): Progress | undefined {
     refuseOptions(options);
-    const records = this.#records().toSorted(latestMoveFirst);
-    // Of concurrent records, only those of the latest creation or move of the group count.
-    const newest = records.filter((record) => latestMoveFirst(record, records[0] as StoredProgress) === 0);
-    const [first, ...others] = newest.map((record) => this.#decodeProgress(record));
-    return first && others.reduce(mergeProgress, first);
+    return progressOf(this.#records(), this.key, this.access.replica.actors);
   }
 
   /**
@@ -406,11 +373,6 @@ export class StreamGroup<T = unknown> extends StreamCells {
     );
   }
 
-  #decodeProgress([since, start, last, read, cursor, movedAt = since]: StoredProgress): Progress {
-    const delivered = readCursor(cursor, this.key, this.access.replica.actors);
-    return { since, movedAt, start, last, read: read ?? undefined, delivered };
-  }
-
   /**
    * One step of a read: examines a limited number of entries after the bookmark, and delivers up to `limit` new ones.
    * `isAtEnd` is true if no entry is left, or if `reserve` has refused the next entry.
@@ -448,34 +410,4 @@ export class StreamGroup<T = unknown> extends StreamCells {
     bookmark.rank = rank;
     return { batch, isAtEnd };
   }
-}
-
-function toRecord({ since, movedAt, start, last, read }: Omit<Progress, 'delivered'>, cursor: string): Storable {
-  return toStorable([since, start, last, read ?? null, cursor, ...(movedAt === since ? [] : [movedAt])]);
-}
-
-/** Sorts by `since` (index 0), descending. `movedAt` (index 5) breaks ties between concurrent moves. */
-function latestMoveFirst(a: StoredProgress, b: StoredProgress): number {
-  return b[0] - a[0] || (b[5] ?? 0) - (a[5] ?? 0);
-}
-
-/** Merges the concurrent progress of two regions: an entry counts as delivered if either region has delivered it. */
-function mergeProgress(a: Progress, b: Progress): Progress {
-  const covered = a.delivered.covered.clone();
-  covered.join(b.delivered.covered);
-  // `foreign` has the positions of writers that this node does not know. Keep those of both records.
-  const foreign = [...a.delivered.foreign];
-  for (const dot of b.delivered.foreign) {
-    const isCovered = foreign.some(
-      ({ node, incarnation, n }) => node === dot.node && incarnation === dot.incarnation && n >= dot.n,
-    );
-    if (!isCovered) foreign.push(dot);
-  }
-  return {
-    ...a,
-    // The earlier start, so that no entry is skipped.
-    start: isAfter(a.start, b.start) ? b.start : a.start,
-    last: laterOf(a.last, b.last),
-    delivered: { covered, foreign },
-  };
 }

@@ -32,7 +32,7 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
 /** Computing the start and end of this many days in a time zone takes a few milliseconds. */
-const DAYS_PER_STEP = 32;
+const DAYS_PER_BATCH = 32;
 
 export interface WindowOptions {
   /** Width of a bucket in milliseconds; one minute by default. */
@@ -54,16 +54,15 @@ export interface Series {
 }
 
 export class Window extends Handle {
-  /** The width of a bucket in milliseconds. */
   readonly #bucketMs: number;
   /** The retention in the options of this handle; undefined to use the retention that the key already has. */
-  readonly #keep: number | undefined;
+  readonly #requestedKeepMs: number | undefined;
 
   constructor(access: Access, key: string, options: WindowOptions) {
     super(access, key, crdt.window.tag);
     const { bucket, keep } = spansIn(options, DEFAULT_BUCKET_MS);
     this.#bucketMs = bucket ?? DEFAULT_BUCKET_MS;
-    this.#keep = keep;
+    this.#requestedKeepMs = keep;
   }
 
   /**
@@ -75,16 +74,16 @@ export class Window extends Handle {
     // With a TTL, `expiring` runs the plain write and sets the key's expiry atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(n, at));
     checkSafeInteger('n', n);
-    const start = this.#startOf(at);
+    const start = this.#bucketStartOf(at);
     const { slots, self } = this.access.replica;
     const storedKeep = crdt.keepOf(slots, this.head);
-    if (storedKeep !== undefined && this.#keep !== undefined && storedKeep !== this.#keep) {
+    if (storedKeep !== undefined && this.#requestedKeepMs !== undefined && storedKeep !== this.#requestedKeepMs) {
       throw new MerganserError(
         'CONFIG_CONFLICT',
-        `${describeValue(this.key)} keeps ${storedKeep} ms, not ${this.#keep} ms`,
+        `${describeValue(this.key)} keeps ${storedKeep} ms, not ${this.#requestedKeepMs} ms`,
       );
     }
-    const keep = storedKeep ?? this.#keep;
+    const keep = storedKeep ?? this.#requestedKeepMs;
     // For a new window, check that the retention does not span too many buckets.
     if (!crdt.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucketMs);
     const now = this.access.replica.clock.wall;
@@ -170,19 +169,16 @@ export class Window extends Handle {
     checkElement(timeZone, 'timeZone');
     checkWhole('count', count, 1, MAX_DAYS);
     // Compute the days in batches, backwards from today. Each batch ends just before the earliest day so far.
-    const spans = days(timeZone, this.access.replica.clock.wall, Math.min(count, DAYS_PER_STEP));
+    const spans = days(timeZone, this.access.replica.clock.wall, Math.min(count, DAYS_PER_BATCH));
     while (spans.length < count) {
       yield;
-      spans.unshift(...days(timeZone, (spans[0] as Span).from - 1, Math.min(count - spans.length, DAYS_PER_STEP)));
+      spans.unshift(...days(timeZone, (spans[0] as Span).from - 1, Math.min(count - spans.length, DAYS_PER_BATCH)));
     }
     this.#checkDays(timeZone, spans);
     const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
     for (const [start, n] of yield* this.#readBuckets(first, (spans.at(-1) as Span).to)) {
-      // Estimate the bucket's day as if all days had 24 hours, then correct it. Clock changes make it at most one off.
-      let i = Math.min(Math.floor((start - first) / DAY_MS), spans.length - 1);
-      if (start < (spans[i] as Span).from) i--;
-      else if (start >= (spans[i] as Span).to) i++;
+      const i = indexOfDay(spans, start);
       sums[i] = addExactly(sums[i] as ExactSum, n);
     }
     return spans.map(({ from, to }, i) => ({ from, to, sum: clamp(sums[i] as ExactSum) }));
@@ -197,8 +193,7 @@ export class Window extends Handle {
     this.access.mutate(cell, (head, dot) => crdt.clear(slots, head, self, dot));
   }
 
-  /** The start of the bucket that contains a moment. */
-  #startOf(at: number | undefined): number {
+  #bucketStartOf(at: number | undefined): number {
     // Use the wall clock. The hybrid clock never goes back, so it would stay ahead after a wrong clock was corrected.
     const now = this.access.replica.clock.wall;
     const start = Math.floor(checkAhead(at === undefined ? now : at, now) / this.#bucketMs) * this.#bucketMs;
@@ -219,7 +214,9 @@ export class Window extends Handle {
     const { slots } = this.access.replica;
     // If no retention is stored, a window with data uses the default. An empty window is limited only by this handle's
     // option, because zero is the right sum for any number of days.
-    const fallbackKeepMs = crdt.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
+    const fallbackKeepMs = crdt.isLive(slots, this.head)
+      ? DEFAULT_KEEP_MS
+      : (this.#requestedKeepMs ?? Number.POSITIVE_INFINITY);
     const keep = crdt.keepOf(slots, this.head) ?? fallbackKeepMs;
     const requiredMs = spans.length * DAY_MS;
     if (requiredMs <= keep) return;
@@ -237,4 +234,12 @@ export class Window extends Handle {
 function checkStepWidth(step: number): number {
   if (Number.isFinite(step) && step > 0) return step;
   throw wrongArgument('step must be a positive number of milliseconds', step);
+}
+
+/** Finds the day that contains `time`. Clock changes make an estimate with 24 hours per day at most one off. */
+function indexOfDay(spans: readonly Span[], time: number): number {
+  const estimate = Math.min(Math.floor((time - (spans[0] as Span).from) / DAY_MS), spans.length - 1);
+  const { from, to } = spans[estimate] as Span;
+  if (time < from) return estimate - 1;
+  return time >= to ? estimate + 1 : estimate;
 }

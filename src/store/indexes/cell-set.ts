@@ -48,7 +48,7 @@ export class CellSet {
     else if (leaf.isBitmap) {
       setBit(leaf, cell);
       leaf.size++;
-    } else if (leaf.size < MAX_LIST) insert(leaf, cell);
+    } else if (leaf.size < MAX_LIST) insertIntoList(leaf, cell);
     else {
       this.#makeRoom(at, cell);
       this.add(cell);
@@ -65,7 +65,7 @@ export class CellSet {
       clearBit(leaf, cell);
       if (leaf.size < MIN_LEAF_SIZE) Object.assign(leaf, newListLeaf(leaf.first, numbersOf([leaf])));
     } else {
-      const where = indexIn(leaf, cell);
+      const where = indexInList(leaf, cell);
       // Close the gap. `size` is already decremented, so the list still ends at `size + 1`.
       leaf.words.copyWithin(where, where + 1, leaf.size + 1);
       if (leaf.size < MIN_LEAF_SIZE) this.#mergeWithNeighbour(at);
@@ -152,13 +152,13 @@ function newListLeaf(first: number, words: Int32Array): Leaf {
   return { first, end: Number.POSITIVE_INFINITY, words, isBitmap: false, size: words.length };
 }
 
-function insert(leaf: Leaf, cell: number): void {
+function insertIntoList(leaf: Leaf, cell: number): void {
   if (leaf.size === leaf.words.length) {
     const wider = new Int32Array(Math.max(MIN_CAPACITY, Math.min(MAX_LIST, leaf.size * 2)));
     wider.set(leaf.words);
     leaf.words = wider;
   }
-  const where = indexIn(leaf, cell);
+  const where = indexInList(leaf, cell);
   leaf.words.copyWithin(where + 1, where, leaf.size);
   leaf.words[where] = cell;
   leaf.size++;
@@ -175,7 +175,7 @@ function clearBit(leaf: Leaf, cell: number): void {
 }
 
 /** The position of a number in a sorted list, or where it would be inserted. */
-function indexIn({ words, size }: Leaf, cell: number): number {
+function indexInList({ words, size }: Leaf, cell: number): number {
   let low = 0;
   for (let high = size; low < high;) {
     const middle = (low + high) >>> 1;
@@ -206,7 +206,7 @@ function copyFromBitmap({ first, words }: Leaf, into: Int32Array, start: number)
 
 function everyInList(leaf: Leaf, visit: (cell: number) => boolean, from: number): boolean {
   const { words, size } = leaf;
-  for (let i = indexIn(leaf, from); i < size; i++) if (!visit(words[i] as number)) return false;
+  for (let i = indexInList(leaf, from); i < size; i++) if (!visit(words[i] as number)) return false;
   return true;
 }
 

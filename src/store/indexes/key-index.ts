@@ -111,7 +111,7 @@ export class KeyIndex {
   /** By place, the number of adjacent places that share its table: a power of two. */
   readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
   /** The number of occupied entries in each table, indexed by the table's first place. */
-  readonly #used = new Int32Array(PLACES);
+  readonly #entryCounts = new Int32Array(PLACES);
   /** The total capacity, in entries, that the keys announced by `reserve` will need; 0 without a reservation. */
   #reservedCapacity = 0;
   /** Memory of the tables. */
@@ -181,7 +181,7 @@ export class KeyIndex {
     const first = this.#firstPlace(from);
     const hashesOfTable = (this.#spans[first] as number) * HASHES_PER_PLACE;
     // Estimate from the table's density how many hash values contain `count` cells.
-    const width = Math.ceil((hashesOfTable * count) / Math.max(1, this.#used[first] as number));
+    const width = Math.ceil((hashesOfTable * count) / Math.max(1, this.#entryCounts[first] as number));
     const end = Math.min(from + width, first * HASHES_PER_PLACE + hashesOfTable);
     // Within one place, higher hashes start at higher positions, so scanning a slice of the table is enough. But each
     // place uses the whole table, so a range over several places needs a full scan.
@@ -206,14 +206,14 @@ export class KeyIndex {
   insert(hash: number, cell: number): void {
     const first = this.#firstPlace(hash);
     const table = this.table(hash);
-    const used = (this.#used[first] as number) + 1;
+    const used = (this.#entryCounts[first] as number) + 1;
     if (used > table.length * MAX_LOAD) {
       this.#grow(first);
       // Start again, because the hash now belongs to a new table.
       return this.insert(hash, cell);
     }
     insertInto(table, hash, cell);
-    this.#used[first] = used;
+    this.#entryCounts[first] = used;
   }
 
   /**
@@ -242,7 +242,7 @@ export class KeyIndex {
     }
     entries[hole] = FREE_ENTRY;
     const first = this.#firstPlace(hash);
-    this.#used[first] = (this.#used[first] as number) - 1;
+    this.#entryCounts[first] = (this.#entryCounts[first] as number) - 1;
   }
 
   /** The first of the places that share the table for a hash. */
@@ -270,7 +270,7 @@ export class KeyIndex {
       const table = new Int32Array(Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth)));
       for (let i = place; i < place + span; i++) this.#directory[i] = table;
       this.#spans.fill(span, place, place + span);
-      this.#used[place] = 0;
+      this.#entryCounts[place] = 0;
       this.bytes += table.byteLength;
     }
     this.#rehash(old);

@@ -45,7 +45,7 @@ const CHILD_BYTES = 16;
 /** Offsets of the Int32 fields in a node's header. The capacity also distinguishes inner nodes from leaves. */
 const SIZE = 0;
 const PARENT = 1;
-const INDEX = 2;
+const INDEX_IN_PARENT = 2;
 const CAPACITY = 3;
 /** Number of these fields. */
 const HEADER_WORDS = 4;
@@ -60,9 +60,9 @@ const MAX_SHIFTED_IN_LOOP = 6;
 export class OrderTreeNodes {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
-  /** The segments. `#words[i]` and `#numbers[i]` are two views of the same memory. */
-  #words: Int32Array[] = [];
-  #numbers: Float64Array[] = [];
+  /** The segments. `#int32Segments[i]` and `#float64Segments[i]` are two views of the same memory. */
+  #int32Segments: Int32Array[] = [];
+  #float64Segments: Float64Array[] = [];
   /** The next unit to allocate. Unit 0 is skipped, because 0 means NO_NODE. */
   #nextUnit = 1;
   /** Number of nodes in use. */
@@ -85,8 +85,8 @@ export class OrderTreeNodes {
   free(node: number): void {
     // With the last node, all memory is released.
     if (--this.#nodeCount === 0) {
-      this.#words.length = 0;
-      this.#numbers.length = 0;
+      this.#int32Segments.length = 0;
+      this.#float64Segments.length = 0;
       this.#nextUnit = 1;
       this.#freeLists.clear();
       return;
@@ -151,7 +151,7 @@ export class OrderTreeNodes {
 
   /** The node's index in its parent. */
   indexInParent(node: number): number {
-    return this.#getHeader(node, INDEX);
+    return this.#getHeader(node, INDEX_IN_PARENT);
   }
 
   /** Makes the node a root. */
@@ -204,12 +204,12 @@ export class OrderTreeNodes {
 
   /** The Int32 view that contains the node's items; see `itemsAt`. */
   words(node: number): Int32Array {
-    return this.#words[node >>> UNITS_BITS] as Int32Array;
+    return this.#int32Segments[node >>> UNITS_BITS] as Int32Array;
   }
 
   /** The Float64 view that contains the node's scores; see `scoresAt`. */
   numbers(node: number): Float64Array {
-    return this.#numbers[node >>> UNITS_BITS] as Float64Array;
+    return this.#float64Segments[node >>> UNITS_BITS] as Float64Array;
   }
 
   /** Inserts a member into a leaf, or a child into an inner node, at index `at`. The node must have room. */
@@ -229,7 +229,7 @@ export class OrderTreeNodes {
     const counts = countsAt(node);
     shift(words, counts + at, counts + size, 1);
     words[counts + at] = this.total(item);
-    this.#updateChildren(node, at);
+    this.#adoptChildren(node, at);
   }
 
   remove(node: number, at: number): void {
@@ -244,7 +244,7 @@ export class OrderTreeNodes {
     if (capacity !== INNER_CAPACITY) return;
     const counts = countsAt(node);
     shift(words, counts + at + 1, counts + size, -1);
-    this.#updateChildren(node, at);
+    this.#adoptChildren(node, at);
   }
 
   /** Moves a member within its leaf and changes its score. */
@@ -280,12 +280,12 @@ export class OrderTreeNodes {
     }
     this.#setHeader(node, SIZE, from);
     this.#setHeader(into, SIZE, to);
-    if (isInner) this.#updateChildren(into, start);
+    if (isInner) this.#adoptChildren(into, start);
   }
 
   /** Memory outside the heap in bytes. */
   get bytes(): number {
-    return this.#words.length * SEGMENT_UNITS * UNIT_BYTES;
+    return this.#int32Segments.length * SEGMENT_UNITS * UNIT_BYTES;
   }
 
   /** Returns an empty node, from the free list if possible. */
@@ -309,20 +309,20 @@ export class OrderTreeNodes {
     if (units > leftInSegment) this.#nextUnit += leftInSegment;
     const node = this.#nextUnit;
     this.#nextUnit += units;
-    while (this.#words.length <= node >>> UNITS_BITS) {
+    while (this.#int32Segments.length <= node >>> UNITS_BITS) {
       const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT_BYTES);
-      this.#words.push(new Int32Array(memory));
-      this.#numbers.push(new Float64Array(memory));
+      this.#int32Segments.push(new Int32Array(memory));
+      this.#float64Segments.push(new Float64Array(memory));
     }
     return node;
   }
 
   /** Updates the parent fields of the children from this index on. */
-  #updateChildren(inner: number, from: number): void {
+  #adoptChildren(inner: number, from: number): void {
     for (let i = from; i < this.size(inner); i++) {
       const child = this.item(inner, i);
       this.#setHeader(child, PARENT, inner);
-      this.#setHeader(child, INDEX, i);
+      this.#setHeader(child, INDEX_IN_PARENT, i);
     }
   }
 

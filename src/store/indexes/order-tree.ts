@@ -152,7 +152,7 @@ export class OrderTree {
   /** Number of names before this one, if all members have the same score. `orEqual` also counts the name itself. */
   countNamesBefore(name: Uint8Array, orEqual: boolean): number {
     return this.#countWhile((node, i) => {
-      const order = compareNameWith(this.#cells as Cells, this.#firstCell(node, i), name);
+      const order = compareNameWith(this.#cells as Cells, this.#firstMember(node, i), name);
       return order < 0 || (orEqual && order === 0);
     });
   }
@@ -185,19 +185,19 @@ export class OrderTree {
   /** Visits the members with ranks in [from, to) in order. Stops and returns false if `visit` returns false. */
   range(from: number, to: number, visit: (cell: number, score: number) => boolean | void): boolean {
     const nodes = this.#nodes;
-    let left = Math.min(to, this.size) - from;
-    if (left <= 0) return true;
+    let remaining = Math.min(to, this.size) - from;
+    if (remaining <= 0) return true;
     let [leaf, at] = this.#locate(from);
     for (;;) {
       const words = nodes.words(leaf);
       const numbers = nodes.numbers(leaf);
       const items = itemsAt(leaf);
       const scores = scoresAt(leaf, nodes.capacity(leaf));
-      const end = Math.min(nodes.size(leaf), at + left);
-      left -= end - at;
+      const end = Math.min(nodes.size(leaf), at + remaining);
+      remaining -= end - at;
       for (; at < end; at++)
         if (visit(words[items + at] as number, numbers[scores + at] as number) === false) return false;
-      if (left === 0) return true;
+      if (remaining === 0) return true;
       leaf = this.#nextLeaf(leaf);
       at = 0;
     }
@@ -252,7 +252,7 @@ export class OrderTree {
     const at = nodes.positionOf(leaf, cell);
     const oldScore = nodes.score(leaf, at);
     if (score === oldScore) return;
-    const preceding = this.#countPreceding(leaf, nodes.capacity(leaf), nodes.size(leaf), score, cell);
+    const preceding = this.#countAtOrBefore(leaf, nodes.capacity(leaf), nodes.size(leaf), score, cell);
     // If the score rises, the count includes the member's own old entry.
     const to = score > oldScore ? preceding - 1 : preceding;
     nodes.move(leaf, at, to, score);
@@ -266,7 +266,7 @@ export class OrderTree {
     // A leaf is smaller than LEAF_CAPACITY only if it is the root. Using the constant lets the processor load the
     // scores without first waiting for the leaf's header.
     const capacity = this.#height === 0 ? nodes.capacity(leaf) : LEAF_CAPACITY;
-    const at = this.#countPreceding(leaf, capacity, size, score, cell);
+    const at = this.#countAtOrBefore(leaf, capacity, size, score, cell);
     if (size === nodes.capacity(leaf)) {
       if (size === LEAF_CAPACITY) this.#split(leaf, at);
       else this.#growRootLeaf(leaf);
@@ -293,7 +293,7 @@ export class OrderTree {
     const nodes = this.#nodes;
     let node = this.#root;
     for (let level = this.#height; level > 0; level--) {
-      const preceding = this.#countPreceding(node, INNER_CAPACITY, nodes.size(node), score, cell);
+      const preceding = this.#countAtOrBefore(node, INNER_CAPACITY, nodes.size(node), score, cell);
       node = nodes.item(node, Math.max(0, preceding - 1));
     }
     return node;
@@ -303,52 +303,52 @@ export class OrderTree {
    * The number of entries in the node that sort at or before (score, cell). To wait for only one cache miss, it first
    * compares the last score of each cache line, and then searches within the right line.
    */
-  #countPreceding(node: number, capacity: number, size: number, score: number, cell: number): number {
+  #countAtOrBefore(node: number, capacity: number, size: number, score: number, cell: number): number {
     const nodes = this.#nodes;
     const scores = nodes.numbers(node);
     const first = scoresAt(node, capacity);
     // All entries have the new score, so only names decide.
     if (size > SCORES_PER_LINE && scores[first] === score && scores[first + size - 1] === score)
-      return this.#countPrecedingNames(node, size, cell);
+      return this.#countAtOrBeforeByName(node, size, cell);
     // A shortcut for appending, because scores such as timestamps usually grow.
     if (size > 0 && (scores[first + size - 1] as number) < score) return size;
     let i = 0;
     for (; i + SCORES_PER_LINE <= size; i += SCORES_PER_LINE) {
       const other = scores[first + i + SCORES_PER_LINE - 1] as number;
-      if (other > score || (other === score && !this.#isAtOrBefore(node, i + SCORES_PER_LINE - 1, cell))) break;
+      if (other > score || (other === score && !this.#isTieAtOrBefore(node, i + SCORES_PER_LINE - 1, cell))) break;
     }
     for (; i < size; i++) {
       const other = scores[first + i] as number;
-      if (other > score || (other === score && !this.#isAtOrBefore(node, i, cell))) break;
+      if (other > score || (other === score && !this.#isTieAtOrBefore(node, i, cell))) break;
     }
     return i;
   }
 
   /**
-   * `#countPreceding` for a node in which all scores are equal. Uses a binary search, because reading each name is a
+   * `#countAtOrBefore` for a node in which all scores are equal. Uses a binary search, because reading each name is a
    * cache miss.
    */
-  #countPrecedingNames(node: number, size: number, cell: number): number {
+  #countAtOrBeforeByName(node: number, size: number, cell: number): number {
     // Test both ends first, because lists and streams usually grow there.
-    if (this.#isAtOrBefore(node, size - 1, cell)) return size;
-    if (!this.#isAtOrBefore(node, 1, cell)) return this.#isAtOrBefore(node, 0, cell) ? 1 : 0;
+    if (this.#isTieAtOrBefore(node, size - 1, cell)) return size;
+    if (!this.#isTieAtOrBefore(node, 1, cell)) return this.#isTieAtOrBefore(node, 0, cell) ? 1 : 0;
     let low = 2;
     for (let high = size - 1; low < high;) {
       const middle = (low + high) >>> 1;
-      if (this.#isAtOrBefore(node, middle, cell)) low = middle + 1;
+      if (this.#isTieAtOrBefore(node, middle, cell)) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
   /** The tie-break for equal scores: whether the first member of entry `i` sorts at or before `cell`. */
-  #isAtOrBefore(node: number, i: number, cell: number): boolean {
-    const first = this.#firstCell(node, i);
+  #isTieAtOrBefore(node: number, i: number, cell: number): boolean {
+    const first = this.#firstMember(node, i);
     return this.#cells === undefined ? first <= cell : compareNames(this.#cells, first, cell) <= 0;
   }
 
   /** The first member of an entry: the entry itself in a leaf, or the first member below a child. */
-  #firstCell(node: number, i: number): number {
+  #firstMember(node: number, i: number): number {
     const nodes = this.#nodes;
     let holder = node;
     let item = nodes.item(node, i);

@@ -1,23 +1,18 @@
 /**
  * Counts and limits the memory of snapshot copies. To read a key, a snapshot first copies the key as it was at the time
- * of the snapshot (snapshot-view.ts). `SnapshotCopy` is one copy, and `SnapshotCopies` tracks all copies of a node.
+ * of the snapshot (snapshot-view.ts). This file tracks all copies of a node; snapshot-copy.ts has a single one.
  *
  * Copies only borrow free memory: a node does not count them when it decides whether to refuse writes. When copies and
  * data together no longer fit, copies are released, in this order:
  *
- *   1. idle ones, in which no read is running (`use`). Their snapshots copy a key again when they need it
+ *   1. idle ones, in which no read is running. Their snapshots copy a key again when they need it
  *   2. the one that is growing, unless it is small
  *   3. the largest others
  *
  * If the copy of a running read is released, the read fails with OUT_OF_MEMORY. Example: 150 MB are free, and two
  * clients export a set of 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the
  * first has ended by then.
- *
- * Invariant: this file and the snapshot keep no reference to the content of a released copy, not even in a paused read,
- * so the garbage collector can free it. A program that embeds the store may still hold the content through a handle.
- * The content then stays readable, and its memory counts as ordinary data.
  */
-import { MerganserError } from '../../base/error.js';
 
 /** The free memory is checked after copies have grown by so many bytes. */
 const BYTES_PER_CHECK = 1 << 20;
@@ -57,12 +52,7 @@ export class SnapshotCopies {
     this.#releaseUntilFreed(idle, missingWithGarbage);
     if (this.bytes <= this.guaranteedBytes) return;
     // Running reads may have to fail now, so use the exact shortfall. The sort is stable: largest first within a rank.
-    const rank = (copy: Releasable): number => {
-      if (!copy.isInUse) return RANK.idle;
-      const isLargeAndGrowing = copy === growing && this.#sizeOf(copy) > this.guaranteedBytes;
-      return isLargeAndGrowing ? RANK.growing : RANK.other;
-    };
-    const all = this.#largestFirst().sort((a, b) => rank(a) - rank(b));
+    const all = this.#largestFirst().sort((a, b) => this.#rankOf(a, growing) - this.#rankOf(b, growing));
     this.#releaseUntilFreed(all, this.missingBytes(this.bytes + neededBytes));
   }
 
@@ -110,6 +100,12 @@ export class SnapshotCopies {
     }
   }
 
+  #rankOf(copy: Releasable, growing: Releasable | undefined): number {
+    if (!copy.isInUse) return RANK.idle;
+    const isLargeAndGrowing = copy === growing && this.#sizeOf(copy) > this.guaranteedBytes;
+    return isLargeAndGrowing ? RANK.growing : RANK.other;
+  }
+
   #largestFirst(): Releasable[] {
     return [...this.#sizes.keys()].sort((a, b) => this.#sizeOf(b) - this.#sizeOf(a));
   }
@@ -120,113 +116,18 @@ export class SnapshotCopies {
 }
 
 /** The snapshot to which a copy belongs. */
-interface Owner {
+export interface Owner {
   readonly isClosed: boolean;
   /** Whether the snapshot must survive a memory shortage, for example because it is needed to undo a failed write. */
   readonly isPinned: boolean;
 }
 
-type Releasable = Pick<SnapshotCopy<object>, 'owner' | 'sharesValues' | 'isInUse' | 'release' | 'retire'>;
-
-/** A running read. `release` clears `steps`, because the paused generator would keep the content in memory. */
-interface Read<Yield = unknown, Result = unknown> {
-  steps: Generator<Yield, Result, undefined> | undefined;
-}
-
-/**
- * The copy of one or more keys. It is in one of three states:
- *
- *   state      entered by    new reads   running reads
- *   live       constructor   may begin   continue
- *   retired    `retire`      must not    continue; the last one to end releases the copy
- *   released   `release`     must not    fail with OUT_OF_MEMORY at their next step
- */
-export class SnapshotCopy<Content extends object> {
+/** What the memory limit needs of a `SnapshotCopy`. */
+export interface Releasable {
   readonly owner: Owner;
-  /** The keys that were copied completely. */
-  readonly keys: Set<string> = new Set();
-  /** Whether the copy shares long values with the replica. */
-  sharesValues = false;
-  readonly #copies: SnapshotCopies;
-  readonly #bytesOf: (content: Content) => number;
-  readonly #reads = new Set<Read>();
-  /** The copied data; undefined after `release`. */
-  #content: Content | undefined;
-  /** Set by `retire`: running reads may finish, and the last one releases the copy. */
-  #isRetired = false;
-
-  constructor(copies: SnapshotCopies, owner: Owner, content: Content, bytesOf: (content: Content) => number) {
-    this.#copies = copies;
-    this.owner = owner;
-    this.#content = content;
-    this.#bytesOf = bytesOf;
-  }
-
-  /** The copied data; undefined once the copy is retired or released, when no new read may begin. */
-  get content(): Content | undefined {
-    return this.#isRetired ? undefined : this.#content;
-  }
-
-  get isInUse(): boolean {
-    return this.#reads.size > 0;
-  }
-
-  /** Runs steps that fill or read the copy. Errors: OUT_OF_MEMORY if it is released meanwhile; those of the steps. */
-  *use<Yield, Result>(
-    begin: (content: Content) => Generator<Yield, Result, undefined>,
-  ): Generator<Yield, Result, undefined> {
-    const read = this.#beginRead(begin);
-    try {
-      for (;;) {
-        const step = this.#runStep(read);
-        if (step.done === true) return step.value;
-        yield step.value;
-      }
-    } finally {
-      abortRead(read);
-      this.#reads.delete(read);
-      if (this.#isRetired && !this.isInUse) this.release();
-    }
-  }
-
+  readonly sharesValues: boolean;
+  readonly isInUse: boolean;
+  release(): void;
   /** Releases the copy as soon as no read is using it. */
-  retire(): void {
-    this.#isRetired = true;
-    if (!this.isInUse) this.release();
-  }
-
-  /** Releases the copy now. Must not be called within a step of its reads. */
-  release(): void {
-    this.#content = undefined;
-    this.keys.clear();
-    for (const read of this.#reads) abortRead(read);
-    this.#copies.remove(this);
-  }
-
-  // `#beginRead` and `#runStep` must not be inlined into `use`. A paused generator keeps its temporary values alive, so
-  // `use` would hold on to the content after its release.
-
-  #beginRead<Yield, Result>(begin: (content: Content) => Generator<Yield, Result, undefined>): Read<Yield, Result> {
-    const read = { steps: this.#content && begin(this.#content) };
-    this.#reads.add(read);
-    return read;
-  }
-
-  #runStep<Yield, Result>({ steps }: Read<Yield, Result>): IteratorResult<Yield, Result> {
-    if (steps === undefined) {
-      const remedy = 'try again when fewer exports and snapshots are open, or give the node more memory';
-      throw new MerganserError('OUT_OF_MEMORY', `the node has no memory for a copy of the key that is read; ${remedy}`);
-    }
-    const step = steps.next();
-    // Do not register the copy of a pinned snapshot, because it must not be released for lack of memory. The node
-    // counts it as ordinary data.
-    if (!this.owner.isPinned) this.#copies.updateSizeAndMakeRoom(this, this.#bytesOf(this.#content as Content));
-    return step;
-  }
-}
-
-/** Aborts the generator of a read, which runs its `finally` blocks, and drops the reference to it. */
-function abortRead(read: Read): void {
-  read.steps?.return(undefined);
-  read.steps = undefined;
+  retire(): void;
 }

@@ -24,7 +24,7 @@ import type { Cells } from '../cells.js';
 const SEGMENT_BITS = 12;
 /** The table of entries is allocated on demand, in *segments* of this many consecutive cell numbers. */
 export const CELLS_PER_SEGMENT: number = 1 << SEGMENT_BITS;
-const MASK = CELLS_PER_SEGMENT - 1;
+const SEGMENT_MASK = CELLS_PER_SEGMENT - 1;
 /**
  * The *entry* of a cell in a segment shows where its image is:
  *
@@ -71,7 +71,7 @@ export class SnapshotImages {
   readonly overlayId: number | undefined;
   readonly #segments: (Int32Array | undefined)[] = [];
   /** Cells that have received an image since the last call of `takeChanged`. */
-  #changed = NO_CELLS;
+  #changedCells = NO_CELLS;
   #changedCount = 0;
   /** Estimated memory of the images and of the tables in this class. */
   bytes = 0;
@@ -102,7 +102,7 @@ export class SnapshotImages {
   /** Frees everything but the images, which `releaseSegment` frees. */
   close(): void {
     this.isClosed = true;
-    this.#changed = NO_CELLS;
+    this.#changedCells = NO_CELLS;
     this.#changedCount = 0;
     this.onClose();
   }
@@ -135,7 +135,7 @@ export class SnapshotImages {
   /** Whether the cell has an image, even an empty one. */
   has(cell: number): boolean {
     const segment = this.#segments[cell >>> SEGMENT_BITS];
-    return segment !== undefined && segment[cell & MASK] !== UNCHANGED;
+    return segment !== undefined && segment[cell & SEGMENT_MASK] !== UNCHANGED;
   }
 
   /** Copies the state of a cell that has no image. */
@@ -143,10 +143,10 @@ export class SnapshotImages {
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
     const segment = this.#segments[cell >>> SEGMENT_BITS] ?? this.#allocateSegment(cell >>> SEGMENT_BITS);
-    if (this.#changedCount === this.#changed.length) this.#growChanged();
-    this.#changed[this.#changedCount++] = cell;
+    if (this.#changedCount === this.#changedCells.length) this.#growChanged();
+    this.#changedCells[this.#changedCount++] = cell;
     if (head === NO_SLOT) {
-      segment[cell & MASK] = EMPTY;
+      segment[cell & SEGMENT_MASK] = EMPTY;
       return;
     }
     const type = this.#replica.type(cell);
@@ -155,14 +155,14 @@ export class SnapshotImages {
     // A type without `content` keeps all its data in the slots. Other types refer to bytes or objects outside them.
     if (type.content === undefined) {
       this.#ownSlots ??= new Slots(slots.actors);
-      segment[cell & MASK] = copyChain(slots, head, this.#ownSlots) + EMPTY;
+      segment[cell & SEGMENT_MASK] = copyChain(slots, head, this.#ownSlots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
       // `slots.home` names a slot inside a cell's record, which the next allocation may use. Clear it, because the
       // image must outlive the state in that record.
       slots.home = NO_SLOT;
       const image = type.clone(slots, head);
-      segment[cell & MASK] = -image;
+      segment[cell & SEGMENT_MASK] = -image;
       this.bytes += OBJECT_BYTES;
       // Count the content that the image keeps alive. Bytes have a known size, and pairs of numbers ('pair per BASE')
       // are negligible. Any other content is JavaScript objects, which can be as large as a whole log.
@@ -176,15 +176,15 @@ export class SnapshotImages {
    */
   delete(cell: number): void {
     const segment = this.#segments[cell >>> SEGMENT_BITS];
-    if (segment !== undefined) segment[cell & MASK] = UNCHANGED;
+    if (segment !== undefined) segment[cell & SEGMENT_MASK] = UNCHANGED;
     this.onDrop(cell);
   }
 
   /** Returns the cells that have received an image since the last call, and clears that list. */
   takeChanged(): Int32Array {
-    const changed = this.#changed.subarray(0, this.#changedCount);
-    this.bytes -= this.#changed.byteLength;
-    this.#changed = NO_CELLS;
+    const changed = this.#changedCells.subarray(0, this.#changedCount);
+    this.bytes -= this.#changedCells.byteLength;
+    this.#changedCells = NO_CELLS;
     this.#changedCount = 0;
     return changed;
   }
@@ -202,14 +202,14 @@ export class SnapshotImages {
   }
 
   #growChanged(): void {
-    const grown = new Int32Array(Math.max(FIRST_CHANGED_CELLS, 2 * this.#changed.length));
-    grown.set(this.#changed);
-    this.bytes += grown.byteLength - this.#changed.byteLength;
-    this.#changed = grown;
+    const grown = new Int32Array(Math.max(FIRST_CHANGED_CELLS, 2 * this.#changedCells.length));
+    grown.set(this.#changedCells);
+    this.bytes += grown.byteLength - this.#changedCells.byteLength;
+    this.#changedCells = grown;
   }
 
   #entryOf(cell: number): number {
-    return this.#segments[cell >>> SEGMENT_BITS]?.[cell & MASK] ?? UNCHANGED;
+    return this.#segments[cell >>> SEGMENT_BITS]?.[cell & SEGMENT_MASK] ?? UNCHANGED;
   }
 
   #allocateSegment(i: number): Int32Array {

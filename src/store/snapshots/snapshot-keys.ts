@@ -17,14 +17,12 @@
  */
 import { fromUtf8, utf8 } from '../../base/text.js';
 import { compareBytes } from '../../base/byte-array.js';
-import { MAX_CELLS } from '../../base/limits.js';
 import { LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { SnapshotImages } from './snapshot-images.js';
-import { Cells, INTERNAL, LIVE, NO_CELL, NO_PARENT } from '../cells.js';
-import { KeyOrder } from '../indexes/key-order.js';
-import { OrderTrees } from '../indexes/order-tree.js';
+import { INTERNAL, NO_CELL } from '../cells.js';
 import type { Replica } from '../replica.js';
+import { SortedNames } from './sorted-names.js';
 
 /** Keys that a listing reads at once. */
 const PAGE_KEYS = 1000;
@@ -96,16 +94,7 @@ export class SnapshotKeys {
     // Filter before the next pause, during which another listing could add to `#changedKeyCells`.
     const unchanged = present.filter((name) => !this.hasChanged(name) && isInSnapshot(name));
     const existed = yield* this.#changedThatExisted.page(prefix, after, size);
-    // A list whose page is full may have more names. So the result is complete only up to `end`, the earliest name at
-    // which a full page ends. Example with size 2: the pages [a, c] and [b, f] are complete up to c, because the first
-    // list may continue with d.
-    const fullPages = [present, existed].filter((names) => names.length >= size);
-    const [end] = fullPages.map((names) => utf8(names.at(-1) as string)).sort(compareBytes);
-    const merged = sortedUpTo([...unchanged, ...existed], end);
-    const keys = merged.slice(0, size);
-    // Together, two lists can exceed the size although neither page is full.
-    if (merged.length > size) return { keys, next: keys.at(-1) };
-    return { keys, next: end === undefined ? undefined : fromUtf8(end) };
+    return pageOf([...unchanged, ...existed], completeUpTo([present, existed], size), size);
   }
 
   /** The keys with a prefix that existed, and have changed since. */
@@ -182,25 +171,21 @@ export class SnapshotKeys {
   }
 }
 
-/** All cells of `SortedNames` have the same type. */
-const ANY_TAG = 1;
+/**
+ * The name up to which the union of these pages has no gaps: the earliest end of a full page, if there is one. Example
+ * with size 2: [a, c] and [b, f] are complete up to c, because the first list may continue with d.
+ */
+function completeUpTo(pages: readonly (readonly string[])[], size: number): Uint8Array | undefined {
+  const fullPages = pages.filter((names) => names.length >= size);
+  return fullPages.map((names) => utf8(names.at(-1) as string)).sort(compareBytes)[0];
+}
 
-/** A set of names, sorted by their bytes. It stores them as keys in a private `Cells`, to reuse `KeyOrder`. */
-class SortedNames {
-  /** Uses plain `ArrayBuffer`s, because V8 reports their size, so they count towards the node's memory limit. */
-  readonly #cells = new Cells(MAX_CELLS, ArrayBuffer);
-  readonly #order = new KeyOrder(this.#cells, new OrderTrees(this.#cells));
-
-  add(name: Uint8Array): void {
-    // `encodeBytes` puts the name into a scratch buffer, from which `find` and `create` read it.
-    const length = this.#cells.encodeBytes(name, NO_PARENT);
-    if (this.#cells.find(ANY_TAG, length, NO_PARENT) !== NO_CELL) return;
-    this.#order.noteChange(this.#cells.create(ANY_TAG, length, NO_PARENT, LIVE));
-  }
-
-  page(prefix: string, after: string, limit: number): Steps<string[]> {
-    return this.#order.page(prefix, after, limit);
-  }
+/** The first `size` names up to `end`. */
+function pageOf(names: readonly string[], end: Uint8Array | undefined, size: number): Page {
+  const sorted = sortedUpTo(names, end);
+  const keys = sorted.slice(0, size);
+  if (sorted.length > size) return { keys, next: keys.at(-1) };
+  return { keys, next: end === undefined ? undefined : fromUtf8(end) };
 }
 
 /** Sorts names by their bytes, without duplicates and without those after `end`. */

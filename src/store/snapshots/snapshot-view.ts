@@ -28,29 +28,23 @@
 import { MerganserError } from '../../base/error.js';
 import type { ActorTable } from '../../base/actor.js';
 import { checkKey } from '../../base/key.js';
-import { type Batches, finish, ITEMS_PER_STEP, type LATER, type Steps } from '../../base/steps.js';
-import { NO_SLOT } from '../../crdt/slots.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+import { type Batches, finish, type LATER, type Steps } from '../../base/steps.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
 import { Access } from '../access.js';
-import { SnapshotCopy } from './snapshot-copies.js';
+import { CellCopier } from './cell-copier.js';
+import { SnapshotCopy } from './snapshot-copy.js';
 import type { SnapshotImages } from './snapshot-images.js';
 import { SnapshotKeys } from './snapshot-keys.js';
-import { homeOf, NO_PARENT } from '../cells.js';
 import type { UnadoptedTime } from '../expiry/expiry-index.js';
 import { timeLeft } from '../expiry/key-expiry.js';
-import type { CellNumbers } from '../indexes/containers.js';
 import { Replica } from '../replica.js';
 import { sumsName } from '../session-entries.js';
 import { scaleName } from '../scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
 import { versionOf } from '../key-version.js';
 
-/** An empty causal context. With it, `merge` treats no write as removed, so a merge into an empty cell is a copy. */
-const EMPTY_CONTEXT = new VersionVector();
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
-/** Copying pauses after so many bytes of values, which may come from the disk. */
-const VALUE_BYTES_PER_STEP = 1 << 20;
 
 /** Reads a key in steps. */
 type Reader<Yield, Result> = (access: Access, key: string) => Generator<Yield, Result, undefined>;
@@ -59,6 +53,7 @@ export class SnapshotView {
   /** Gives access to the replica as it is now. */
   readonly present: Access;
   readonly #images: SnapshotImages;
+  readonly #copier: CellCopier;
   readonly #actors: ActorTable;
   readonly #vv: VersionVector;
   /**
@@ -83,6 +78,7 @@ export class SnapshotView {
     this.#actors = replica.actors.frozen();
     this.#vv = replica.vv.clone();
     this.#images = access.guard.openSnapshot();
+    this.#copier = new CellCopier(replica, this.#images);
     const { unadoptedTime } = replica.expiryIndex;
     this.#unadoptedTime = unadoptedTime && { ...unadoptedTime };
     this.#keys = new SnapshotKeys(replica, this.#images, (key) => this.#existsInSteps(key));
@@ -225,23 +221,26 @@ export class SnapshotView {
     if (cached !== undefined) return cached;
     const last = this.#copies.at(-1);
     if (last?.content !== undefined && cellsIn(last) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(last)) return last;
-    // The last copy is full or gone, so a new one is needed. First forget the copies that were released or retired.
+    this.#evictOldCopies();
+    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
+    this.#copies.push(copy);
+    return copy;
+  }
+
+  #evictOldCopies(): void {
     this.#copies = this.#copies.filter(({ content }) => content !== undefined);
     const copies = this.#copies;
     // Evict the oldest copies, but keep one even if it is over the limit. Otherwise reads that alternate between a huge
     // key and other keys would copy the huge key each time.
     while (copies.length > 1 && copies.reduce((sum, copy) => sum + cellsIn(copy), 0) > MAX_COPIED_CELLS)
       copies.shift()?.retire();
-    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
-    copies.push(copy);
-    return copy;
   }
 
   /** Copies a key into `access`, the content of `copy`, unless it is there. Errors: SNAPSHOT_CLOSED. */
   *#ensureKeyCopied(access: Access, copy: SnapshotCopy<Access>, key: string): Steps<Access> {
     if (copy.keys.has(key)) return access;
     // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
-    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyCellsNamed(access.replica, name);
+    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copier.copyCellsNamed(access.replica, name);
     copy.keys.add(key);
     // The `arena` stores the values. It shares long values with the live replica instead of copying their bytes.
     copy.sharesValues = access.replica.slots.arena.sharedBytes > 0;
@@ -287,76 +286,6 @@ export class SnapshotView {
     copy.docMemory.limit = replica.docMemory.limit;
     // The backoff after failed reads must use the live clock. The view's clock stands still, so no delay would end.
     copy.docBackoff = replica.docBackoff.withoutFailures();
-  }
-
-  /** Copies the cells of all types that have this name. */
-  *#copyCellsNamed(to: Replica, name: string): Steps<void> {
-    yield* this.#copySiblings(to, this.present.replica.cells.cellsOfKey(name), NO_PARENT);
-  }
-
-  /** Calls `#copyTree` for each cell, with pauses. */
-  *#copySiblings(to: Replica, cells: CellNumbers, parent: number): Steps<void> {
-    if (cells.length === 0) return;
-    const dropped = this.present.replica.watchDrops();
-    const { arena } = to.slots;
-    // Count only the bytes that are really copied, and not the shared ones.
-    let valueBytesAtLastPause = arena.bytes - arena.sharedBytes;
-    try {
-      for (let i = 0; i < cells.length; i++) {
-        const cell = cells[i] as number;
-        const valueBytes = arena.bytes - arena.sharedBytes;
-        const isPauseDue =
-          i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - valueBytesAtLastPause > VALUE_BYTES_PER_STEP;
-        if (isPauseDue) {
-          valueBytesAtLastPause = valueBytes;
-          yield;
-          // Fail if the view was closed during the pause. Without before-images, the remaining cells would be copied
-          // with their present states.
-          this.#images.checkOpen();
-        }
-        // A cell can be dropped during a pause, and its number reused. Skip it: it was empty at the view's creation.
-        if (!dropped.cells.has(cell)) yield* this.#copyTree(to, cell, parent);
-      }
-    } finally {
-      dropped.end();
-    }
-  }
-
-  /** Copies a cell and all cells below it. @param parent the copy of the cell's container, or NO_PARENT */
-  *#copyTree(to: Replica, cell: number, parent: number): Steps<void> {
-    const from = this.present.replica;
-    // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
-    from.resolveTree(cell);
-    if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
-    else yield* this.#copySiblings(to, this.#childrenToCopy(cell), this.#createEmptyCell(to, cell, parent));
-  }
-
-  /**
-   * The children that may have been live when the view was created. If nothing has changed since, `candidates` is
-   * enough, which omits most removed children. Otherwise all children are needed.
-   */
-  #childrenToCopy(container: number): CellNumbers {
-    const { replica } = this.present;
-    // Without before-images, no cell has changed. But a presence also hides members when their node goes down.
-    const isAsCreated = this.#images.bytes === 0 && replica.type(container).dependsOnLiveness !== true;
-    return isAsCreated ? replica.containers.candidates(container) : replica.containers.children(container);
-  }
-
-  /** Copies a cell without children, with the state that it had when the view was created. */
-  #copyState(to: Replica, cell: number, parent: number): void {
-    const { slots, head } = this.#images.stateOf(cell);
-    if (head === NO_SLOT) return;
-    const newCell = this.#createEmptyCell(to, cell, parent);
-    // Lets `merge` use the slot inside the new cell's own record (crdt/slots.ts).
-    to.slots.home = homeOf(newCell);
-    to.cells.setHead(newCell, to.type(newCell).merge(to.slots, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT));
-    to.reindex(newCell);
-  }
-
-  /** Creates an empty cell with the same name and type. */
-  #createEmptyCell(to: Replica, cell: number, parent: number): number {
-    const { cells } = this.present.replica;
-    return to.findOrCreate(cells.tag(cell), to.cells.encodeBytes(cells.keyBytes(cell), parent), parent);
   }
 }
 

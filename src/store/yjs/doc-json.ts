@@ -12,18 +12,24 @@
  * types of roots, so `rootToJson` infers them from the content. Character formats such as bold appear in markup only.
  *
  * The functions are generators, so that a large document does not block the node. Each bare `yield` is a pause that
- * ends a *step*. Two counters trigger pauses: `itemsUntilPause` for converted items, and `tagLengthInStep` for markup.
+ * ends a *step*. Pauses are triggered by converted items (doc-contents.ts), and by markup (`tagLengthInStep`).
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES, MAX_DOC_DEPTH } from '../../base/limits.js';
-import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import type { Steps } from '../../base/steps.js';
 import { namesOf, objectInSteps } from '../../base/wide-objects.js';
+import {
+  type AnyType,
+  chargeAndCheckPause,
+  type Content,
+  contentsOf,
+  hasFields,
+  some,
+  valuesOf,
+  VISIT_COST,
+} from './doc-contents.js';
 
-/** A Yjs type of any class. `_map` has its fields or attributes, and `_start` begins its sequence, a list of items. */
-type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start' | 'doc'>;
-/** The content of an item: characters, plain values, or one object of another kind. */
-type Content = string | readonly unknown[] | Y.Item['content'];
 /** The character formats in effect at a place in a text: name → attributes. */
 type Formats = Map<string, unknown>;
 
@@ -60,7 +66,8 @@ export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
 }
 
 function* rootsToJson(doc: Y.Doc): Steps<Record<string, unknown>> {
-  const [names, values]: [string[], unknown[]] = [[], []];
+  const names: string[] = [];
+  const values: unknown[] = [];
   for (const [name, root] of doc.share) {
     const value = yield* rootToJson(root);
     yield;
@@ -85,20 +92,6 @@ function* rootToJson(root: AnyType): Steps<unknown> {
   if (isText) return yield* textToJson(root, contents, ROOT_DEPTH);
   if (yield* isPlainXml(contents)) return yield* childrenMarkup(contents, ROOT_DEPTH);
   return yield* arrayToJson(contents, ROOT_DEPTH);
-}
-
-/** The items left to convert before the next pause. All conversions share this counter, which affects only timing. */
-let itemsUntilPause = ITEMS_PER_STEP;
-/** A *visit* inspects an item without converting it. That is cheaper, so it counts as a fraction of an item. */
-const VISITS_PER_STEP = 2048;
-const VISIT_COST = ITEMS_PER_STEP / VISITS_PER_STEP;
-
-/** Charges work, counted in converted items, to the present step. Returns true if the caller must pause now. */
-function chargeAndCheckPause(work = 1): boolean {
-  itemsUntilPause -= work;
-  if (itemsUntilPause > 0) return false;
-  itemsUntilPause = ITEMS_PER_STEP;
-  return true;
 }
 
 /** Converts items one by one, with pauses, and appends them to `results`. Omits types that are deleted meanwhile. */
@@ -143,10 +136,11 @@ function* valueToJson(value: unknown, depth: number): Steps<unknown> {
 
 /** The fields or attributes of a type. */
 function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<string, unknown>> {
-  const [names, values]: [string[], unknown[]] = [[], []];
+  const names: string[] = [];
+  const values: unknown[] = [];
   for (const name of fields.keys()) {
     // If a nested type is replaced during its conversion, the new value is converted instead.
-    for (let item = fields.get(name); item?.deleted === false; item = fields.get(name)) {
+    for (let item = fields.get(name); item !== undefined && !item.deleted; item = fields.get(name)) {
       // The value of a field is the last element of its item.
       const value: unknown = item.content.getContent()[item.length - 1];
       const converted = yield* valueToJson(value, depth + 1);
@@ -221,12 +215,14 @@ function* textMarkup(text: AnyType, depth: number): Steps<string> {
 
 /** The markup of a run of characters. */
 function* formattedRunMarkup(text: string, formats: Formats): Steps<string> {
-  const [opening, closing]: [string[], string[]] = [[], []];
+  const opening: string[] = [];
+  const closing: string[] = [];
   for (const [name, attributes] of [...formats].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const tags = [openingTag(name, attributes), `</${name}>`] as const;
-    opening.push(tags[0]);
-    closing.push(tags[1]);
-    tagLengthInStep += tags[0].length + tags[1].length;
+    const startTag = openingTag(name, attributes);
+    const endTag = `</${name}>`;
+    opening.push(startTag);
+    closing.push(endTag);
+    tagLengthInStep += startTag.length + endTag.length;
     if (tagLengthInStep >= TAG_LENGTH_PER_STEP) yield;
   }
   return [...opening, escapeMarkup(text), ...closing.reverse()].join('');
@@ -252,56 +248,6 @@ function escapeMarkup(value: unknown): string {
 function checkDepth(depth: number): void {
   if (depth <= MAX_DOC_DEPTH) return;
   throw new MerganserError('VALUE_TOO_LARGE', `the document is nested deeper than ${MAX_DOC_DEPTH} levels`);
-}
-
-function* some<T>(items: Iterable<T>, test: (item: T) => boolean): Steps<boolean> {
-  for (const item of items) {
-    if (test(item)) return true;
-    if (chargeAndCheckPause(VISIT_COST)) yield;
-  }
-  return false;
-}
-
-function hasFields(type: AnyType): Steps<boolean> {
-  return some(type._map.values(), (item) => !item.deleted);
-}
-
-/** Lists the contents of a type's sequence, in a form that later updates do not change. Pauses only in a long one. */
-function* contentsOf({ _start, doc }: AnyType): Steps<Content[]> {
-  const contents: Content[] = [];
-  let visits = 0;
-  for (let item = _start; item !== null; item = item.right) {
-    if (!item.deleted) contents.push(snapshotOf(item.content));
-    if (++visits < VISITS_PER_STEP) continue;
-    visits = 0;
-    const last = item.lastId;
-    yield;
-    // Yjs may have split or merged the item during the pause, so find it again by the id of its last element.
-    const found: Y.Item | Y.GC = Y.getItem((doc as Y.Doc).store, last);
-    // A placeholder instead of an item means that the whole type was deleted.
-    if (!(found instanceof Y.Item)) break;
-    item = found;
-    // If a merge has appended elements to the item, list them too. The elements of an item have consecutive `clock`
-    // numbers, so `listed` counts those up to `last`. `splice` returns the elements after them.
-    const listed = last.clock + 1 - item.id.clock;
-    if (!item.deleted && listed < item.length) contents.push(snapshotOf(item.content.copy().splice(listed)));
-  }
-  itemsUntilPause -= visits * VISIT_COST;
-  return contents;
-}
-
-/**
- * Returns content in a form that stays valid across pauses. No copy is needed: when Yjs splits or merges items, it
- * assigns a new `str` or `arr` to the content object, and leaves the old one unchanged.
- */
-function snapshotOf(content: Y.Item['content']): Content {
-  if (content instanceof Y.ContentString) return content.str;
-  return content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : content;
-}
-
-function valuesOf(content: Content): readonly unknown[] {
-  if (typeof content === 'string') return content.split('');
-  return 'getContent' in content ? content.getContent() : content;
 }
 
 /** Whether the content can occur only in a Text. */

@@ -1,5 +1,5 @@
 /**
- * Shortens the search for the place of an insertion among many concurrent insertions, which doc-integration.ts scans
+ * Shortens the search for the place of an insertion among many concurrent insertions, which doc-placement.ts scans
  * from left to right.
  *
  * The *position* of an insertion is its pair of neighbours at the time of the edit (`origin` and `rightOrigin`). Yjs

@@ -16,7 +16,7 @@
  * - It reads the state of all clients at the start and at the end. `run` hides the clients at these two moments.
  * - It reports each change to all enclosing types. `dropEvents` prevents that.
  * - It copies a text or array to split or merge its item. `limitMerging` keeps long items from growing.
- * - A split or merge shifts all later operations in the client's array. `#chargeMove` counts that work, so that the
+ * - A split or merge shifts all later operations in the client's array. `#chargeShift` counts that work, so that the
  *   step ends earlier.
  *
  * The first two shortcuts are taken only until the application gets access to the document (`isExposed`). With them, a
@@ -140,7 +140,7 @@ export class DocTransactions {
     }
     if (!(struct instanceof Y.Item)) return;
     limitMerging(struct.left);
-    if (isCopied(struct)) this.#cost += struct.length / COPIED_PER_INSERTION;
+    if (hasContentToCopy(struct)) this.#cost += struct.length / COPIED_PER_INSERTION;
     // A new value of a map field (`parentSub`) deletes the previous value, which is its left neighbour.
     if (struct.parentSub !== null && struct.left !== null) this.chargeDeletion(struct.left);
   }
@@ -153,7 +153,7 @@ export class DocTransactions {
     const last = this.#lastDeleted;
     this.#lastDeleted = item;
     const continuesRun = last !== undefined && (follows(item, last) || follows(last, item));
-    if (!continuesRun) this.#chargeMove(item);
+    if (!continuesRun) this.#chargeShift(item);
   }
 
   /** Charges for the items that were split since the last call. Yjs lists their right parts in `_mergeStructs`. */
@@ -162,13 +162,13 @@ export class DocTransactions {
     for (; this.#chargedSplits < rightParts.length; this.#chargedSplits++) {
       const right = rightParts[this.#chargedSplits] as Y.Item;
       limitMerging(right);
-      this.#chargeMove(right);
-      if (isCopied(right)) this.#cost += (right.length + (right.left?.length ?? 0)) / COPIED_PER_INSERTION;
+      this.#chargeShift(right);
+      if (hasContentToCopy(right)) this.#cost += (right.length + (right.left?.length ?? 0)) / COPIED_PER_INSERTION;
     }
   }
 
   /** Charges for shifting all operations after this item in its client's array. */
-  #chargeMove({ id }: Y.Item): void {
+  #chargeShift({ id }: Y.Item): void {
     const structs = this.#clients.get(id.client) ?? [];
     if (structs.length < MOVED_PER_INSERTION) return;
     this.#cost += (structs.length - Y.findIndexSS(structs, id.clock)) / MOVED_PER_INSERTION;
@@ -195,7 +195,7 @@ function follows({ id }: Y.Item, earlier: Y.Item): boolean {
 }
 
 /** Whether Yjs copies the content to split or merge the item. */
-function isCopied({ content }: Y.Item): boolean {
+function hasContentToCopy({ content }: Y.Item): boolean {
   return content instanceof Y.ContentString || content instanceof Y.ContentAny || content instanceof Y.ContentJSON;
 }
 
@@ -204,7 +204,8 @@ function isCopied({ content }: Y.Item): boolean {
  * items can be merged again.
  */
 function limitMerging(item: Y.Item | null): void {
-  if (item !== null && item.length >= MAX_MERGED_LENGTH && isCopied(item)) item.content.mergeWith = refuseToMerge;
+  if (item !== null && item.length >= MAX_MERGED_LENGTH && hasContentToCopy(item))
+    item.content.mergeWith = refuseToMerge;
 }
 
 function refuseToMerge(): boolean {

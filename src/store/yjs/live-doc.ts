@@ -25,8 +25,7 @@
  * generator is paused, which is why generators compare `#doc` with the document that they began with.
  *
  * The class also tracks memory, because a document is much larger than its encoded updates. `usedBytes` is an estimate:
- * a fixed amount per operation, plus the content at the last measurement, plus the content added since. `#checkGrowth`
- * aborts the work if the node runs out of memory.
+ * a fixed amount per operation, plus the content at the last measurement, plus the content added since.
  *
  * Invariants: the document has the content of the cell, or is rebuilt. Each document writes as a new Yjs client with a
  * unique number, because Yjs numbers the operations of each client consecutively, like dots.
@@ -40,21 +39,17 @@ import { forEachInSteps, ITEMS_PER_STEP, LATER, type Steps } from '../../base/st
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
-import type { DocLogs, UpdateRange } from '../../crdt/doc-state.js';
+import type { DocLogs } from '../../crdt/doc-state.js';
 import { ChangeRecorder } from './doc-change-recorder.js';
 import { adoptEncodedValues } from './doc-encoded-values.js';
-import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
+import { DocIntegration } from './doc-integration.js';
 import { docTooLarge } from './doc-memory.js';
+import { DocProgress, type StoredUpdate } from './doc-progress.js';
+import { type SortedUpdate, sortUpdate } from './doc-sorted-update.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
 import { encodeWaiting } from './doc-waiting.js';
 import type { NewUpdate } from './yjs-document.js';
-
-/**
- * An update in the cell. The cell has a *log* per actor: a list of `UpdateRange`s, oldest first. Each range holds the
- * updates from the dot `from` to the dot `dot`, merged into one.
- */
-type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
 
 /**
  * A change that is in the Yjs document, but not yet in the cell. The caller (handles/doc.ts) must store it and call
@@ -103,16 +98,11 @@ export class LiveDoc {
   #isMeasurementStale = false;
   /** Estimated memory added by the present use of the document, which `applyNewUpdates` or `decodeNew` begins. */
   #growthInThisUse = 0;
-  /** Actor → last dot whose update the document contains. */
-  #appliedDots = new Map<number, number>();
-  /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
-  #reportedDots = new Map<number, number>();
-  /** The last update made through this document. `#hasLostUpdates` checks whether it was rolled back. */
-  #lastStored: { readonly actor: number; readonly range: StoredUpdate } | undefined;
+  readonly #progress = new DocProgress();
   /** The number of unfinished `#whileBusy` calls. */
   #busyCount = 0;
   /** Whether `#integrate` has begun and not finished, so that the document may contain only a part of an update. */
-  #isPartial = false;
+  #isHalfIntegrated = false;
   /** Observers of new updates. */
   readonly onUpdate: Set<(update: NewUpdate) => void> = new Set();
   /** Observers of resets: the document was deleted, or a transaction was rolled back. */
@@ -145,7 +135,7 @@ export class LiveDoc {
 
   /** Whether the document has none of the cell's updates yet. */
   get isUnbuilt(): boolean {
-    return this.#appliedDots.size === 0;
+    return this.#progress.appliedDots.size === 0;
   }
 
   /** Hands the document to the application, which may add Yjs listeners. So from now on, updates fire Yjs events. */
@@ -245,25 +235,24 @@ export class LiveDoc {
    */
   *applyNewUpdates(logs: DocLogs): Steps<void> {
     this.#growthInThisUse = 0;
-    if (this.#hasLostUpdates(logs)) {
+    if (this.#progress.hasLostUpdates(logs)) {
       this.discard();
-      this.#reportedDots.clear();
+      this.#progress.reportedDots.clear();
       for (const observer of this.onReset) observer();
     }
-    // Completes an integration that was interrupted.
-    if (this.#isPartial) yield* this.#integrate(skipOperation);
+    if (this.#isHalfIntegrated) yield* this.#integrate(skipOperation);
     // Apply the updates in two passes: first those that observers have received already (only a rebuilt document lacks
     // any), then the new ones. In a single pass, a new update could have to wait for an old one. It would then be
     // integrated as a part of the old update, and never be reported.
     const doc = this.#doc;
-    yield* this.#replayLogs(logs, (actor) => this.#reportedDots.get(actor) ?? 0);
+    yield* this.#replayLogs(logs, (actor) => this.#progress.reportedDots.get(actor) ?? 0);
     if (this.#doc === doc) yield* this.#replayLogs(logs, () => Number.POSITIVE_INFINITY);
   }
 
   /** Applies the updates that the document lacks, for each actor up to the dot `lastDotOf(actor)`. */
   *#replayLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
-      const appliedDot = this.#appliedDots.get(actor) ?? 0;
+      const appliedDot = this.#progress.appliedDots.get(actor) ?? 0;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
       for (const { dot, bytes } of log.slice(firstNew)) {
         if (dot > lastDotOf(actor)) break;
@@ -271,11 +260,11 @@ export class LiveDoc {
         const decoded = yield* this.#whileBusy(this.#decode(bytes));
         // A synchronous call has rebuilt the document meanwhile, from everything that the cell contains.
         if (this.#doc !== docBeforePause) return;
-        const wasAppliedMeanwhile = dot <= (this.#appliedDots.get(actor) ?? 0);
+        const wasAppliedMeanwhile = dot <= (this.#progress.appliedDots.get(actor) ?? 0);
         if (wasAppliedMeanwhile) continue;
-        this.#appliedDots.set(actor, dot);
+        this.#progress.appliedDots.set(actor, dot);
         this.#enqueue(decoded);
-        if (dot > (this.#reportedDots.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
+        if (dot > (this.#progress.reportedDots.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
         else yield* this.#integrate(skipOperation);
       }
     }
@@ -289,7 +278,7 @@ export class LiveDoc {
       const changes = yield* this.#integrate(skipOperation);
       const isObserved = this.onUpdate.size > 0 && !isEmpty(changes);
       const report = isObserved ? yield* this.#whileBusy(encodeChanges(doc, changes)) : undefined;
-      this.#reportedDots.set(actor, dot);
+      this.#progress.reportedDots.set(actor, dot);
       isAbandoned = false;
       if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
     } finally {
@@ -321,7 +310,7 @@ export class LiveDoc {
       decodedBytes += more;
       if (decodedBytes < nextCheck) return;
       nextCheck = decodedBytes + UNCHECKED_BYTES;
-      this.#checkGrowth(decodedBytes, more);
+      this.#abortIfOutOfMemory(decodedBytes, more);
     };
     return yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
   }
@@ -332,7 +321,7 @@ export class LiveDoc {
    * @param decodedBytes the memory of an update that is still being decoded
    * @param nextPartBytes the share of `decodedBytes` that the next step will allocate
    */
-  #checkGrowth(decodedBytes = 0, nextPartBytes = 0): void {
+  #abortIfOutOfMemory(decodedBytes = 0, nextPartBytes = 0): void {
     if (this.#growthInThisUse + decodedBytes < UNCHECKED_BYTES) return;
     try {
       this.#checkRoom();
@@ -453,8 +442,8 @@ export class LiveDoc {
     const { isWaiting: wasWaiting, replacedPairs: replacedPairsBefore } = integration;
     let isDone = false;
     try {
-      integration.comparisons = 0;
-      integration.maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
+      integration.placement.comparisons = 0;
+      integration.placement.maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
       const changes = yield* this.#integrateWithinLimit(limitBytes, decoded);
       // `changes` records neither operations that still wait, nor split surrogate pairs that were replaced with U+FFFD.
       const hasUnrecordedEffects = integration.isWaiting || integration.replacedPairs > replacedPairsBefore;
@@ -465,7 +454,7 @@ export class LiveDoc {
       if (!hasUnrecordedEffects && isEmpty(changes)) return undefined;
       return { doc, stored: isStoredWhole ? update : bytes, reported: { bytes, starts: () => changes.starts } };
     } finally {
-      integration.maxComparisons = Number.POSITIVE_INFINITY;
+      integration.placement.maxComparisons = Number.POSITIVE_INFINITY;
       if (!isDone) this.discard();
     }
   }
@@ -478,11 +467,7 @@ export class LiveDoc {
   noteStored(doc: Y.Doc, actor: number, previousDot: number, range: StoredUpdate): void {
     // The document was rebuilt while the update was paused. The next use applies the update again, from the cell.
     if (doc !== this.#doc) return;
-    this.#lastStored = { actor, range };
-    // If another handle has stored an update meanwhile, do not advance the dots, so that the next use applies both.
-    if (previousDot !== (this.#appliedDots.get(actor) ?? 0)) return;
-    this.#appliedDots.set(actor, range.dot);
-    this.#reportedDots.set(actor, range.dot);
+    this.#progress.noteStored(actor, previousDot, range);
   }
 
   notifyObservers(update: NewUpdate): void {
@@ -495,10 +480,9 @@ export class LiveDoc {
     if (this.#integration.transactions.isExposed) this.#doc.destroy();
     this.#doc = this.#newDocument();
     this.#integration = new DocIntegration(this.#doc);
-    this.#isPartial = false;
+    this.#isHalfIntegrated = false;
     this.#measuredBytes = this.#addedBytes = 0;
-    this.#appliedDots = new Map();
-    this.#lastStored = undefined;
+    this.#progress.forgetApplied();
   }
 
   /**
@@ -512,13 +496,13 @@ export class LiveDoc {
     // While `changes` is registered, the integration fills it: `starts` with the first new clock of each client, and
     // `deletions` with the newly deleted ranges.
     recorders.add(changes);
-    this.#isPartial = true;
+    this.#isHalfIntegrated = true;
     try {
       for (const step of this.#whileBusy(this.#integration.run(onError))) {
-        this.#checkGrowth();
+        this.#abortIfOutOfMemory();
         yield step;
       }
-      this.#isPartial = false;
+      this.#isHalfIntegrated = false;
     } finally {
       recorders.delete(changes);
     }
@@ -535,28 +519,6 @@ export class LiveDoc {
     doc.clientID = client;
     return doc;
   }
-
-  /**
-   * Whether the cell has lost updates, by a deletion or because a transaction was rolled back: a dot is missing or now
-   * belongs to another update.
-   */
-  #hasLostUpdates(logs: DocLogs): boolean {
-    for (const [actor, dot] of this.#appliedDots) if (!spans(logs.get(actor), dot)) return true;
-    // Observers can have updates that a rebuilt document lacks.
-    for (const [actor, dot] of this.#reportedDots) if (!spans(logs.get(actor), dot)) return true;
-    if (this.#lastStored === undefined) return false;
-    const { actor, range } = this.#lastStored;
-    if (!spans(logs.get(actor), range.dot)) return true;
-    const logged = logs.get(actor)?.findLast(({ dot }) => dot === range.dot);
-    // After a rollback, another update can reuse the dot, which shows in different bytes. The bytes are comparable only
-    // if the range still holds this single update, and was not merged with earlier ones.
-    return logged?.from === range.dot && logged.bytes !== range.bytes;
-  }
-}
-
-/** Whether the dot lies between the first and the last update of a log. A log that follows a deletion begins later. */
-function spans(log: readonly UpdateRange[] | undefined, dot: number): boolean {
-  return log !== undefined && (log[0] as UpdateRange).from <= dot && dot <= (log.at(-1) as UpdateRange).dot;
 }
 
 /**

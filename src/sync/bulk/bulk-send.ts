@@ -97,6 +97,11 @@ interface StreamState {
   eagerActors(): ActorFilter;
 }
 
+interface PartlySent {
+  readonly cell: number;
+  readonly rest: StateParts;
+}
+
 interface UnconfirmedChunk {
   readonly index: number;
   readonly bytes: number;
@@ -126,8 +131,7 @@ export class BulkSend {
   progressAt: number;
   readonly #replica: Replica;
   readonly #cursor: CellCursor;
-  /** Cells that were sent. */
-  readonly #sent = new CellBitSet();
+  readonly #sentCells = new CellBitSet();
   /** The cells in the chunk being encoded. The cursor can return a cell twice, but a chunk may contain it only once. */
   readonly #inChunk = new CellBitSet();
   /** `cells.end` at the start of the transfer. Cells with this number or a higher one were created later. */
@@ -140,14 +144,14 @@ export class BulkSend {
   /** Every cell that was queued on the present link, so that no cell is queued twice. */
   readonly #everQueued = new CellBitSet();
   /** Stage 2: the one cell that is being sent in parts, with the parts that remain. */
-  #partlySent: { readonly cell: number; readonly rest: StateParts } | undefined;
+  #partlySent: PartlySent | undefined;
   /** From stage 2 on: long cell → the writes that its parts contain, so that a later round sends only newer writes. */
-  readonly #sentWrites = new Map<number, VersionVector>();
+  readonly #writesOfLongCells = new Map<number, VersionVector>();
 
   /** Reused for all chunks, because a new writer would allocate several times the size of a chunk. */
   readonly #writer = new Writer();
   /** The version vector in the previous chunk. The next chunk's vector is delta-encoded against it. */
-  #reference = new VersionVector();
+  #lastChunkVector = new VersionVector();
   /** The chunks in flight, oldest first. `resume` sends their cells again if they were lost with the link. */
   #unconfirmed: UnconfirmedChunk[] = [];
 
@@ -227,33 +231,19 @@ export class BulkSend {
     const w = this.#writer;
     w.restart();
     // `writeChunkStart` modifies the reference. Pass a copy, because the chunk is discarded if it stays empty.
-    const reference = this.#reference.clone();
+    const reference = this.#lastChunkVector.clone();
     const start = { epoch, seq, index: this.chunks };
     writeChunkStart(w, start, (to) => writeActors(to, replica.actors, confirmedDefinitions), reference, replica.vv);
     const encoder = new CellEncoder(replica, w, this.definedCells, bytes);
-    const cells: number[] = [];
-    if (this.#partlySent === undefined) {
-      const endLength = w.length + bytes;
-      const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
-      // The encoder sets `rest` if it has written only the first part of a long cell. That ends the chunk.
-      for (let left = maxCells; left > 0 && w.length < endLength && encoder.rest === undefined; left--) {
-        const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
-        if (cell === NO_CELL) break;
-        if (this.#writeCell(encoder, cell, peerVector)) cells.push(cell);
-      }
-    } else {
-      // Send the next part in a chunk of its own. If the cell has changed, the cursor could return it next, and a chunk
-      // must not contain a cell twice.
-      const { cell, rest } = this.#partlySent;
-      encoder.writePart(cell, rest);
-      cells.push(cell);
-      if (encoder.rest === undefined) this.#partlySent = undefined;
-    }
+    const cells =
+      this.#partlySent === undefined
+        ? this.#writeNextCells(encoder, peerVector, bytes, maxCells)
+        : this.#writeNextPart(encoder, this.#partlySent);
     this.#markCellsSent(cells);
     // The encoder may have omitted writes that `peerVector` covers, so the frame now depends on them.
     this.base.join(peerVector);
     if (cells.length === 0) return undefined;
-    this.#reference = reference;
+    this.#lastChunkVector = reference;
     const message = w.take();
     this.#unconfirmed.push({ index: this.chunks++, bytes: message.length, cells: Int32Array.from(cells) });
     this.unconfirmedBytes += message.length;
@@ -275,6 +265,26 @@ export class BulkSend {
     return w.finish();
   }
 
+  /** Fills a chunk, and returns its cells. The first part of a long cell ends the chunk. */
+  #writeNextCells(encoder: CellEncoder, peerVector: VersionVector, bytes: number, maxCells: number): number[] {
+    const cells: number[] = [];
+    const endLength = this.#writer.length + bytes;
+    const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
+    for (let left = maxCells; left > 0 && this.#writer.length < endLength && encoder.rest === undefined; left--) {
+      const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
+      if (cell === NO_CELL) break;
+      if (this.#writeCell(encoder, cell, peerVector)) cells.push(cell);
+    }
+    return cells;
+  }
+
+  /** A further part gets a chunk of its own: the cursor could return the same cell next, if it has changed. */
+  #writeNextPart(encoder: CellEncoder, { cell, rest }: PartlySent): number[] {
+    encoder.writePart(cell, rest);
+    if (encoder.rest === undefined) this.#partlySent = undefined;
+    return [cell];
+  }
+
   /** Dequeues a long cell, skipping cells that were dropped while they waited. Undefined if the queue is empty. */
   #takeLongCell(): number | undefined {
     let cell = this.#longCellQueue.pop();
@@ -285,13 +295,13 @@ export class BulkSend {
   /** Adds a cell to the chunk if the peer needs it. Returns whether it did. */
   #writeCell(encoder: CellEncoder, cell: number, peerVector: VersionVector): boolean {
     if (this.#inChunk.has(cell)) return false;
-    const wasSent = this.#sent.has(cell);
+    const wasSent = this.#sentCells.has(cell);
     // The peer has staged a state of this cell, but the cell no longer has any state that could replace it.
     if (wasSent && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
     // Omit the writes that the peer has, unless this is a full frame. For a long cell, also omit the writes that an
     // earlier round has sent. If `omitted` is undefined, the encoder writes the whole state.
     const peerHas = this.full ? undefined : peerVector;
-    const sentWrites = wasSent ? this.#sentWrites.get(cell) : undefined;
+    const sentWrites = wasSent ? this.#writesOfLongCells.get(cell) : undefined;
     if (peerHas !== undefined) sentWrites?.join(peerHas);
     const omitted = sentWrites ?? peerHas;
     // Resend a cell even if the peer has its latest change from elsewhere, to replace the version that it has staged.
@@ -311,13 +321,13 @@ export class BulkSend {
     const { slots, cells } = this.#replica;
     const changes = new VersionVector();
     joinDotsInto(slots, cells.head(cell), changes);
-    this.#sentWrites.set(cell, changes);
+    this.#writesOfLongCells.set(cell, changes);
   }
 
   #markCellsSent(cells: readonly number[]): void {
     for (const cell of cells) {
       this.#inChunk.delete(cell);
-      this.#sent.add(cell);
+      this.#sentCells.add(cell);
     }
   }
 
@@ -344,22 +354,22 @@ export class BulkSend {
     this.#longCellQueue.length = 0;
     this.#everQueued.clear();
     // If any part of a long cell was lost, send the whole cell again.
-    if (this.#sentWrites.size > 0) {
-      for (const cells of lost) for (const cell of cells) this.#sentWrites.delete(cell);
+    if (this.#writesOfLongCells.size > 0) {
+      for (const cells of lost) for (const cell of cells) this.#writesOfLongCells.delete(cell);
     }
     this.#cursor.repeat(lost);
     this.#unconfirmed = [];
     this.unconfirmedBytes = 0;
     this.progressAt = now;
     this.chunks = chunks;
-    this.#reference = new VersionVector();
+    this.#lastChunkVector = new VersionVector();
     this.definedCells = new CellBitSet(definedCells);
     return true;
   }
 
   /** Whether the peer may have staged the cell. If so, the cell's tombstone must be kept until COMMIT. */
   hasSent(cell: number): boolean {
-    return this.#sent.has(cell);
+    return this.#sentCells.has(cell);
   }
 }
 

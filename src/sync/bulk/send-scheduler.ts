@@ -334,8 +334,13 @@ export class SendScheduler {
     return this.#options.fragmentBytes * CHUNK_FILL;
   }
 
-  #sendChunk(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): void {
-    const chunk = transfer.encodeChunk(positionOf(link, stream), since, this.#chunkBytes, this.#options.sliceCells);
+  #sendChunk(link: Link, stream: SendStream, transfer: BulkSend, peerVector: VersionVector): void {
+    const chunk = transfer.encodeChunk(
+      positionOf(link, stream),
+      peerVector,
+      this.#chunkBytes,
+      this.#options.sliceCells,
+    );
     if (chunk !== undefined) this.#sendInFragments(link, stream, chunk);
   }
 
@@ -343,10 +348,10 @@ export class SendScheduler {
    * Sends all remaining cells. Returns false if it stops early because too many bytes are in flight. A transfer that is
    * out of rounds ignores that limit, because it would otherwise never end under a steady write load.
    */
-  #sendRest(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): boolean {
+  #sendRest(link: Link, stream: SendStream, transfer: BulkSend, peerVector: VersionVector): boolean {
     while (transfer.remaining > 0) {
       if (!transfer.isOutOfRounds && !this.#maySendMore(transfer)) return false;
-      this.#sendChunk(link, stream, transfer, since);
+      this.#sendChunk(link, stream, transfer, peerVector);
     }
     return true;
   }

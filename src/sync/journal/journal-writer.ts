@@ -84,7 +84,7 @@ export class JournalWriter {
    * The version vector against which the next frame delta-encodes its own. Unlike `#top`, it is empty at first, even in
    * a journal with a base. The frame encoders update it in place.
    */
-  readonly #lastTop = new VersionVector();
+  readonly #deltaReference = new VersionVector();
   /** Where the previous frame ended in the changes feed: the list of cells in the order of their last change. */
   #feedPosition = 0;
   /** The sequence number of the next frame. */
@@ -190,11 +190,7 @@ export class JournalWriter {
     const replica = this.#replica;
     // Wait while a large frame of a peer is being merged, because the changes feed lacks the unmerged cells.
     if (replica.unmergedCells > 0) return undefined;
-    // A transfer `isOutdated` if a cell that it has written was removed without a tombstone.
-    const hasUnrecordedRemovals = this.#isBackup
-      ? this.#transfer?.isOutdated === true
-      : !this.#recordedRemovals.covers(replica.ghostFloor);
-    if (hasUnrecordedRemovals) this.#switchToFullFrame();
+    if (this.#hasUnrecordedRemovals) this.#switchToFullFrame();
     if (this.#transfer !== undefined) return this.#continueLargeFrame(this.#transfer, slices, now);
     const isUpToDate = !this.#isFullFrame && this.#top.covers(replica.vv);
     if (isUpToDate) return undefined;
@@ -210,6 +206,12 @@ export class JournalWriter {
     this.#replica.backups.delete(this.#isInTransfer);
   }
 
+  /** Whether cells that the journal may contain were removed without a tombstone. */
+  get #hasUnrecordedRemovals(): boolean {
+    if (this.#isBackup) return this.#transfer?.isOutdated === true;
+    return !this.#recordedRemovals.covers(this.#replica.ghostFloor);
+  }
+
   /** Makes the next frame a full one, and abandons a large frame in progress. */
   #switchToFullFrame(): void {
     this.#isFullFrame = true;
@@ -220,11 +222,11 @@ export class JournalWriter {
 
   /** Encodes all changes in one message. Returns undefined if that would be too long. */
   #encodeSingleFrame(): Uint8Array | undefined {
-    const state = { definedCells: this.#definedCells, lastTop: this.#lastTop, feedPosition: this.#feedPosition };
+    const state = { definedCells: this.#definedCells, lastTop: this.#deltaReference, feedPosition: this.#feedPosition };
     const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
-    if (bytes !== undefined) this.#noteWritten(state.feedPosition);
+    if (bytes !== undefined) this.#completeFrame(state.feedPosition);
     return bytes;
   }
 
@@ -295,10 +297,10 @@ export class JournalWriter {
   }
 
   #encodeCommit(transfer: BulkSend): Uint8Array {
-    const commit = transfer.encodeCommit(this.#lastTop, this.#framePosition, this.#top);
+    const commit = transfer.encodeCommit(this.#deltaReference, this.#framePosition, this.#top);
     this.#definedCells.join(transfer.definedCells);
     this.#transfer = undefined;
-    this.#noteWritten(this.#replica.changes.seal());
+    this.#completeFrame(this.#replica.changes.seal());
     return commit;
   }
 
@@ -319,7 +321,7 @@ export class JournalWriter {
   }
 
   /** Records that a frame is complete, so that the journal reaches the present state of the replica. */
-  #noteWritten(feedPosition: number): void {
+  #completeFrame(feedPosition: number): void {
     this.#feedPosition = feedPosition;
     this.#seq++;
     this.#top = this.#replica.vv.clone();

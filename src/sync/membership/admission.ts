@@ -26,7 +26,7 @@
  *   the peer's HELLO arrives   `receive` checks cluster, clock, certificate and membership. The dialled node tries to
  *                              send PROOF
  *   the peer's PROOF arrives   `receive` checks signature and address. The node that has dialled tries to send PROOF
- *   a tick before admission    `proveIdentity` tries again to send PROOF
+ *   a tick before admission    `trySendProof` tries again
  *
  * The call that completes both proofs admits the peer (`#admitIfBothProved`). It returns the peer's version vector,
  * from which replication starts. A failed check throws, and the replicator closes the link with that error.
@@ -65,9 +65,9 @@ interface Handshake {
   /** The peer's HELLO, once it has passed all checks. */
   hello: Hello | undefined;
   /** The peer's row of the member table, once its PROOF is verified. */
-  row: MemberRow | undefined;
+  provenRow: MemberRow | undefined;
   /** Whether this node has sent its own PROOF. */
-  hasProved: boolean;
+  hasSentProof: boolean;
 }
 
 export class Admission {
@@ -78,8 +78,8 @@ export class Admission {
   readonly #handshakes = new PerLink<Handshake>(() => ({
     challenge: '',
     hello: undefined,
-    row: undefined,
-    hasProved: false,
+    provenRow: undefined,
+    hasSentProof: false,
   }));
 
   constructor(replica: Replica, options: AdmissionOptions, links: Links, membership: Membership) {
@@ -98,8 +98,8 @@ export class Admission {
 
   /**
    * Processes a message of a peer that is not admitted yet. Returns the peer's version vector if this message admits
-   * it. Errors: those of `checkHello`, `OwnIncarnation.checkMayLink` and `NameOwnership.decideConnection`;
-   * BAD_CERTIFICATE, NOT_A_MEMBER, UNKNOWN_TYPE, MALFORMED_MESSAGE.
+   * it. Errors: those of `checkClusterAndClock`, `OwnIncarnation.checkMayLink` and
+   * `NameOwnership.decideConnection`; BAD_CERTIFICATE, NOT_A_MEMBER, UNKNOWN_TYPE, MALFORMED_MESSAGE.
    */
   receive(link: Link, kind: number, r: Reader, now: number): VersionVector | undefined {
     const handshake = this.#handshakes.of(link);
@@ -111,8 +111,8 @@ export class Admission {
     if (kind === wire.PROOF) {
       const row = this.#checkProof(link, handshake.challenge, hello, readProof(r));
       this.#checkAddress(link, row);
-      handshake.row = row;
-      return link.dialled ? this.proveIdentity(link, now) : this.#admitIfBothProved(link, now);
+      handshake.provenRow = row;
+      return link.dialled ? this.trySendProof(link, now) : this.#admitIfBothProved(link, now);
     }
     // Besides PROOF, the peer may only repeat its HELLO.
     if (kind !== wire.HELLO) throw new MerganserError('MALFORMED_MESSAGE', 'the second message is not a PROOF');
@@ -124,10 +124,10 @@ export class Admission {
    * Sends PROOF if the peer may take part and, on a link that this node has dialled, the peer's PROOF has passed its
    * checks. Until then, sends nothing, and must be called again later. Returns and throws like `receive`.
    */
-  proveIdentity(link: Link, now: number): VersionVector | undefined {
+  trySendProof(link: Link, now: number): VersionVector | undefined {
     const handshake = this.#handshakes.of(link);
-    const { hello, hasProved } = handshake;
-    if (hello === undefined || hasProved) return undefined;
+    const { hello, hasSentProof } = handshake;
+    if (hello === undefined || hasSentProof) return undefined;
     const { ownIncarnation, nameOwnership } = this.#membership;
     // Throws if this process can have no links any more, or if the peer has the name of this node.
     ownIncarnation.checkMayLink(hello);
@@ -138,23 +138,23 @@ export class Admission {
     // Decide without waiting for the peer's PROOF. If both nodes have restarted, each may have to wait until the
     // other's earlier process is presumed dead, and the two waits should run in parallel.
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
-    const awaitsProof = link.dialled && handshake.row === undefined;
+    const awaitsProof = link.dialled && handshake.provenRow === undefined;
     if (!mayTakePart || awaitsProof) return undefined;
     const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key, link.dialled));
     this.#links.send(link, writeProof({ signature, row: this.#membership.own }));
-    handshake.hasProved = true;
+    handshake.hasSentProof = true;
     return this.#admitIfBothProved(link, now);
   }
 
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = hello;
-    checkHello(hello, this.#replica.node, this.#options);
+    checkClusterAndClock(hello, this.#replica.node, this.#options);
     checkCertificate(link, hello);
     this.#checkIncarnation(hello);
     this.#checkIsMember(link, hello);
     this.#handshakes.of(link).hello = hello;
-    return this.proveIdentity(link, now);
+    return this.trySendProof(link, now);
   }
 
   /**
@@ -228,8 +228,8 @@ export class Admission {
    * still missing, or if the link was closed as a duplicate of another link to the same peer.
    */
   #admitIfBothProved(link: Link, now: number): VersionVector | undefined {
-    const { hello, row, hasProved } = this.#handshakes.of(link);
-    if (hello === undefined || row === undefined || !hasProved) return undefined;
+    const { hello, provenRow: row, hasSentProof } = this.#handshakes.of(link);
+    if (hello === undefined || row === undefined || !hasSentProof) return undefined;
     checkTypes(this.#replica, row);
     const vv = importVersionVector(hello, this.#replica);
     const member = this.#membership.connect(link, row, now);
@@ -265,7 +265,7 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
 }
 
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */
-function checkHello(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
+function checkClusterAndClock(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
   if (hello.cluster !== cluster) {
     const clusters = `${hello.node} is in cluster "${hello.cluster}", ${ownName} in "${cluster}"`;
     throw new MerganserError('WRONG_CLUSTER', clusters);

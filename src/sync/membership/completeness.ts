@@ -56,9 +56,9 @@ export class Completeness {
     // Way 1.
     if ([...this.#links.all()].some((link) => this.#confirmsTable(link))) return true;
     const { savedMembers } = this.#membership;
-    // Way 2: the saved table was complete (`areAll`). `addToTable` returns false while this node is still joining, or
+    // Way 2: the saved table was complete. `addToTable` returns false while this node is still joining, or
     // if the table has no room. The next `tick` then tries again.
-    if (savedMembers.areAll) return savedMembers.addToTable(now);
+    if (savedMembers.isComplete) return savedMembers.addToTable(now);
     // Way 3. A node that is alone ignores an incomplete saved table, but a first node must add the saved members.
     if (this.#options.isAlone()) return true;
     if (!this.#options.isFirst()) return false;

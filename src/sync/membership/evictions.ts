@@ -44,10 +44,10 @@ import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
 /**
- * How long `conflict` reports a mutual eviction. The other process repeats its order after each attempt to connect, so
- * the report lasts while that process runs.
+ * How long `mutuallyEvictedNode` reports a node. The other process repeats its order after each attempt to connect,
+ * so the report lasts while that process runs.
  */
-const CONFLICT_MS = 60_000;
+const MUTUAL_EVICTION_MS = 60_000;
 /** If the member table is more than half full, temporary members are evicted this many times sooner. */
 const CROWDED_SPEEDUP = 100;
 /** The grace period in which temporary members can reconnect after a permanent member returns (`evictTemporary`). */
@@ -125,19 +125,18 @@ export class Evictions {
     return true;
   }
 
-  /**
-   * Reports a mutual eviction: returns the name of a running node if it and this node have evicted each other.
-   */
-  conflict(now: number): string | undefined {
+  /** The name of a running node, if it and this node have evicted each other. */
+  mutuallyEvictedNode(now: number): string | undefined {
     const order = this.#ignoredOrder;
-    if (order === undefined || now - order.at >= CONFLICT_MS) return undefined;
+    if (order === undefined || now - order.at >= MUTUAL_EVICTION_MS) return undefined;
     return this.isEvicted(order.by) ? order.by.node : undefined;
   }
 
   /** Whether this incarnation was evicted. */
   isEvicted(process: IncarnationId | undefined): boolean {
-    const row = process && this.#table.get(process.node);
-    return row?.state === 'evicted' && row.incarnation === process?.incarnation;
+    if (process === undefined) return false;
+    const row = this.#table.get(process.node);
+    return row?.state === 'evicted' && row.incarnation === process.incarnation;
   }
 
   /** Must be called for each row that enters the table as evicted. */
@@ -155,7 +154,8 @@ export class Evictions {
 
   /** Whether this node has missed an order: a received row is marked as evicted, but its process is a member here. */
   hasMissedOrder(received: MemberRow): boolean {
-    const known = received.state === 'evicted' ? this.#table.get(received.node) : undefined;
+    if (received.state !== 'evicted') return false;
+    const known = this.#table.get(received.node);
     return known !== undefined && isSameProcess(known, received) && !hasLeftOrWasEvicted(known);
   }
 

@@ -137,15 +137,18 @@ export class Forgetting {
   /** The change that this node must make to its row next; undefined if there is none. */
   #nextChange(own: MemberRow, peerHasSameTable: boolean): Change | undefined {
     const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasLeftOrWasEvicted(row));
-    const { forgotten, forgetting } = own;
 
     // A node that has joined after an agreement adopts the agreed T. It distrusts a T in the future, which would
     // exclude all new processes, unless its own incarnation is at least T.
     const wall = this.#options.wall();
     const agreed = agreedBy(others);
     const isCredible = agreed <= Math.max(wall, own.incarnation);
-    if (peerHasSameTable && isCredible && agreed > forgotten) return { forgotten: agreed, forgetting: undefined };
+    if (peerHasSameTable && isCredible && agreed > own.forgotten) return { forgotten: agreed, forgetting: undefined };
+    return this.#proposeOrAgree(own, others, wall);
+  }
 
+  #proposeOrAgree(own: MemberRow, others: readonly MemberRow[], wall: number): Change | undefined {
+    const { forgotten, forgetting } = own;
     // Steps 1 and 2: the node proposes a T of its own, or the latest one of the others. A T in the future is ignored.
     const proposedByOthers = others.map((row) => row.forgetting?.upTo ?? 0).filter((time) => time <= wall);
     const upTo = Math.max(forgetting?.upTo ?? this.#timeToPropose(own), ...proposedByOthers);

@@ -43,7 +43,7 @@ export class Members {
   /** The replica's actors. This class keeps `#actors.nodes` current, where the store sees which nodes are down. */
   readonly #actors: ActorTable;
   readonly #table: MemberTable;
-  readonly #byNode = new Map<string, Member>();
+  readonly #current = new Map<string, Member>();
   /** Former members, which may return as a new incarnation. */
   readonly #former = new Map<string, Member>();
 
@@ -53,27 +53,27 @@ export class Members {
   }
 
   get(node: string): Member | undefined {
-    return this.#byNode.get(node);
+    return this.#current.get(node);
   }
 
   /** All members except this node. */
   others(): Iterable<Member> {
-    return this.#byNode.values();
+    return this.#current.values();
   }
 
   /** Whether this node is the only member that it knows. */
   get isEmpty(): boolean {
-    return this.#byNode.size === 0;
+    return this.#current.size === 0;
   }
 
   get isAnyLinked(): boolean {
-    for (const member of this.#byNode.values()) if (isLinked(member)) return true;
+    for (const member of this.#current.values()) if (isLinked(member)) return true;
     return false;
   }
 
   /** Current and former members. */
   *currentAndFormer(): Iterable<Member> {
-    yield* this.#byNode.values();
+    yield* this.#current.values();
     yield* this.#former.values();
   }
 
@@ -83,10 +83,10 @@ export class Members {
   update(row: MemberRow, now: number): number | undefined {
     const { node, incarnation } = row;
     this.#actors.nodes.setMember(node, incarnation, hasLeftOrWasEvicted(row));
-    const known = this.#byNode.get(node);
+    const known = this.#current.get(node);
     if (hasLeftOrWasEvicted(row)) return this.#endMember(row, known, now);
     const member = known ?? this.#former.get(node) ?? newMember(row, now);
-    this.#byNode.set(node, member);
+    this.#current.set(node, member);
     this.#former.delete(node);
     member.region = row.region;
     // A new process has replaced the known one. Reset the record, except for the traffic counters.
@@ -108,7 +108,7 @@ export class Members {
    */
   forget(nodes: readonly string[], upTo: number): void {
     for (const node of nodes) {
-      this.#byNode.delete(node);
+      this.#current.delete(node);
       this.#former.delete(node);
     }
     this.#actors.nodes.forget(nodes, upTo);
@@ -130,7 +130,7 @@ export class Members {
   /** Whether the node of an actor is neither this one, nor a member, nor known to have ended. */
   #isUnknownWriter(actor: number, ownName: string): boolean {
     const { node } = this.#actors.get(actor);
-    if (node === ownName || this.#byNode.has(node)) return false;
+    if (node === ownName || this.#current.has(node)) return false;
     const row = this.#table.get(node);
     if (row !== undefined) return !hasLeftOrWasEvicted(row);
     // The row may have been forgotten. Check whether the last process that wrote as the actor is known to have ended.
@@ -183,7 +183,7 @@ export class Members {
    * stall does not count as silence of the members.
    */
   excludeStall(stallMs: number, now: number): void {
-    for (const member of this.#byNode.values()) {
+    for (const member of this.#current.values()) {
       member.contactAt = Math.min(now, member.contactAt + stallMs);
       member.downAt = Math.min(now, member.downAt + stallMs);
     }
@@ -195,7 +195,7 @@ export class Members {
    */
   checkSilence(now: number, downAfterMs: number): Member[] {
     const newlyDown: Member[] = [];
-    for (const member of this.#byNode.values()) {
+    for (const member of this.#current.values()) {
       if (member.down || isLinked(member)) continue;
       // The member has this long to show a sign of life, and as long again to refute the suspicion.
       const patienceMs = downAfterMs / 2;
@@ -210,7 +210,7 @@ export class Members {
   /** Marks a member as down without waiting for a timeout, because it has announced its orderly stop. */
   noteStopped(member: Member, now: number): void {
     // Ignore a node that is no longer a member.
-    if (this.#byNode.get(member.node) !== member) return;
+    if (this.#current.get(member.node) !== member) return;
     member.stoppedAt = now;
     if (member.down) return;
     this.#suspect(member, now);
@@ -229,7 +229,7 @@ export class Members {
    * @param hasServed whether a member has finished joining
    */
   checkJoiners(vv: VersionVector, hasServed: (node: string) => boolean, now: number): void {
-    for (const member of this.#byNode.values()) {
+    for (const member of this.#current.values()) {
       const { node, awaited, acknowledged } = member;
       if (hasServed(node)) member.awaited = undefined;
       else if (awaited === undefined || acknowledged.covers(awaited.vv))
@@ -241,7 +241,7 @@ export class Members {
   /** The writes in `vv` that every member has acknowledged. Members for which `counts` returns false are ignored. */
   seenByAll(vv: VersionVector, counts: (member: Member) => boolean = () => true): VersionVector {
     const seen = vv.clone();
-    for (const member of this.#byNode.values()) if (counts(member)) seen.meet(member.acknowledged);
+    for (const member of this.#current.values()) if (counts(member)) seen.meet(member.acknowledged);
     return seen;
   }
 
@@ -253,7 +253,7 @@ export class Members {
   stableVector(vv: VersionVector, ownName: string): VersionVector {
     if (!this.knowsAllWriters(ownName)) return new VersionVector();
     const stable = vv.clone();
-    for (const { node, incarnation, acknowledged } of this.#byNode.values()) {
+    for (const { node, incarnation, acknowledged } of this.#current.values()) {
       const actor = this.#actors.actorOfIncarnation(node, incarnation);
       // If the member has reported writes of its own that have not arrived here, they may be concurrent with any write.
       if (actor !== undefined && acknowledged.get(actor) > vv.get(actor)) return new VersionVector();
@@ -265,7 +265,7 @@ export class Members {
   /** The number of other regions with a member that has dot `n` of `actor`. */
   countRegionsCovering(actor: number, n: number, ownRegion: string): number {
     const regions = new Set<string>();
-    for (const member of this.#byNode.values()) {
+    for (const member of this.#current.values()) {
       if (member.region !== ownRegion && member.acknowledged.get(actor) >= n) regions.add(member.region);
     }
     return regions.size;
@@ -291,7 +291,7 @@ export class Members {
   /** Removes a member that has left or was evicted. Returns the id of the link to close. */
   #endMember({ node, state, incarnation }: MemberRow, known: Member | undefined, now: number): number | undefined {
     if (known === undefined) return undefined;
-    this.#byNode.delete(node);
+    this.#current.delete(node);
     this.#former.set(node, known);
     // The ended member may have been the only link to other members.
     if (known.wasConnected && !known.down) this.#observeUnlinked(now);
@@ -332,7 +332,7 @@ export class Members {
 
   /** Observes the members without a link again, because the member that was connected to them may be gone. */
   #observeUnlinked(now: number): void {
-    for (const other of this.#byNode.values()) if (other.linkId === undefined && !other.down) other.silentSince = now;
+    for (const other of this.#current.values()) if (other.linkId === undefined && !other.down) other.silentSince = now;
   }
 }
 

@@ -450,7 +450,11 @@ export class Membership {
     // The row belongs to an unknown process. Ignore it if the process is so old that it counts as ended and forgotten.
     // If that process was evicted and the peer has missed the order, send the order again.
     if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);
-    // A new process gets the node's name only if the known process, if any, no longer runs.
+    this.#acceptNewProcess(row, known, from, now);
+  }
+
+  /** A new process gets the node's name only if the known process, if any, no longer runs. */
+  #acceptNewProcess(row: MemberRow, known: MemberRow | undefined, from: Link, now: number): void {
     if (!this.nameOwnership.decideReplacement(row, known, now)) return;
     const mayBeOldMember = this.#introducesOldMembers(from, now);
     if (!this.table.put(row, now)) return;

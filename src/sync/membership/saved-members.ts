@@ -46,7 +46,7 @@ interface Times {
 }
 
 export class SavedMembers {
-  readonly #table: MemberTable;
+  readonly #liveTable: MemberTable;
   readonly #members: Members;
   readonly #own: OwnRow;
   readonly #times: Times;
@@ -55,7 +55,7 @@ export class SavedMembers {
   /** Whether `temporaryMs` have passed since `#waitingSince`. Members with generated names are then given up. */
   #areTemporaryOverdue = false;
   /** The member table from the disk. `load` sets it, and `addToTable` or `discard` clears it. */
-  #saved: SavedTable | undefined;
+  #savedTable: SavedTable | undefined;
   /** The nodes with a row that was copied from the saved table into the member table. `#dropForgotten` checks them. */
   readonly #copiedToTable = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
@@ -65,14 +65,14 @@ export class SavedMembers {
 
   constructor(table: MemberTable, members: Members, own: OwnRow, times: Times) {
     this.#times = times;
-    this.#table = table;
+    this.#liveTable = table;
     this.#members = members;
     this.#own = own;
   }
 
   /** Sets the member table that was read from the disk. */
   load(saved: SavedTable): void {
-    this.#saved = saved;
+    this.#savedTable = saved;
     for (const row of saved.rows) if (!hasLeftOrWasEvicted(row)) this.#awaited.add(row.node);
   }
 
@@ -95,7 +95,7 @@ export class SavedMembers {
 
   /** Drops the saved table from memory. Called once this node knows all members. */
   discard(): void {
-    this.#saved = undefined;
+    this.#savedTable = undefined;
   }
 
   /**
@@ -105,9 +105,9 @@ export class SavedMembers {
   get tableToSave(): SavedTable {
     const { node, complete, forgotten } = this.#own.current;
     return {
-      complete: complete || this.areAll,
-      forgotten: Math.max(forgotten, this.#saved?.forgotten ?? 0),
-      rows: [...this.#table.all(), ...this.#rowsNotInTable].filter((row) => row.node !== node),
+      complete: complete || this.isComplete,
+      forgotten: Math.max(forgotten, this.#savedTable?.forgotten ?? 0),
+      rows: [...this.#liveTable.all(), ...this.#rowsNotInTable].filter((row) => row.node !== node),
     };
   }
 
@@ -132,7 +132,7 @@ export class SavedMembers {
   }
 
   get #rowsNotInTable(): readonly MemberRow[] {
-    return this.#unforgottenRows.filter(({ node }) => this.#table.get(node) === undefined);
+    return this.#unforgottenRows.filter(({ node }) => this.#liveTable.get(node) === undefined);
   }
 
   /**
@@ -143,8 +143,8 @@ export class SavedMembers {
    * forgotten, so its row is left out.
    */
   get #unforgottenRows(): readonly MemberRow[] {
-    if (this.#saved === undefined) return [];
-    const { rows, forgotten: savedForgotten } = this.#saved;
+    if (this.#savedTable === undefined) return [];
+    const { rows, forgotten: savedForgotten } = this.#savedTable;
     const { forgotten } = this.#own.current;
     return forgotten > savedForgotten ? rows.filter(({ incarnation }) => incarnation > forgotten) : rows;
   }
@@ -156,7 +156,7 @@ export class SavedMembers {
 
   /** Regions of the members on the disk, until the node has learnt the members from the cluster. */
   get regions(): readonly string[] {
-    return (this.#saved?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
+    return (this.#savedTable?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
   }
 
   /** Whether the disk has no rows for `addToTable` to add. */
@@ -165,8 +165,8 @@ export class SavedMembers {
   }
 
   /** Whether the saved table is complete: it names all members. */
-  get areAll(): boolean {
-    return this.#saved?.complete === true;
+  get isComplete(): boolean {
+    return this.#savedTable?.complete === true;
   }
 
   /**
@@ -175,11 +175,11 @@ export class SavedMembers {
    */
   addToTable(now: number): boolean {
     const own = this.#own.current;
-    const saved = this.#saved;
+    const saved = this.#savedTable;
     if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#unforgottenRows;
-    if (!this.#table.hasRoomFor(rows)) return false;
-    this.#saved = undefined;
+    if (!this.#liveTable.hasRoomFor(rows)) return false;
+    this.#savedTable = undefined;
     this.hasResumed = true;
     // Restore the saved cutoff, so that forgotten processes still count as ended.
     if (saved.forgotten > own.forgotten) {
@@ -207,18 +207,18 @@ export class SavedMembers {
   /** Drops the saved members that will not return. */
   tick(now: number): void {
     this.#dropForgotten();
-    const saved = this.#saved;
+    const saved = this.#savedTable;
     if (saved === undefined) return;
     this.#waitingSince ??= now;
     // evictions.ts evicts overdue temporary members only if they are in the member table. The rows of an incomplete
     // saved table may never get there, so drop its overdue temporary members here.
     this.#areTemporaryOverdue = now - this.#waitingSince >= this.#times.temporaryMs;
     if (saved.complete || !this.#areTemporaryOverdue) return;
-    this.#saved = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };
+    this.#savedTable = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };
   }
 
   #copyToTable(row: MemberRow, now: number): void {
-    if (this.#table.put(row, now)) this.#copiedToTable.add(row.node);
+    if (this.#liveTable.put(row, now)) this.#copiedToTable.add(row.node);
   }
 
   /**
@@ -228,15 +228,15 @@ export class SavedMembers {
   #dropForgotten(): void {
     if (this.#copiedToTable.size === 0) return;
     const linked = [...this.#members.others()].filter(isLinked);
-    const forgottenByPeers = Math.max(0, ...linked.map(({ node }) => this.#table.get(node)?.forgotten ?? 0));
+    const forgottenByPeers = Math.max(0, ...linked.map(({ node }) => this.#liveTable.get(node)?.forgotten ?? 0));
     if (forgottenByPeers <= this.#own.current.forgotten) return;
     for (const node of this.#copiedToTable) {
-      const row = this.#table.get(node);
+      const row = this.#liveTable.get(node);
       if (row === undefined || row.incarnation > forgottenByPeers) continue;
       // This node has met the member itself, so the row is not just a leftover from the disk.
       if (this.#members.get(node)?.wasConnected === true) continue;
       this.#copiedToTable.delete(node);
-      this.#table.drop(row);
+      this.#liveTable.drop(row);
       this.#members.forget([node], this.#own.current.forgotten);
     }
   }

@@ -88,7 +88,10 @@ export class ActorReuse {
     const areAllLinked = members.length > 0 && members.every((member) => this.#links.to(member) !== undefined);
     if (!areAllLinked || !this.#knowsAllWriters) return;
     this.#requestVectors(members, now);
+    this.#announceOrReuse(members, now);
+  }
 
+  #announceOrReuse(members: readonly Member[], now: number): void {
     const { actors, vv } = this.#replica;
     // This node's announcement so far, if any. In the header's example, `actorIncarnation` is 10 and `since` is 7.
     const { actorIncarnation, since: announcedLastDot } = this.#membership.own.reuses ?? {};

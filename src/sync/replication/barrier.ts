@@ -101,7 +101,7 @@ export class Barriers {
   readonly #receivedAnswers = new WeakMap<Link, { readonly id: number; readonly tableHash: number }>();
   /** For each peer, its newest request that this node has not answered yet. */
   readonly #requestsToAnswer = new WeakMap<Link, number>();
-  /** For `hasCaughtUpWith`: the request to each peer, and the peer's version vector once it has answered. */
+  /** For `pollCatchUpWith`: the request to each peer, and the peer's version vector once it has answered. */
   readonly #catchUps = new WeakMap<Link, { readonly id: number; vv?: VersionVector }>();
   /** The barriers that have not ended, by id, in ascending order. */
   readonly #open = new Map<number, Barrier>();
@@ -150,10 +150,10 @@ export class Barriers {
   }
 
   /**
-   * A barrier for a single member, which the caller polls. The first call requests the member's version vector. Later
+   * A barrier for a single member. The first call requests the member's version vector. Later
    * calls return true once the member has answered and this replica covers the vector. A new link starts over.
    */
-  hasCaughtUpWith(node: string): boolean {
+  pollCatchUpWith(node: string): boolean {
     const member = this.#members.get(node);
     const link = member && this.#links.to(member);
     if (member === undefined || link === undefined) return false;

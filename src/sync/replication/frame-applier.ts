@@ -54,11 +54,14 @@ const VERIFIED = 'verified';
 /** Whether this node is sending the peer a bulk transfer of which fewer than `cells` cells are left. */
 export type IsSendingSmallerTransfer = (link: Link, cells: number, now: number) => boolean;
 
-/** A parked frame that has passed stage 3. */
-interface ReadyFrame {
+interface QueuedFrame {
   readonly link: Link;
   readonly stream: ReceiveStream;
   readonly frame: ParkedFrame;
+}
+
+/** A frame that has passed stage 3. */
+interface ReadyFrame extends QueuedFrame {
   readonly decoded: DecodedFrame;
 }
 
@@ -118,8 +121,8 @@ export class FrameApplier {
     const queues = [...streams].filter(([, { parked }]) => parked.length > 0);
     if (queues.length === 0) return [];
     // Frames that were applied jointly can unblock single frames, so the two alternate until nothing changes.
-    do this.#applySingly(queues, now);
-    while (this.#applyJointly(queues, now));
+    this.#applySingly(queues, now);
+    while (this.#applyJointly(queues, now)) this.#applySingly(queues, now);
     const outcomes = this.#outcomes;
     this.#outcomes = [];
     return outcomes;
@@ -172,6 +175,16 @@ export class FrameApplier {
       if (verdict === WAITING) return false;
       if (verdict === DISCARDED) return true;
     }
+    const ready = this.#decodeAll(frames, queues, now);
+    if (ready === DISCARDED) return true;
+    queues.forEach(([, stream], i) => stream.unpark(counts[i] as number));
+    const isLarge = ready.some(({ frame }) => this.#isLarge(frame));
+    this.#merge(ready, isLarge);
+    return true;
+  }
+
+  /** Stage 3 for frames that are applied jointly. */
+  #decodeAll(frames: readonly QueuedFrame[], queues: Queues, now: number): ReadyFrame[] | typeof DISCARDED {
     const ready: ReadyFrame[] = [];
     for (const { link, stream, frame } of frames) {
       const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
@@ -181,14 +194,11 @@ export class FrameApplier {
         for (const [otherLink, other] of queues)
           if (other !== stream && ready.some((each) => each.stream === other))
             this.#discardAsUnusable(otherLink, other);
-        return true;
+        return DISCARDED;
       }
       ready.push({ link, stream, frame, decoded });
     }
-    queues.forEach(([, stream], i) => stream.unpark(counts[i] as number));
-    const isLarge = ready.some(({ frame }) => this.#isLarge(frame));
-    this.#merge(ready, isLarge);
-    return true;
+    return ready;
   }
 
   /** Stage 4: merges the frames into the replica atomically, and records an outcome for each. */

@@ -88,21 +88,8 @@ export class FrameClaims {
    * MALFORMED_MESSAGE for a false claim.
    */
   verify(link: Link, frame: ParkedFrame, now: number): boolean {
-    const { vv, actors } = this.#replica;
-    const isFromNewcomer = link.member !== undefined && isNewcomer(link.member, now, this.#options.newcomerMs);
-    let isConfirmed = true;
-    // Each entry claims that the frame has the actor's writes after the dot `base`, up to the dot `top`.
-    for (const { actor, base, top } of frame.entries) {
-      // Known writes need no confirmation, and neither do the sender's own writes.
-      if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
-      const isNewcomersClaim = isFromNewcomer && top > base;
-      const isStrict = isNewcomersClaim || frame.ghostFloor.get(actor) > vv.get(actor);
-      // Continue after an unconfirmed entry, so that all confirmations are requested in parallel.
-      const isBelieved = this.#verifyWrite(frame, actor, top, isStrict, now);
-      if (!isBelieved) isConfirmed = false;
-    }
-    if (!isConfirmed) return false;
-    const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
+    if (!this.#tryConfirmWrites(link, frame, now)) return false;
+    const claimsUnseenRemovals = frame.full && !this.#replica.vv.covers(frame.ghostFloor);
     return !claimsUnseenRemovals || !this.#mustWaitForRemovals(link, frame, now);
   }
 
@@ -120,12 +107,30 @@ export class FrameClaims {
     );
   }
 
+  /** Claim 1 in the header. Returns false while a confirmation is missing. */
+  #tryConfirmWrites(link: Link, frame: ParkedFrame, now: number): boolean {
+    const { vv, actors } = this.#replica;
+    const isFromNewcomer = link.member !== undefined && isNewcomer(link.member, now, this.#options.newcomerMs);
+    let isConfirmed = true;
+    // Each entry claims that the frame has the actor's writes after the dot `base`, up to the dot `top`.
+    for (const { actor, base, top } of frame.entries) {
+      // Known writes need no confirmation, and neither do the sender's own writes.
+      if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
+      const isNewcomersClaim = isFromNewcomer && top > base;
+      const isStrict = isNewcomersClaim || frame.ghostFloor.get(actor) > vv.get(actor);
+      // Continue after an unconfirmed entry, so that all confirmations are requested in parallel.
+      const isBelieved = this.#tryConfirmActor(frame, actor, top, isStrict, now);
+      if (!isBelieved) isConfirmed = false;
+    }
+    return isConfirmed;
+  }
+
   /**
    * Checks the claim that an actor has made `top` writes. Returns false while the frame must wait for the writer's
    * answer. Errors: MALFORMED_MESSAGE if the writer denies the claim.
    * @param isStrict whether a claim within `maxAhead` needs the answer too
    */
-  #verifyWrite(frame: ParkedFrame, actor: number, top: number, isStrict: boolean, now: number): boolean {
+  #tryConfirmActor(frame: ParkedFrame, actor: number, top: number, isStrict: boolean, now: number): boolean {
     const { maxAhead, lateAfterMs } = this.#options;
     const writerLink = this.#linkToWriter(actor, top);
     // Without a link to the writer, the claim cannot be checked and is believed.

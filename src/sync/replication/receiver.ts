@@ -65,7 +65,7 @@ export class Receiver {
    * this process was blocked, parked frames would time out wrongly. So only `tick` checks the timeout, after
    * `excludeStall` has extended it.
    */
-  readonly #lengthLimits: QueueLimits;
+  readonly #limitsWithoutTimeout: QueueLimits;
   /** The streams of all admitted peers. */
   readonly #streams = new Map<Link, ReceiveStream>();
 
@@ -79,7 +79,7 @@ export class Receiver {
   ) {
     this.#replica = replica;
     this.#options = options;
-    this.#lengthLimits = { ...options, parkMs: Number.POSITIVE_INFINITY };
+    this.#limitsWithoutTimeout = { ...options, parkMs: Number.POSITIVE_INFINITY };
     this.#links = links;
     this.#sources = sources;
     this.#feedback = new Feedback(replica, options.lateAfterMs, links, sources);
@@ -236,7 +236,7 @@ export class Receiver {
 
   /** CHUNK: a part of a bulk transfer. */
   #receiveChunk(link: Link, stream: ReceiveStream, r: Reader, now: number): void {
-    const { memory, maxStagedBytes } = this.#options;
+    const { memory } = this.#options;
     const bytes = r.left;
     const { epoch, seq, index } = readChunkStart(r, link.actors);
     if (stream.isOld(epoch, seq)) return;
@@ -250,7 +250,12 @@ export class Receiver {
     // A chunk is unusable if it has a cell number without a definition.
     const isUsable = transfer.receiveChunk(r, link.actors, bytes);
     if (!isUsable) return this.#refuseEpoch(link, stream, epoch, now);
-    // Chunks are held in memory (*staged*) until their transfer is applied, so limit their total size.
+    this.#enforceStagingLimit(stream);
+  }
+
+  /** Chunks are held in memory (*staged*) until their transfer is applied. Errors: MESSAGE_TOO_LARGE. */
+  #enforceStagingLimit(stream: ReceiveStream): void {
+    const { maxStagedBytes } = this.#options;
     const { stagedBytes } = stream;
     if (stagedBytes <= maxStagedBytes) return;
     stream.discard();
@@ -280,7 +285,8 @@ export class Receiver {
     // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a
     // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.
     if (!this.#options.memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
-    if (stream.isStuck(this.#replica.vv, now, this.#lengthLimits)) return this.#refuseEpoch(link, stream, epoch, now);
+    if (stream.isStuck(this.#replica.vv, now, this.#limitsWithoutTimeout))
+      return this.#refuseEpoch(link, stream, epoch, now);
 
     // Accept the frame. Only its version vectors are decoded now (`top` is the sender's); the cells stay encoded.
     const vectors = readFrameVectors(this.#replica, stream, r, start.full);

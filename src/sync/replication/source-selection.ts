@@ -52,12 +52,10 @@ export class SourceSelection {
   readonly #ownName: string;
   readonly #region: string;
   readonly #actors: ActorTable;
-  /** Returns the region of a node. */
   readonly #regionOf: (node: string) => string | undefined;
   /** Returns whether a peer requests the changes of a writer from this node. */
   readonly #isSourceFor: (peer: string, writer: string) => boolean;
-  /** Returns whether a peer has finished joining. */
-  readonly #hasServed: (peer: string) => boolean;
+  readonly #hasFinishedJoining: (peer: string) => boolean;
   /** Chooses a single source for all changes while this node is far behind. */
   readonly #catchUp: CatchUp;
   /**
@@ -86,9 +84,9 @@ export class SourceSelection {
     actors: ActorTable,
     regionOf: (node: string) => string | undefined,
     isSourceFor: (peer: string, writer: string) => boolean,
-    hasServed: (peer: string) => boolean,
+    hasFinishedJoining: (peer: string) => boolean,
   ) {
-    this.#hasServed = hasServed;
+    this.#hasFinishedJoining = hasFinishedJoining;
     this.#isSourceFor = isSourceFor;
     this.#ownName = ownName;
     this.#region = region;
@@ -203,7 +201,10 @@ export class SourceSelection {
     if (isLinked && this.#regionOf(writer) === this.#region) return writer;
     // Rule 3: the writer's relay in this region forwards the changes.
     const sameRegion = peers.filter((peer) => peer.region === this.#region && peer.node !== writer);
-    const relay = rendezvous(writer, [this.#ownName, ...sameRegion.map((peer) => peer.node).filter(this.#hasServed)]);
+    const relay = rendezvous(writer, [
+      this.#ownName,
+      ...sameRegion.map((peer) => peer.node).filter(this.#hasFinishedJoining),
+    ]);
     // Skip a relay that requests these changes from this node, as it may if it has no link to the writer. Otherwise the
     // two nodes would wait for each other.
     if (relay !== this.#ownName && !this.#isSourceFor(relay, writer)) return relay;
@@ -218,13 +219,13 @@ export class SourceSelection {
 
   #peerWithMostWrites(writer: string, peers: readonly Candidate[]): string | undefined {
     // Break ties by hashing. The key includes this node's name, so that different nodes choose different peers.
-    const tieKey = writer + this.#ownName;
+    const winsTie = (node: string, rival: string): boolean =>
+      rendezvous(writer + this.#ownName, [node, rival]) === node;
     let best: string | undefined;
     let mostWrites = 0;
     for (const { node, acknowledged } of peers) {
       const writes = this.#writesOf(acknowledged, writer);
-      const winsTie = best === undefined || (writes === mostWrites && rendezvous(tieKey, [node, best]) === node);
-      if (writes > mostWrites || winsTie) {
+      if (best === undefined || writes > mostWrites || (writes === mostWrites && winsTie(node, best))) {
         best = node;
         mostWrites = writes;
       }

@@ -120,7 +120,7 @@ export abstract class Comparison {
     const { vv, unmergedCells } = this.replica;
     if (this.outcome !== undefined || unmergedCells > 0 || this.walk === undefined) return false;
     const canWalk = !this.walk.done && vv.covers(this.walk.cut);
-    return canWalk || this.list?.done === false;
+    return canWalk || (this.list !== undefined && !this.list.done);
   }
 
   /** Whether the last `step` processed fewer cells than requested, because large cells used up its time. */
@@ -139,7 +139,7 @@ export abstract class Comparison {
       if (!replica.vv.covers(walk.cut)) return;
       walk.step(cells);
       if (walk.done) this.finishWalk(walk);
-    } else if (list?.done === false) {
+    } else if (list !== undefined && !list.done) {
       list.step(cells);
       if (list.done) this.finishList(list);
     }

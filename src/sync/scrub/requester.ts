@@ -66,15 +66,14 @@ export interface RequestOptions {
 interface Difference {
   /** Identifies the cell on both sides: the type and name of the cell and of its parents. */
   readonly path: CellPath;
-  /** This side's digest. */
-  readonly own: Digest;
+  readonly ownDigest: Digest;
 }
 
 export class Requester extends Comparison {
   readonly #mode: RepairMode;
   readonly #seed: number;
   /** log2 of the number of buckets. */
-  readonly #bits: number;
+  readonly #bucketBits: number;
   /** The other side's digest of everything. */
   #theirTotal: (DigestMessage & { readonly kind: 'total' }) | undefined;
   #haveComparedTotals = false;
@@ -94,9 +93,9 @@ export class Requester extends Comparison {
     this.#mode = options.mode;
     this.#seed = options.seed;
     const buckets = replica.cells.end / CELLS_PER_BUCKET;
-    this.#bits = Math.min(MAX_BITS, Math.max(MIN_BITS, Math.ceil(Math.log2(buckets))));
+    this.#bucketBits = Math.min(MAX_BITS, Math.max(MIN_BITS, Math.ceil(Math.log2(buckets))));
     const { id, urgent, seed } = options;
-    send({ kind: 'ask', id, urgent, bits: this.#bits, seed, vv: replica.vv });
+    send({ kind: 'ask', id, urgent, bits: this.#bucketBits, seed, vv: replica.vv });
   }
 
   /** Does nothing: the other side chooses the cut (the version vector to compare at), and sends it. */
@@ -105,7 +104,7 @@ export class Requester extends Comparison {
   protected handle(message: DigestMessage): void {
     switch (message.kind) {
       case 'cut':
-        if (this.walk === undefined) this.startWalk(message.vv, this.#seed, this.#bits);
+        if (this.walk === undefined) this.startWalk(message.vv, this.#seed, this.#bucketBits);
         return;
       case 'later':
         // The peer cannot compare at the moment.
@@ -198,10 +197,10 @@ export class Requester extends Comparison {
   /** Repairs a cell with the state that the other side has sent in answer to this side's state. */
   #receiveState(cell: CellState): void {
     const pathText = pathAsText(cell.path);
-    const difference = cell.isAnswer ? this.#awaitedStates.get(pathText) : undefined;
-    if (difference === undefined) return;
-    // `repair` skips the cell if it has changed here since its digest, `own`, was computed.
-    this.repair(cell, difference.own);
+    const difference = this.#awaitedStates.get(pathText);
+    if (!cell.isAnswer || difference === undefined) return;
+    // `repair` skips the cell if it has changed here since its digest was computed.
+    this.repair(cell, difference.ownDigest);
     this.#awaitedStates.delete(pathText);
     if (this.#awaitedStates.size === 0) this.#complete();
   }
@@ -233,10 +232,10 @@ function differencesOf(ownCells: readonly ListedCell[], theirCells: readonly Lis
   for (const own of ownCells) {
     const theirs = unmatched.get(pathAsText(own)) ?? { ...ABSENT, isNewer: false };
     unmatched.delete(pathAsText(own));
-    if (!own.isNewer && !theirs.isNewer && !isSameDigest(own, theirs)) found.push({ path: own, own });
+    if (!own.isNewer && !theirs.isNewer && !isSameDigest(own, theirs)) found.push({ path: own, ownDigest: own });
   }
   // The remaining cells exist only on the other side.
   for (const theirs of unmatched.values())
-    if (!theirs.isNewer && !isSameDigest(theirs, ABSENT)) found.push({ path: theirs, own: ABSENT });
+    if (!theirs.isNewer && !isSameDigest(theirs, ABSENT)) found.push({ path: theirs, ownDigest: ABSENT });
   return found;
 }

@@ -20,9 +20,9 @@
  * one with `c`. If `a` and `b` cannot decide which of them is right, the alarm remains until an operator allows a
  * guess.
  *
- * A node takes part in at most two comparisons at a time: one that it has started (`#started`, requester.ts), and one
- * that a peer has started (`#served`, responder.ts). `tick` advances both and starts the next one, `receive` passes
- * messages to them, and `agreement` reports the last result for `status`.
+ * A node takes part in at most two comparisons at a time: `#startedHere` (requester.ts) and `#startedByPeer`
+ * (responder.ts). `tick` advances both and starts the next one, `receive` passes messages to them, and `agreement`
+ * reports the last result for `status`.
  */
 import type { Reader } from '../../base/bytes.js';
 import { fromUtf8 } from '../../base/text.js';
@@ -99,10 +99,8 @@ export class Scrub {
   readonly #comparedVectors = new WeakMap<Member, VersionVector>();
   /** Requested comparisons that have not started yet, oldest first. */
   #requests: RequestedComparison[] = [];
-  /** The comparison that this node started. */
-  #started: Running | undefined;
-  /** The comparison that another node started with this one. */
-  #served: Running | undefined;
+  #startedHere: Running | undefined;
+  #startedByPeer: Running | undefined;
   /** Counts the comparisons that this node has started. */
   #lastId = 0;
   #tickedAt = 0;
@@ -127,7 +125,7 @@ export class Scrub {
   /** Ends a request whose result is no longer awaited, so that it repairs nothing later. */
   withdraw(request: RequestedComparison): void {
     this.#requests = this.#requests.filter((other) => other !== request);
-    if (this.#started?.request === request) this.#started.comparison.cancel('the request was withdrawn');
+    if (this.#startedHere?.request === request) this.#startedHere.comparison.cancel('the request was withdrawn');
   }
 
   /**
@@ -135,7 +133,7 @@ export class Scrub {
    * if large cells made a comparison end its last step early (`isInterrupted`).
    */
   get hasUrgentWork(): boolean {
-    if (this.#requests.length > 0 && this.#started?.request === undefined) return true;
+    if (this.#requests.length > 0 && this.#startedHere?.request === undefined) return true;
     return this.#running.some(
       ({ comparison }) => (comparison.isUrgent || comparison.isInterrupted) && comparison.hasWork,
     );
@@ -172,7 +170,7 @@ export class Scrub {
     // `cells.end` is an upper bound for the number of cells.
     const timeoutMs = TIMEOUT_MS + this.#replica.cells.end / CELLS_PER_MS;
     this.#tickedAt = now;
-    if (this.#requests.length > 0) this.#cancelBackground(this.#started, now);
+    if (this.#requests.length > 0) this.#cancelBackground(this.#startedHere, now);
     for (const running of this.#running) {
       const { comparison } = running;
       const isLinkOpen = this.#links.get(comparison.link.id) === comparison.link;
@@ -184,11 +182,11 @@ export class Scrub {
       else comparison.step(comparison.isUrgent ? URGENT_CELLS : backgroundCells);
       if (comparison.outcome !== undefined) this.#finish(running, now);
     }
-    if (this.#started === undefined) this.#startNext(now);
+    if (this.#startedHere === undefined) this.#startNext(now);
   }
 
   get #running(): Running[] {
-    return [this.#started, this.#served].filter((running) => running !== undefined);
+    return [this.#startedHere, this.#startedByPeer].filter((running) => running !== undefined);
   }
 
   /** Cancels `running` if it is a background comparison, to make room for an urgent one. */
@@ -198,22 +196,26 @@ export class Scrub {
     this.#finish(running, now);
   }
 
-  /** Starts a requested comparison, or else the one that has been due for the longest time. */
   #startNext(now: number): void {
     const request = this.#requests.shift();
-    if (request !== undefined) {
-      const link = this.#links.to(request.member);
-      if (link !== undefined) return this.#start(link, request, now);
-      request.outcome = {
-        compared: false,
-        reason: 'there is no connection',
-        share: 0,
-        differing: [],
-        differingCount: 0,
-        repaired: 0,
-      };
-      return;
-    }
+    if (request === undefined) this.#startMostOverdue(now);
+    else this.#startRequested(request, now);
+  }
+
+  #startRequested(request: RequestedComparison, now: number): void {
+    const link = this.#links.to(request.member);
+    if (link !== undefined) return this.#start(link, request, now);
+    request.outcome = {
+      compared: false,
+      reason: 'there is no connection',
+      share: 0,
+      differing: [],
+      differingCount: 0,
+      repaired: 0,
+    };
+  }
+
+  #startMostOverdue(now: number): void {
     let next: { readonly link: Link; readonly due: number } | undefined;
     for (const link of this.#links.all()) {
       const { member } = link;
@@ -237,18 +239,18 @@ export class Scrub {
     const seed = (Math.imul(this.#lastId, 0x9e3779b1) ^ (now * 1000)) >>> 0;
     const options = { id, urgent: request !== undefined, mode: modeOf(request), seed };
     const comparison = new Requester(this.#replica, link, options, (message) => this.#send(link, message));
-    this.#started = { comparison, request, activeAt: now };
+    this.#startedHere = { comparison, request, activeAt: now };
   }
 
   /** Takes part in a comparison that a peer has started. */
   #serve(link: Link, ask: Ask, now: number): void {
-    if (ask.urgent) this.#cancelBackground(this.#served, now);
-    if (this.#served !== undefined) {
+    if (ask.urgent) this.#cancelBackground(this.#startedByPeer, now);
+    if (this.#startedByPeer !== undefined) {
       this.#send(link, { kind: 'later', id: ask.id, reason: BUSY });
       return;
     }
     const comparison = new Responder(this.#replica, link, ask, (message) => this.#send(link, message));
-    this.#served = { comparison, request: undefined, activeAt: now };
+    this.#startedByPeer = { comparison, request: undefined, activeAt: now };
   }
 
   #send(link: Link, message: DigestMessage): void {
@@ -259,9 +261,9 @@ export class Scrub {
   #finish(running: Running, now: number): void {
     const { comparison, request } = running;
     const outcome = comparison.outcome as ComparisonResult;
-    const wasStartedHere = running === this.#started;
-    if (wasStartedHere) this.#started = undefined;
-    else this.#served = undefined;
+    const wasStartedHere = running === this.#startedHere;
+    if (wasStartedHere) this.#startedHere = undefined;
+    else this.#startedByPeer = undefined;
     if (request !== undefined) request.outcome = outcome;
     const { member } = comparison.link;
     if (member === undefined) return;

@@ -233,11 +233,11 @@ export function readDefinitions(r: Reader): {
 export function writeIssuers(w: Writer, first: number, issuers: Issuers): void {
   w.uint(issuers.length === 1 ? 0 : issuers.length);
   if (issuers.length === 1) return;
-  let before: Issuer = { incarnation: first, since: 0 };
+  let previous: Issuer = { incarnation: first, since: 0 };
   for (const issuer of issuers) {
-    w.uint(issuer.incarnation - before.incarnation);
-    w.uint(issuer.since - before.since);
-    before = issuer;
+    w.uint(issuer.incarnation - previous.incarnation);
+    w.uint(issuer.since - previous.since);
+    previous = issuer;
   }
 }
 
@@ -247,17 +247,17 @@ export function readIssuers(r: Reader, first: number): Issuers {
   if (count === 0) return [{ incarnation: first, since: 0 }];
   if (count === 1) throw new MerganserError('MALFORMED_MESSAGE', 'a list of issuers has only one entry');
   const issuers: Issuer[] = [];
-  let before: Issuer = { incarnation: first, since: 0 };
+  let previous: Issuer = { incarnation: first, since: 0 };
   for (let i = 0; i < count; i++) {
-    const issuer = { incarnation: before.incarnation + r.uint(), since: before.since + r.uint() };
+    const issuer = { incarnation: previous.incarnation + r.uint(), since: previous.since + r.uint() };
     // Both numbers must increase strictly. Only the first entry may instead be the actor's original incarnation.
-    const isLater = issuer.incarnation > before.incarnation && issuer.since > before.since;
+    const isLater = issuer.incarnation > previous.incarnation && issuer.since > previous.since;
     const isFirst = i === 0 && issuer.incarnation === first && issuer.since === 0;
     const isInRange = issuer.since <= MAX_DOT && Number.isSafeInteger(issuer.incarnation);
     if (!(isLater || isFirst) || !isInRange)
       throw new MerganserError('MALFORMED_MESSAGE', 'the issuers of an actor are not in order');
     issuers.push(issuer);
-    before = issuer;
+    previous = issuer;
   }
   if (count > MAX_ISSUERS)
     throw new MerganserError('MALFORMED_MESSAGE', `an actor with ${count} issuers; the limit is ${MAX_ISSUERS}`);

@@ -134,11 +134,11 @@ class CellDecoder {
     const r = this.#r;
     const context = { top, actor: (remote: number): number => this.#actors.toLocal(remote) };
     let previous = 0;
-    let leftAtCheck = r.left;
+    let leftAtMemoryCheck = r.left;
     while (!r.done) {
-      if (leftAtCheck - r.left > BYTES_PER_MEMORY_CHECK) {
+      if (leftAtMemoryCheck - r.left > BYTES_PER_MEMORY_CHECK) {
         this.#replica.checkMemoryForFrame();
-        leftAtCheck = r.left;
+        leftAtMemoryCheck = r.left;
       }
       const code = r.uint();
       // The two lowest bits are the flags BARE and DEFINED. The other bits are the distance from the previous number.
@@ -148,7 +148,7 @@ class CellDecoder {
       const isBare = (code & BARE) !== 0;
       const isDefined = (code & DEFINED) !== 0;
       if (isBare && !isDefined) throwMalformed('a cell has neither a definition nor a state');
-      const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOf(remote);
+      const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOfEarlierCell(remote);
       if (type === undefined) return false;
       if (isBare) continue;
       if (SEEN_WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
@@ -176,7 +176,7 @@ class CellDecoder {
     for (let i = 0; i < definitions.count; i++) {
       if (i % PREFETCH_GROUP === 0) this.#prefetch(i, Math.min(i + PREFETCH_GROUP, definitions.count));
       const localParent = this.#toLocal(definitions.parent(i));
-      const keyLength = this.#encodeKey(i, localParent);
+      const keyLength = this.#loadLookupKey(i, localParent);
       const local = this.#replica.findOrCreate(definitions.tag(i), keyLength, localParent);
       this.#cellNumbers.set(definitions.number(i), local);
     }
@@ -194,7 +194,7 @@ class CellDecoder {
     for (let i = 0; i < definitions.count; i++) definedTypes.set(definitions.number(i), typeOfTag(definitions.tag(i)));
     this.#heads.forEach((head, i) => {
       const remote = this.#cellsWithState[i] as number;
-      (definedTypes.get(remote) ?? this.#typeOf(remote))?.free(staging, head);
+      (definedTypes.get(remote) ?? this.#typeOfEarlierCell(remote))?.free(staging, head);
     });
   }
 
@@ -206,7 +206,7 @@ class CellDecoder {
     const r = this.#r;
     const tag = r.byte();
     const type = typeOfTag(tag);
-    if (type === undefined) throwUnknown(tag);
+    if (type === undefined) throwUnknownType(tag);
     // The message has the number of the parent plus 1, or 0 for a top-level key.
     const remoteParent = Math.max(NO_CELL, r.uint() - 1);
     const isTopLevel = remoteParent === NO_CELL;
@@ -249,7 +249,7 @@ class CellDecoder {
    * Returns the type of a cell that an earlier message has defined; undefined if the number is unknown.
    * Errors: MALFORMED_MESSAGE if the cell is a container, because the caller expects a cell with a state.
    */
-  #typeOf(remote: number): Crdt | undefined {
+  #typeOfEarlierCell(remote: number): Crdt | undefined {
     const local = this.#toLocal(remote);
     if (local === NO_CELL) return undefined;
     const type = this.#replica.type(local);
@@ -292,11 +292,11 @@ class CellDecoder {
     const localParent = this.#toLocal(definitions.parent(i));
     const isParentMissing = localParent === NO_CELL && definitions.parent(i) !== NO_CELL;
     if (isParentMissing) return false;
-    return this.#replica.cells.find(definitions.tag(i), this.#encodeKey(i, localParent), localParent) !== NO_CELL;
+    return this.#replica.cells.find(definitions.tag(i), this.#loadLookupKey(i, localParent), localParent) !== NO_CELL;
   }
 
   /** Copies the key of a definition into the buffer that the next look-up of a cell reads. Returns its length. */
-  #encodeKey(i: number, localParent: number): number {
+  #loadLookupKey(i: number, localParent: number): number {
     const definitions = this.#definitions;
     const { cells } = this.#replica;
     return cells.encodePart(this.#r.source, definitions.keyStart(i), definitions.keyEnd(i), localParent);
@@ -323,7 +323,7 @@ function unzigzag(n: number): number {
   return (n >>> 1) ^ -(n & 1);
 }
 
-function throwUnknown(tag: number): never {
+function throwUnknownType(tag: number): never {
   const message =
     tag === EARLIER_DOC_TAG
       ? 'the data has docs in an earlier encoding, which only an export and an import can convert'

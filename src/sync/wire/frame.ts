@@ -89,9 +89,9 @@ export function encodeShortFrame(
   const encoder = new CellEncoder(replica, w, sender.definedCells, maxBytes);
   // The encoder sets `rest` if it has written only the first part of a long cell.
   const isTooLong = (): boolean => w.length > maxBytes || encoder.rest !== undefined;
-  const since = header.full ? undefined : header.base;
+  const omittedWrites = header.full ? undefined : header.base;
   const write = (cell: number): void => {
-    if (!isTooLong()) encoder.write(cell, since);
+    if (!isTooLong()) encoder.write(cell, omittedWrites);
   };
   if (header.full) replica.cells.forEach(write);
   else replica.changes.scan(sender.feedPosition, write);
@@ -120,12 +120,12 @@ export function writeFrameStart(w: Writer, replica: Replica, lastTop: VersionVec
   w.uint(replica.clock.last);
   w.byte(header.full ? FULL : 0);
   writeActors(w, replica.actors, header.confirmedDefinitions);
-  writeTop(w, replica.vv, lastTop, header);
+  writeEntries(w, replica.vv, lastTop, header);
   if (header.full) writeFloor(w, replica.ghostFloor);
 }
 
 /** Writes the entries that encode `top` (which is `vv`) and `base`, and raises `lastTop` to `vv`. */
-function writeTop(w: Writer, vv: VersionVector, lastTop: VersionVector, { full, base }: FrameHeader): void {
+function writeEntries(w: Writer, vv: VersionVector, lastTop: VersionVector, { full, base }: FrameHeader): void {
   const changed: number[] = [];
   for (let actor = 0; actor < vv.dots.length; actor++) {
     const top = vv.get(actor);
@@ -199,7 +199,7 @@ export function readFrameVectors(replica: Replica, receiver: DecoderState, r: Re
   return { entries, top, ghostFloor };
 }
 
-/** Reads the output of `writeTop`. Updates `lastTop` in place, from the previous frame's `top` to this frame's. */
+/** Reads the output of `writeEntries`. Updates `lastTop` in place, from the previous frame's `top` to this frame's. */
 function readEntries(r: Reader, actors: ActorNumbers, lastTop: VersionVector): FrameEntry[] {
   const entries: FrameEntry[] = [];
   const listed = new Set<number>();

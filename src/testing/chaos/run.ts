@@ -202,7 +202,7 @@ class Run {
     const { signal } = this.#stopWriting;
     const { regions } = this.#cluster;
     const writerNumbers = Array.from({ length: writersPerRegion }, (_, at) => at + 1);
-    const names = regions.flatMap((region) => writerNumbers.map((nth) => `${region}w${nth}`));
+    const writerNames = regions.flatMap((region) => writerNumbers.map((nth) => `${region}w${nth}`));
     for (const [at, region] of regions.entries()) {
       const url = this.#cluster.region(region).clientUrl;
       for (const nth of writerNumbers) {
@@ -213,7 +213,7 @@ class Run {
         this.#writers.push(writer);
         this.#runInBackground(writer.run(signal));
       }
-      const checker = await Checker.open(region, url, this.#ledger, names);
+      const checker = await Checker.open(region, url, this.#ledger, writerNames);
       this.#checkers.push(checker);
       this.#runInBackground(checker.run());
       const visitor = { name: `${region}v`, url, connectOptions: { durable, ...PATIENT_TIMEOUTS } };
@@ -269,15 +269,15 @@ class Run {
       this.#ledger.problems.push(...(await judge(region, this.#cluster.region(region).clientUrl, this.#ledger)));
     }
     const urls = this.#cluster.regions.map((region) => this.#cluster.region(region).clientUrl);
-    const regions = await Promise.all(urls.map((url) => connect(url, { timeout: Infinity })));
+    const clients = await Promise.all(urls.map((url) => connect(url, { timeout: Infinity })));
     try {
       // `judgeTogether` repeats its reads until this digest of all regions is the same before and after them.
-      const state = (): Promise<string> => waitUntilEqual(this.#cluster, CONVERGE_MS);
-      this.#ledger.problems.push(...(await judgeTogether(regions, this.#ledger, state)));
+      const commonDigest = (): Promise<string> => waitUntilEqual(this.#cluster, CONVERGE_MS);
+      this.#ledger.problems.push(...(await judgeTogether(clients, this.#ledger, commonDigest)));
     } catch (error) {
       this.#noteProblem(error);
     } finally {
-      await Promise.all(regions.map((db) => db.close()));
+      await Promise.all(clients.map((db) => db.close()));
     }
   }
 }

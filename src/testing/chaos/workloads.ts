@@ -157,13 +157,12 @@ function sketches(): Workload {
       const items = await db.top('sketch/agents').largest(100);
       const counted = new Map(items.map(({ item, count }) => [item, count]));
       const summary = await db.quantiles('sketch/waits').summary();
-      return [
-        ...(await differences(new Map([['sketch/callers', callers.estimate()]]), (key) => db.unique(key).count())),
-        ...(isDeepStrictEqual(summary, waits.count === 0 ? undefined : waits)
-          ? []
-          : [`sketch/waits is ${JSON.stringify(summary)}, not ${JSON.stringify(waits)}`]),
-        ...(await differences(agents, (agent) => Promise.resolve(counted.get(agent)))),
-      ];
+      const problems = await differences(new Map([['sketch/callers', callers.estimate()]]), (key) =>
+        db.unique(key).count(),
+      );
+      if (!isDeepStrictEqual(summary, waits.count === 0 ? undefined : waits))
+        problems.push(`sketch/waits is ${JSON.stringify(summary)}, not ${JSON.stringify(waits)}`);
+      return problems.concat(await differences(agents, (agent) => Promise.resolve(counted.get(agent))));
     },
   };
 }
@@ -257,7 +256,9 @@ function followedLog(): Workload {
     write({ name, db, random, track }) {
       if (reading === undefined && random.chance(30)) {
         reading = read(db)
-          .catch((error: unknown) => void problems.push(`${FOLLOWED} could not be read: ${String(error)}`))
+          .catch((error: unknown) => {
+            problems.push(`${FOLLOWED} could not be read: ${String(error)}`);
+          })
           .finally(() => (reading = undefined));
         return;
       }

@@ -15,7 +15,7 @@
 import { toMilliseconds } from '../../base/hlc.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import type { Value } from '../../base/value.js';
-import * as type from '../../crdt/log.js';
+import * as logType from '../../crdt/log.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { Random } from '../random.js';
 import { type Dotted, mergeDotted, type ReferenceType } from '../reference-type.js';
@@ -58,7 +58,7 @@ const ENTRIES_BEFORE = new WeakMap<Event<LogOp>, readonly Append[]>();
 const ENTRIES_AFTER = new WeakMap<Event<LogOp>, readonly Append[]>();
 
 export function logModel(events: Events, order: ActorOrder): [number, Value][] {
-  const sorted = inOrder(remaining(events, order), order).map(({ op }) => op);
+  const sorted = inOrder(survivingEntries(events, order), order).map(({ op }) => op);
   return shownEntries(sorted, effectiveCap(events, order));
 }
 
@@ -81,7 +81,7 @@ function effectiveCap(events: Events, order: ActorOrder): number {
  * Returns the entries that no operation has removed. An entry survives an operation that either did not know it or kept
  * it. Only the latest operations need to be checked, because `entriesAfter` includes all earlier removals.
  */
-function remaining(events: Events, order: ActorOrder): Append[] {
+function survivingEntries(events: Events, order: ActorOrder): Append[] {
   // The latest operations are those that no other operation has seen.
   const latest = unobserved(events, events);
   const survives = (append: Append, event: Event<LogOp>): boolean => {
@@ -93,7 +93,7 @@ function remaining(events: Events, order: ActorOrder): Append[] {
 
 /** The entries in the author's replica just before `event`. */
 function entriesBefore(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
-  if (!ENTRIES_BEFORE.has(event)) ENTRIES_BEFORE.set(event, remaining(seenBy(event, events), order));
+  if (!ENTRIES_BEFORE.has(event)) ENTRIES_BEFORE.set(event, survivingEntries(seenBy(event, events), order));
   return ENTRIES_BEFORE.get(event) as readonly Append[];
 }
 
@@ -215,14 +215,14 @@ function draw(random: Random): LogOp {
 }
 
 export const logSubject: Subject<LogOp> = {
-  crdt: type.log,
+  crdt: logType.log,
   draw,
   perform(slots, head, self, dot, op) {
-    if (op.kind === 'clear') return type.size(slots, head) === 0 ? undefined : type.clear(slots, head, self, dot);
+    if (op.kind === 'clear') return logType.size(slots, head) === 0 ? undefined : logType.clear(slots, head, self, dot);
     const { time, lift, value, cap } = op;
-    return type.append(slots, head, self, dot, { time: time - lift, lift, value, bytes: 1, cap });
+    return logType.append(slots, head, self, dot, { time: time - lift, lift, value, bytes: 1, cap });
   },
-  value: (slots, head) => shownEntries(type.newest(slots, head, Infinity).flat()),
+  value: (slots, head) => shownEntries(logType.newest(slots, head, Infinity).flat()),
   model: logModel,
   onStore,
   reference,

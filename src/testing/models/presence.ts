@@ -204,7 +204,8 @@ function namesOf(sessions: readonly Session[]): string[] {
 /** The expected members, sorted by name. Each shows the metadata of the last session of its last incarnation. */
 function shownMembers(members: ReadonlyMap<string, unknown>): [member: string, meta: unknown][] {
   const shown = [...members].flatMap(([member, incarnations]): [string, unknown][] => {
-    const [, meta] = (incarnations as Session[][]).at(-1)?.at(-1) ?? [];
+    const lastSession = (incarnations as Session[][]).at(-1)?.at(-1);
+    const meta = lastSession?.[1];
     return meta === undefined ? [] : [[member, meta]];
   });
   return shown.sort(byName);

@@ -44,18 +44,18 @@ interface Entry {
 /**
  * Caches the entry that each increment produced. This is safe because it depends only on the increment's causal past.
  */
-const INCREMENTED = new WeakMap<Event<RegisterOp>, Entry>();
+const ENTRY_OF_INCREMENT = new WeakMap<Event<RegisterOp>, Entry>();
 
 /** All concurrent values, starting with the shown one. */
 export function registerModel(events: readonly Event<RegisterOp>[], order: ActorOrder): Value[] {
-  return shownValues(entriesOf(events, order), order);
+  return shownValues(survivingEntries(events, order), order);
 }
 
 /**
  * Returns the surviving entries, at most one per actor. An event survives if no write or delete has seen it, and if it
  * is the last event of its actor.
  */
-function entriesOf(events: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
+function survivingEntries(events: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
   const writesAndDeletes = events.filter(({ op }) => op.kind !== 'increment');
   const isLastOfActor = ({ actor, dot }: Event<RegisterOp>): boolean =>
     !events.some((other) => other.actor === actor && other.dot > dot);
@@ -66,8 +66,9 @@ function entriesOf(events: readonly Event<RegisterOp>[], order: ActorOrder): Ent
     if (op.kind === 'set') return [{ actor, until: NEVER, ...op, isCopy: false, sum: 0 }];
     // An increment: reconstruct the entries that its author saw, and apply it to them.
     const entry =
-      INCREMENTED.get(event) ?? entryAfterIncrement(entriesOf(seenBy(event, events), order), actor, op.n, order);
-    INCREMENTED.set(event, entry);
+      ENTRY_OF_INCREMENT.get(event) ??
+      entryAfterIncrement(survivingEntries(seenBy(event, events), order), actor, op.n, order);
+    ENTRY_OF_INCREMENT.set(event, entry);
     return [entry];
   });
 }
@@ -102,9 +103,9 @@ function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
 }
 
 /** When the register expires: at the latest expiry among its concurrent writes. A write without expiry has NEVER. */
-function registerUntil(events: readonly Event<RegisterOp>[]): number {
+function expiryTimeOf(events: readonly Event<RegisterOp>[]): number {
   const anyOrder: ActorOrder = () => 0;
-  return Math.max(0, ...entriesOf(events, anyOrder).map(({ until }) => until));
+  return Math.max(0, ...survivingEntries(events, anyOrder).map(({ until }) => until));
 }
 
 /** Deletes, increments or sets the register, at random. Returns the operations for the model. */
@@ -176,7 +177,7 @@ const onStore: OnStore<RegisterOp> = {
   value: (store, key) => store.register(key).values(),
   deletionOps: () => [{ op: { kind: 'delete' } }],
   exists: (values) => (values as unknown[]).length > 0,
-  expiresAt: registerUntil,
+  expiresAt: expiryTimeOf,
   kinds: ['assign', 'remove', 'expire', 'increment'],
   performRandom,
   /** If the store's background work has written to this key at `dot`, it has deleted an expired value. */

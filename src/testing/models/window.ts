@@ -12,7 +12,7 @@
  * operations that its author had seen (`context`).
  */
 import { NO_SLOT } from '../../crdt/slots.js';
-import * as type from '../../crdt/window.js';
+import * as windows from '../../crdt/window.js';
 import type { WindowOptions } from '../../store/handles/window.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { ReferenceType } from '../reference-type.js';
@@ -33,7 +33,7 @@ export type WindowOp =
       /**
        * The add expires the buckets that begin before `limits.own` (for its actor) or `limits.others` (for the rest).
        */
-      readonly limits: type.ExpiryLimits;
+      readonly limits: windows.ExpiryLimits;
     }
   | { readonly kind: 'clear' };
 
@@ -191,7 +191,7 @@ const onStore: OnStore<WindowOp> = {
  * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
  */
 export const windowSubject: Subject<WindowOp> = {
-  crdt: type.window,
+  crdt: windows.window,
   draw(random) {
     if (random.chance(15)) return { kind: 'clear' };
     const limits = random.chance(60) ? { own: 0, others: 0 } : { own: random.below(8), others: random.below(8) };
@@ -201,11 +201,11 @@ export const windowSubject: Subject<WindowOp> = {
   perform(slots, head, self, dot, op) {
     if (op.kind === 'add') {
       const { start, n, keep = 6, limits } = op;
-      return type.add(slots, head, self, dot, { start, n, keep, limits });
+      return windows.add(slots, head, self, dot, { start, n, keep, limits });
     }
-    return head === NO_SLOT ? undefined : type.clear(slots, head, self, dot);
+    return head === NO_SLOT ? undefined : windows.clear(slots, head, self, dot);
   },
-  value: (slots, head) => [...type.buckets(slots, head, -Infinity, Infinity)].sort((a, b) => a[0] - b[0]),
+  value: (slots, head) => [...windows.buckets(slots, head, -Infinity, Infinity)].sort((a, b) => a[0] - b[0]),
   model: windowModel,
   onStore,
   reference,

@@ -35,15 +35,11 @@ interface WindowState {
   readonly contributions: Map<number, Contribution>;
 }
 
-/** The local and the received state of a merge. Undefined if either side has no state. */
-function bothStates<State>({
-  slots,
-  head,
-  otherSlots,
-  otherHead,
-}: Merging): readonly [mine: State, theirs: State] | undefined {
-  const [mine, theirs] = [cellObject<State>(slots, head), cellObject<State>(otherSlots, otherHead)];
-  return mine === undefined || theirs === undefined ? undefined : [mine, theirs];
+/** The local and the received state of a merge. Both are absent if either side has no state. */
+function bothStates<State>({ slots, head, otherSlots, otherHead }: Merging): { mine?: State; theirs?: State } {
+  const mine = cellObject<State>(slots, head);
+  const theirs = cellObject<State>(otherSlots, otherHead);
+  return mine === undefined || theirs === undefined ? {} : { mine, theirs };
 }
 
 export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
@@ -73,7 +69,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: the largest cap': {
     bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
     subject: withMergeBug(log, (sides) => {
-      const [mine] = bothStates<LogState>(sides) ?? [];
+      const { mine } = bothStates<LogState>(sides);
       const capsBefore = mine?.caps.slice();
       return (merged) => {
         const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
@@ -85,10 +81,11 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'log: the smallest lift': {
     bug: 'of two lifts, a merge keeps the smaller one, so a replica forwards entries without their lifts',
     subject: withMergeBug(log, (sides) => {
-      const lifts = bothStates<LogState>(sides)?.map(({ lift }) => lift);
+      const { mine, theirs } = bothStates<LogState>(sides);
+      const smallest = mine && theirs && Math.min(mine.lift, theirs.lift);
       return (merged) => {
         const state = cellObject<LogState>(sides.slots, merged);
-        if (state !== undefined && lifts !== undefined) state.lift = Math.min(...lifts);
+        if (state !== undefined && smallest !== undefined) state.lift = smallest;
         return merged;
       };
     }),
@@ -126,7 +123,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'a merge adds the sums of a bucket instead of taking the later one',
     subject: withMergeBug(window, (sides) => {
       const addedSums: [actor: number, start: number, n: number][] = [];
-      const [mine, theirs] = bothStates<WindowState>(sides) ?? [];
+      const { mine, theirs } = bothStates<WindowState>(sides);
       for (const [actor, { sums }] of theirs?.contributions ?? []) {
         for (const [start, { n }] of sums) {
           const ownSum = mine?.contributions.get(actor)?.sums.get(start);
@@ -147,7 +144,7 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: ignores removals': {
     bug: 'a merge does not adopt which buckets the other side has cleared or expired',
     subject: withMergeBug(window, (sides) => {
-      const [mine] = bothStates<WindowState>(sides) ?? [];
+      const { mine } = bothStates<WindowState>(sides);
       const dropsBefore = new Map([...(mine?.contributions ?? [])].map(([actor, { drops }]) => [actor, drops]));
       return (merged) => {
         const contributions = cellObject<WindowState>(sides.slots, merged)?.contributions ?? [];
@@ -169,11 +166,10 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
   'window: the longest retention': {
     bug: 'of two retentions of an actor, a merge keeps the longer one instead of the later one',
     subject: withMergeBug(window, (sides) => {
-      const retentionsOf = (actor: number): number[] =>
-        (bothStates<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
-      const [mine] = bothStates<WindowState>(sides) ?? [];
-      const actors = [...(mine?.contributions.keys() ?? [])];
-      const longest = new Map(actors.map((actor) => [actor, Math.max(...retentionsOf(actor))]));
+      const { mine, theirs } = bothStates<WindowState>(sides);
+      const longest = new Map<number, number>();
+      for (const [actor, { keep }] of mine?.contributions ?? [])
+        longest.set(actor, Math.max(keep, theirs?.contributions.get(actor)?.keep ?? 0));
       return (merged) => {
         for (const [actor, contribution] of cellObject<WindowState>(sides.slots, merged)?.contributions ?? [])
           contribution.keep = longest.get(actor) ?? contribution.keep;

@@ -211,11 +211,11 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const merged = type.merge(slots, head, localContext, otherSlots, otherHead, otherContext);
         // Keep the first live write in the chain of slots, and remove the others by setting their value to 0.
-        let winner = NO_SLOT;
+        let hasWinner = false;
         for (let slot = merged; slot !== NO_SLOT; slot = slots.next(slot)) {
           if (slots.value(slot) === 0) continue;
-          if (winner !== NO_SLOT) slots.setValue(slot, 0);
-          winner = slot;
+          if (hasWinner) slots.setValue(slot, 0);
+          hasWinner = true;
         }
         return merged;
       },

@@ -53,6 +53,7 @@ const AFTER_ONE_EMPTY_START = 1;
 /** Applies the fault once. Returns false if there was no suitable target. */
 export function applyFault(fault: Fault, world: World): boolean {
   const { random } = world;
+  const randomNode = (): number => random.below(world.nodes);
   switch (fault) {
     case 'drop':
     case 'duplicate':
@@ -73,27 +74,25 @@ export function applyFault(fault: Fault, world: World): boolean {
     case 'stall in a transfer':
       return stallInTransfer(world);
     case 'pause':
-      return world.pause(random.below(world.nodes), world.now + random.between(20, 400));
+      return world.pause(randomNode(), world.now + random.between(20, 400));
     case 'crash':
-      return world.crash(random.below(world.nodes));
+      return world.crash(randomNode());
     case 'half-open crash':
-      return world.crash(random.below(world.nodes), 'half-open');
+      return world.crash(randomNode(), 'half-open');
     case 'crash in a transfer':
       return crashInTransfer(world);
     case 'stop':
-      return world.stop(random.below(world.nodes));
+      return world.stop(randomNode());
     case 'twin':
-      return world.twin(random.below(world.nodes), /* aloneMs */ random.chance(50) ? random.between(100, 1500) : 0);
+      return world.twin(randomNode(), /* aloneMs */ random.chance(50) ? random.between(100, 1500) : 0);
     case 'leave':
-      return world.leave(random.below(world.nodes), world.now + random.between(50, 1000));
+      return world.leave(randomNode(), world.now + random.between(50, 1000));
     case 'evict':
-      return world.evict(random.below(world.nodes), random.below(world.nodes));
+      return world.evict(randomNode(), randomNode());
     case 'stale snapshot':
-      return world.takeSnapshot(random.below(world.nodes), AT_NEXT_START);
+      return world.takeSnapshot(randomNode(), AT_NEXT_START);
     case 'old disk':
-      return random.chance(50)
-        ? world.copyDisk(random.below(world.nodes))
-        : world.crashWithOldDisk(random.below(world.nodes));
+      return random.chance(50) ? world.copyDisk(randomNode()) : world.crashWithOldDisk(randomNode());
     case 'crash after snapshot':
       return crashAfterSnapshot(world);
     case 'nack storm':
@@ -101,7 +100,7 @@ export function applyFault(fault: Fault, world: World): boolean {
     case 'clock jump':
     case 'clock refused':
       // The two faults differ only in the plan: with `clock refused`, peers do not tolerate a skew of an hour.
-      world.jumpClock(random.below(world.nodes), random.pick([-HOUR, HOUR, 0]));
+      world.jumpClock(randomNode(), random.pick([-HOUR, HOUR, 0]));
       return true;
     case 'rollback':
       return false; // workload.ts injects this fault, by throwing inside a transaction
@@ -114,7 +113,7 @@ export function applyFault(fault: Fault, world: World): boolean {
  */
 function stallInTransfer(world: World): boolean {
   const { network, random } = world;
-  const ends = network.connections.flatMap((connection) => connection.ends);
+  const ends = allEnds(network);
   const receiving = ends.filter(({ incoming }) => incoming.some(({ bytes }) => plain(bytes)[0] === CHUNK));
   if (receiving.length === 0) return false;
   for (const end of ends) if (random.chance(30)) world.setWritable(end, true);
@@ -122,16 +121,19 @@ function stallInTransfer(world: World): boolean {
   return true;
 }
 
+function allEnds(network: Network): ConnectionEnd[] {
+  return network.connections.flatMap(({ ends }) => ends);
+}
+
 function randomOpenEnd({ network, random }: World): ConnectionEnd | undefined {
-  const ends = network.connections.flatMap((connection) => connection.ends).filter((end) => end.state !== 'closed');
+  const ends = allEnds(network).filter((end) => end.state !== 'closed');
   return ends.length === 0 ? undefined : random.pick(ends);
 }
 
 /** Picks `percent` % of the connection ends, and turns backpressure on or off at random for each of them. */
 export function congest(world: World, percent: number): void {
   const { network, random } = world;
-  for (const end of network.connections.flatMap(({ ends }) => ends))
-    if (random.chance(percent)) world.setWritable(end, random.chance(50));
+  for (const end of allEnds(network)) if (random.chance(percent)) world.setWritable(end, random.chance(50));
 }
 
 /** Counts the messages at the front of `incoming` that belong to the handshake, which is HELLO followed by PROOF. */
@@ -174,8 +176,9 @@ function disturbMessage(fault: Fault, world: World): boolean {
 function loseFrames({ network, random, nodes, now }: World): boolean {
   const node = random.below(nodes);
   let lost = false;
-  for (const { connection, incoming, process } of network.connections.flatMap(({ ends }) => ends)) {
-    const at = process.index === node ? incoming.findIndex(({ bytes }) => plain(bytes)[0] === FRAME) : -1;
+  for (const { connection, incoming, process } of allEnds(network)) {
+    if (process.index !== node) continue;
+    const at = incoming.findIndex(({ bytes }) => plain(bytes)[0] === FRAME);
     if (at === -1) continue;
     incoming.splice(at, 1);
     network.damage(connection, now);
@@ -200,9 +203,9 @@ function crashAfterSnapshot(world: World): boolean {
 /** Crashes either end of a link during the transfer of a large frame. */
 function crashInTransfer(world: World): boolean {
   const { network, random } = world;
-  const transferring = network.connections
-    .flatMap(({ ends }) => ends)
-    .filter(({ incoming }) => incoming.some(({ bytes }) => [CHUNK, COMMIT].includes(plain(bytes)[0] as number)));
+  const transferring = allEnds(network).filter(({ incoming }) =>
+    incoming.some(({ bytes }) => [CHUNK, COMMIT].includes(plain(bytes)[0] as number)),
+  );
   if (transferring.length === 0) return false;
   const end = random.pick(transferring);
   const { process } = random.chance(50) ? end : network.other(end);

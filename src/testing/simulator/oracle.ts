@@ -74,7 +74,7 @@ export function checkAcknowledged(process: Process, processes: readonly Process[
   const { actors } = process.store.replica;
   for (const { node, incarnation, acknowledged } of process.replicator.membership.members.others()) {
     const peer = processes.find(({ name, store }) => name === node && store.replica.incarnation === incarnation);
-    if (peer?.alive !== true) continue;
+    if (peer === undefined || !peer.alive) continue;
     const theirs = peer.store.replica;
     // Actor numbers are local to a replica, so look the actor up by name at the peer.
     const lastDotAtPeer = (actor: number): number => {

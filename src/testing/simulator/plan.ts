@@ -209,11 +209,11 @@ function drawFaults(random: Random, bias: Bias | undefined): Set<Fault> {
   if (bias === undefined && random.chance(10)) return new Set();
   const faults = new Set<Fault>(bias?.faults ?? FAULTS.filter(() => random.chance(40)));
   if (faults.has('clock refused')) faults.delete('clock jump');
+  if (bias !== undefined) return faults;
   // STALL and OLD_DISK are derived from the other faults. Drawing them at random would change the world of every seed.
-  if (bias === undefined && faults.has('crash in a transfer') && !faults.has('slow link')) faults.add(STALL);
+  if (faults.has('crash in a transfer') && !faults.has('slow link')) faults.add(STALL);
   // A node restores its data from either a snapshot or a data folder, so never combine the two kinds of faults.
-  if (bias === undefined && faults.has('stop') && !SNAPSHOT_FAULTS.some((fault) => faults.has(fault)))
-    faults.add(OLD_DISK);
+  if (faults.has('stop') && !SNAPSHOT_FAULTS.some((fault) => faults.has(fault))) faults.add(OLD_DISK);
   return faults;
 }
 
@@ -235,12 +235,12 @@ function drawTimes(random: Random, isFaultless: boolean): Omit<Times, 'heartbeat
 
 function drawKeys(random: Random, isSmall: boolean, types: readonly TypeName[]): Key[] {
   const allowed = types.filter((type) => type !== 'expiry');
-  const keys = drawNames(random, isSmall, allowed);
+  const keys = drawKeysWithoutExpiry(random, isSmall, allowed);
   // The simulator treats the expiry of a key as a second key, with the same name and the type `expiry`.
   return types.includes('expiry') ? keys.flatMap((key) => [key, { type: 'expiry', name: key.name }]) : keys;
 }
 
-function drawNames(random: Random, isSmall: boolean, allowed: readonly TypeName[]): Key[] {
+function drawKeysWithoutExpiry(random: Random, isSmall: boolean, allowed: readonly TypeName[]): Key[] {
   const types = isSmall ? [random.pick(allowed), random.pick(allowed)] : drawTypes(random, allowed);
   // In a quarter of the worlds, keys of different types have the same names, and so conflict.
   const sharesNames = random.chance(25);

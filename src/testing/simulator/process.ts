@@ -104,7 +104,7 @@ export class Process {
   /** This replica has writes with dots that another incarnation has reused, so the node must restart without data. */
   diverged = false;
   readonly #startedAt: number;
-  readonly #otherNodes: number;
+  readonly #otherNodeCount: number;
   /** The process is paused until this time. */
   pausedUntil = 0;
   /** The node is unreachable until this time. */
@@ -128,7 +128,7 @@ export class Process {
   readonly #runsPreviousRelease: boolean;
   readonly #history: History;
   /** The cached results of `idOf`, by actor number. */
-  #ids: number[] = [];
+  #idByActor: number[] = [];
   readonly #handles = new Map<string, unknown>();
 
   /** Whether an operator declared to this process that the cluster is new. */
@@ -175,7 +175,7 @@ export class Process {
     if (release === CURRENT && plan.keys.some(({ type }) => type === 'bounded'))
       this.store.rights.assignInitialRights();
     this.#startedAt = now();
-    this.#otherNodes = plan.nodes - 1;
+    this.#otherNodeCount = plan.nodes - 1;
   }
 
   /** Whether the node simulates a memory shortage now. Only plans with compression have shortages. */
@@ -217,7 +217,7 @@ export class Process {
   serveIfReady(now: number): void {
     const { membership, actorReuse } = this.replicator;
     const live = this.replicator.peers(now).filter(({ state }) => state === 'live').length;
-    const isWaiting = live < this.#otherNodes && now - this.#startedAt < JOIN_MS;
+    const isWaiting = live < this.#otherNodeCount && now - this.#startedAt < JOIN_MS;
     if (!isWaiting && !actorReuse.shouldWait(now)) membership.announceServing(now);
   }
 
@@ -347,11 +347,11 @@ export class Process {
 
   /** Takes an actor number of this replica, and returns the `id` of the incarnation that created the actor. */
   idOf(actor: number): number | undefined {
-    const known = this.#ids[actor];
+    const known = this.#idByActor[actor];
     if (known !== undefined) return known;
     const { node, incarnation } = this.store.replica.actors.get(actor);
     const id = this.#history.find(node, incarnation);
-    if (id !== undefined) this.#ids[actor] = id;
+    if (id !== undefined) this.#idByActor[actor] = id;
     return id;
   }
 }

@@ -113,10 +113,7 @@ export class Simulation implements World {
   /** For each node, the time at which it restarts after its process ended. */
   readonly #restartsAt: number[] = [];
   #lastIncarnation = 0;
-  /** Whether the workload runs. False while the nodes first connect, and again during healing. */
-  #mayWrite = false;
-  /** Whether the final phase has begun, in which no new faults occur and the replicas must converge. */
-  #isHealing = false;
+  #phase: 'linking' | 'writing' | 'healing' = 'linking';
   /** Number of steps since the last message other than a heartbeat or a comparison. */
   #quietSteps = 0;
 
@@ -141,9 +138,8 @@ export class Simulation implements World {
   /** Runs the world to its end. Throws CheckFailed. */
   run(): void {
     for (let i = 0; i < LINKING_STEPS && isHealthyMesh(this.plan); i++) this.#step();
-    this.#mayWrite = true;
+    this.#phase = 'writing';
     for (let i = 0; i < this.plan.steps; i++) this.#step();
-    this.#mayWrite = false;
     this.#heal();
     // Wait for a silence of more than twice `lateAfterMs`. A node can need that long to notice that a peer lacks a
     // change, and to send it.
@@ -241,6 +237,10 @@ export class Simulation implements World {
     this.network.abandon(process, ending, (most) => this.random.between(0, most));
   }
 
+  get #isHealing(): boolean {
+    return this.#phase === 'healing';
+  }
+
   #allProcesses(): Process[] {
     return [...this.#processes, ...this.#twins];
   }
@@ -255,11 +255,7 @@ export class Simulation implements World {
     // A joining process serves only after it has joined the cluster, and can then reuse its node's earlier actor.
     const joining = this.random.chance(plan.joinPercent) || this.#disks !== undefined;
     const now = (): number => this.now;
-    // The simulated operator bootstraps the cluster once, at the first process that lists all nodes as members.
-    const isFirst = (process: Process): boolean => {
-      if (process.replicator.membership.table.size >= this.nodes) this.#founder ??= process;
-      return this.#founder === process;
-    };
+    const isFirst = (process: Process): boolean => this.#tryBootstrap(process);
     const options = { index: node, incarnation, plan, clock, now, history, release, shadow, joining, isFirst };
     const process = new Process({ ...options, hasSnapshot: this.#staleSnapshots.isDue(NAMES[node] as string) });
     this.#options.breakage?.introduce(process);
@@ -275,6 +271,12 @@ export class Simulation implements World {
     // reset is dropped, and then a restore brings the increment back. Restart the node empty instead.
     if (data !== undefined && hasIncrementBeforeForgottenReset(process, this.#allProcesses(), history))
       this.#killAndDiscardData(process);
+  }
+
+  /** The operator bootstraps the first process that lists all nodes as members. Returns whether that is `process`. */
+  #tryBootstrap(process: Process): boolean {
+    if (process.replicator.membership.table.size >= this.nodes) this.#founder ??= process;
+    return this.#founder === process;
   }
 
   #nextIncarnation(): number {
@@ -327,7 +329,8 @@ export class Simulation implements World {
       this.#handleOutputs(process);
       return this.#killProcess(process);
     }
-    if (this.#mayWrite && random.chance(plan.writePercent) && process.takesWrites(random)) this.#write(process);
+    if (this.#phase === 'writing' && random.chance(plan.writePercent) && process.takesWrites(random))
+      this.#write(process);
     if (this.#isHealing || random.chance(70)) this.#tick(process);
   }
 
@@ -540,7 +543,7 @@ export class Simulation implements World {
 
   /** Ends all faults, and lets every node restart at once. */
   #heal(): void {
-    this.#isHealing = true;
+    this.#phase = 'healing';
     for (const twin of this.#twins) if (twin.alive) this.#killProcess(twin);
     this.#trace(() => `everything heals`);
     this.network.healAll();

@@ -181,7 +181,7 @@ describe("a client's session", () => {
     const open = (id: string, owner: string): ClientSession => {
       const { session } = sessions.find(id);
       session.bindOwner(owner);
-      session.countsOnce = true;
+      session.isExactlyOnce = true;
       sessions.attach(session, carrier);
       return session;
     };
@@ -207,7 +207,7 @@ describe("a client's session", () => {
     for (const name of counters) {
       const carrier = new Carrier();
       const { session } = sessions.find(name);
-      session.countsOnce = true;
+      session.isExactlyOnce = true;
       sessions.attach(session, carrier);
       session.save();
       store.incrementOnce(store.counter(name), name, 1, 5);
@@ -310,17 +310,17 @@ describe("a client's session", () => {
 
   describe('that two nodes have served at the same time', () => {
     /** The session has written here. Another process has written a version of its record without knowing that. */
-    function servedTwice(countsOnce: boolean, otherVersion: 'earlier' | 'later') {
+    function servedTwice(isExactlyOnce: boolean, otherVersion: 'earlier' | 'later') {
       const { store, timers, sessions } = setUp();
       const carrier = new Carrier();
       const { session } = sessions.find(SESSION);
-      session.countsOnce = countsOnce;
+      session.isExactlyOnce = isExactlyOnce;
       sessions.attach(session, carrier);
       session.save();
-      if (countsOnce) store.incrementOnce(store.counter('sold'), SESSION, 1, 5);
+      if (isExactlyOnce) store.incrementOnce(store.counter('sold'), SESSION, 1, 5);
       const clock = (): number => 1_795_000_000_000 + (otherVersion === 'later' ? 1 : -1);
       const other = new Engine({ node: 'eu-1', incarnation: 7, clock });
-      other.reservedRegister(`session/${SESSION}`).set(windowOf('eu-1@7', 1, countsOnce ? { sums: 'open' } : {}));
+      other.reservedRegister(`session/${SESSION}`).set(windowOf('eu-1@7', 1, isExactlyOnce ? { sums: 'open' } : {}));
       replicate(other, store);
       const versionsAfterHours = (): number => {
         for (let passed = 0; passed < 3 * HOUR; passed += SWEEP) timers.pass(SWEEP);
@@ -329,13 +329,13 @@ describe("a client's session", () => {
       return { store, versionsAfterHours, lose: () => sessions.detach(session, carrier) };
     }
 
-    it.each([false, true])('is removed if the later node has crashed (exactlyOnce: %s)', (countsOnce) => {
-      const { store, versionsAfterHours, lose } = servedTwice(countsOnce, 'later');
+    it.each([false, true])('is removed if the later node has crashed (exactlyOnce: %s)', (isExactlyOnce) => {
+      const { store, versionsAfterHours, lose } = servedTwice(isExactlyOnce, 'later');
       lose();
       expect(versionsAfterHours()).toBe(2);
       store.replica.actors.nodes.setDown('eu-1', true);
       expect(versionsAfterHours()).toBe(0);
-      expect(store.counter('sold').value()).toBe(countsOnce ? 5 : 0);
+      expect(store.counter('sold').value()).toBe(isExactlyOnce ? 5 : 0);
     });
 
     it('is removed by the later node while both run, but not before its client has left', () => {
@@ -548,7 +548,7 @@ it('a full node accepts few new sessions with exactlyOnce, and continues the sto
   store.replica.isMemoryFull = () => true;
   const open = (i: number, isStored = false): void => {
     const { session } = sessions.find(`${SESSION}-${i}`);
-    session.countsOnce = true;
+    session.isExactlyOnce = true;
     if (isStored) session.save();
     sessions.attach(session, new Carrier());
   };

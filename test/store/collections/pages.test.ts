@@ -4,7 +4,7 @@ import type { Value } from '../../../src/base/value.js';
 import type { Collection, Entry } from '../../../src/store/collections/collection.js';
 import { listIds } from '../../../src/store/collections/ids.js';
 import type { CollectionPolicy } from '../../../src/store/collections/policy.js';
-import { MAX_SKIPPED } from '../../../src/store/collections/search.js';
+import { MAX_SKIPPED } from '../../../src/store/collections/skipped-documents.js';
 import { compareValues } from '../../../src/store/collections/value-order.js';
 import { store } from '../a-store.js';
 

@@ -5,7 +5,7 @@ import type { AnyDocument, Collection, Entry } from '../../../src/store/collecti
 import { DocumentsByPlace } from '../../../src/store/collections/documents-by-place.js';
 import { ListedCollection } from '../../../src/store/collections/listed-collections.js';
 import type { Query } from '../../../src/store/collections/query.js';
-import { MAX_SKIPPED } from '../../../src/store/collections/search.js';
+import { MAX_SKIPPED } from '../../../src/store/collections/skipped-documents.js';
 import { store } from '../a-store.js';
 
 function ids(entries: readonly Entry<unknown>[]): string[] {

@@ -11,7 +11,7 @@ import { createHash, type Hash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
-import { CHUNK_BYTES } from '../../../objects/body.js';
+import { CHUNK_BYTES } from '../../../objects/join-slices.js';
 import { BLOBS_BUCKET as BUCKET } from '../../../objects/named-blobs.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
 import type { Permissions } from '../../access/permissions.js';

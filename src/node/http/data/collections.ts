@@ -89,8 +89,9 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
   if (read !== undefined) return collectionCommand(READS[read] as number, operand);
   const { order, limit, after } = query as Partial<PageOptions> & { readonly after?: unknown };
   // With `page`, the answer gets a `Link` header with the URL of the next page (pages.ts).
+  const command = collectionCommand(Op.store.find, operand);
   const hasPages = after !== undefined && order !== undefined && limit !== undefined;
-  return { ...collectionCommand(Op.store.find, operand), ...(hasPages && { page: { order, limit } }) };
+  return hasPages ? { ...command, page: { order, limit } } : command;
 }
 
 /** Removes the parameter that selects one of READS, and returns its name. Errors: BAD_ARGUMENT if there are several. */
@@ -224,6 +225,17 @@ function documentCommand(
 function queryIn(parameters: Parameters): object {
   const [order, limit, after] = ['order', 'limit', 'after'].map((name) => consumeParameter(parameters, name));
   const scan = takeSwitch(parameters, 'scan');
+  const query: { where: object; order?: string; limit?: unknown; after?: unknown; scan?: boolean } = {
+    where: conditionsIn(parameters),
+  };
+  if (order !== undefined) query.order = order;
+  if (limit !== undefined) query.limit = parameterOf(limit, 'number');
+  if (after !== undefined) query.after = readPlace(after, order);
+  if (scan) query.scan = scan;
+  return query;
+}
+
+function conditionsIn(parameters: Parameters): Record<string, Condition<Scalar>> {
   // Collect in a Map. A plain object would silently drop a condition on `__proto__`, which must be refused instead.
   const where = new Map<string, Condition<Scalar>>();
   for (const [name, text] of parameters) {
@@ -242,13 +254,7 @@ function queryIn(parameters: Parameters): object {
       where.set(field, { ...otherComparisons, [comparison]: value });
     }
   }
-  return {
-    where: Object.fromEntries(where),
-    ...(order !== undefined && { order }),
-    ...(limit !== undefined && { limit: parameterOf(limit, 'number') }),
-    ...(after !== undefined && { after: readPlace(after, order) }),
-    ...(scan && { scan }),
-  };
+  return Object.fromEntries(where);
 }
 
 /**

@@ -242,7 +242,9 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
     return text === undefined ? undefined : (parameterOf(text, 'number') as number);
   });
   if (ttl === undefined && expireAt === undefined) return undefined;
-  const options = ttl === undefined ? { expireAt } : { ttl, ...(expireAt !== undefined && { expireAt }) };
+  const options: { ttl?: number; expireAt?: number } = {};
+  if (ttl !== undefined) options.ttl = ttl;
+  if (expireAt !== undefined) options.expireAt = expireAt;
   // Called only for its errors.
   checkExpiry(options);
   return options;

@@ -11,7 +11,8 @@ import { EVENTS_TYPE } from '../problem.js';
 import { hasLiveResult } from './collections.js';
 import type { Command } from './command.js';
 import { EventStream, type LiveSource } from './event-stream.js';
-import { LiveLog, LiveValue } from './live-values.js';
+import { LiveLog } from './live-log.js';
+import { LiveValue } from './live-values.js';
 import type { RequestTurns } from './request-turns.js';
 
 /** The interval between heartbeats: comment lines, which clients ignore, and which keep an idle connection open. */

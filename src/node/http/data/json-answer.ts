@@ -72,11 +72,10 @@ export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = fa
   };
 }
 
-/** Encodes one result. JSON accumulates in `#text`, and `#flush` moves it to `#pieces` as UTF-8 bytes. */
+/** Encodes one result. JSON accumulates in `#unflushed`, and `#flush` moves it to `#pieces` as UTF-8 bytes. */
 class JsonEncoder {
   readonly #pieces = new PieceWriter();
-  /** The JSON that was not added to the pieces yet. */
-  #text = '';
+  #unflushed = '';
   /**
    * The length of the large value that is being encoded. It counts towards `size`, because the encoder may hold the
    * only copy in memory: the store may have deleted the value or moved it to disk.
@@ -94,14 +93,14 @@ class JsonEncoder {
     let isFirst = true;
     // An object is ambiguous if `$bytes` or `$object` is its only field. So hold back a first field with such a name.
     // If a second field follows, both are written normally. Otherwise `#writeObject` escapes the object at the end.
-    let heldBack: readonly [string, unknown] | undefined;
+    let ambiguousFirst: readonly [string, unknown] | undefined;
     try {
       for (const part of fields) {
         // `fields` yields arrays of fields, and other values to request a pause.
         for (const field of Array.isArray(part) ? part : []) {
-          if (heldBack !== undefined) yield* this.#writeField('{', heldBack);
-          heldBack = isFirst && isAmbiguous([field[0]]) ? field : undefined;
-          if (heldBack === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
+          if (ambiguousFirst !== undefined) yield* this.#writeField('{', ambiguousFirst);
+          ambiguousFirst = isFirst && isAmbiguous([field[0]]) ? field : undefined;
+          if (ambiguousFirst === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
           isFirst = false;
         }
         // Pause after each part. Pass LATER on, which tells the scheduler that `fields` is waiting for other work.
@@ -110,7 +109,7 @@ class JsonEncoder {
     } finally {
       fields.return();
     }
-    if (heldBack !== undefined) yield* this.#writeObject(Object.fromEntries([heldBack]));
+    if (ambiguousFirst !== undefined) yield* this.#writeObject(Object.fromEntries([ambiguousFirst]));
     else this.#addText(isFirst ? '{}' : '}');
     return this.#finish();
   }
@@ -129,7 +128,7 @@ class JsonEncoder {
 
   /** Bytes that the encoder holds. */
   get size(): number {
-    return this.#pieces.size + this.#text.length + this.#valueBytes;
+    return this.#pieces.size + this.#unflushed.length + this.#valueBytes;
   }
 
   *#writeValue(value: unknown): Steps<void> {
@@ -148,7 +147,7 @@ class JsonEncoder {
       yield* this.#writeItems(value, /* isFirst */ true);
       this.#addText(']');
     } else yield* this.#writeObject(value as Readonly<Record<string, unknown>>);
-    if (this.#text.length < FLUSHED_CHARACTERS) return;
+    if (this.#unflushed.length < FLUSHED_CHARACTERS) return;
     this.#flush();
     yield;
   }
@@ -196,12 +195,16 @@ class JsonEncoder {
     try {
       for (;;) {
         const { done, value } = steps.next();
-        if (done === true) return isList ? this.#addText(']') : yield* this.#writeValue(value);
+        if (done === true) {
+          if (isList) this.#addText(']');
+          else yield* this.#writeValue(value);
+          return;
+        }
         if (Array.isArray(value)) {
           if (!isList) this.#addText('[');
           isList = true;
           yield* this.#writeItems(value, isEmpty);
-          isEmpty &&= value.length === 0;
+          if (value.length > 0) isEmpty = false;
           // Pause after each part, because even a part with few items can have taken long to compute.
           yield;
         } else yield value as undefined;
@@ -212,13 +215,13 @@ class JsonEncoder {
   }
 
   #addText(text: string): void {
-    this.#text += text;
+    this.#unflushed += text;
   }
 
   /** Adds the text so far to the pieces. Errors: VALUE_TOO_LARGE. */
   #flush(): void {
-    this.#addBytes(Buffer.from(this.#text));
-    this.#text = '';
+    this.#addBytes(Buffer.from(this.#unflushed));
+    this.#unflushed = '';
   }
 
   /** Errors: VALUE_TOO_LARGE. */

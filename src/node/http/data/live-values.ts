@@ -1,26 +1,18 @@
 /**
- * The sources of server-sent events. A source calls its callback `changed` when its data may have changed. Its stream
+ * A source of server-sent events. It calls its callback `changed` when its data may have changed. Its stream
  * (event-stream.ts) then calls `next` to get the event, and calls `end` when the stream has ended.
  *
  * `LiveValue` sends the result of a read after each change. All clients that watch the same read share a topic
  * (clients/topics.ts), which reads and encodes the value once. Its JSON is also made once for all streams.
- *
- * `LiveLog` serves the read `since` of a log. Its events are pages of new entries, and their ids are cursors. So a
- * client that reconnects receives each entry once, at any node.
  */
 import { createHash } from 'node:crypto';
 import { joinBytes } from '../../../base/byte-array.js';
 import { itemsOf, openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
-import { listInSteps, type Batches, type Steps } from '../../../base/steps.js';
+import type { Batches, Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
-import type { Operation } from '../../../protocol/operands.js';
 import { totalLength, type Pieces } from '../../../protocol/pieces.js';
-import type { Engine } from '../../../store/engine.js';
-import type { LogEntry, LogPage } from '../../../store/handles/log.js';
-import { performRead } from '../../clients/operations.js';
-import type { Target } from '../../clients/target.js';
 import type { Topic, Topics } from '../../clients/topics.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { Attempt } from '../../memory/read-pace.js';
@@ -141,54 +133,5 @@ function* namesAndValues(fields: Generator<unknown, void>): Batches<unknown> {
   for (const field of fields) {
     const [name, value] = openValue(field) as readonly unknown[];
     yield [[openValue(name), value]];
-  }
-}
-
-/**
- * Streams the new entries of a log. A reconnecting client passes the id of its last event as `cursor`, which overrides
- * the cursor in `operation`. The constructor throws if the key is invalid.
- */
-export class LiveLog implements LiveSource {
-  readonly #store: Engine;
-  readonly #memory: ConnectionMemory;
-  readonly #target: Target;
-  /** The read `since`. Its `value` is the cursor, which advances with each page. */
-  readonly #operation: Operation;
-  readonly #changed: () => void;
-  readonly #unwatch: () => void;
-
-  constructor(
-    store: Engine,
-    memory: ConnectionMemory,
-    target: Target,
-    operation: Operation,
-    changed: () => void,
-    cursor: string | undefined,
-  ) {
-    this.#store = store;
-    this.#memory = memory;
-    this.#target = target;
-    this.#operation = { ...operation, value: cursor ?? operation.value };
-    this.#changed = changed;
-    this.#unwatch = store.watch('log', target.name, changed);
-  }
-
-  /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
-  *next(): Steps<LiveEvent | undefined> {
-    const read = performRead(this.#store, this.#target, this.#operation) as Steps<
-      Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<LogEntry<unknown>> }
-    >;
-    const page = yield* read;
-    const entries = yield* listInSteps(page.entries);
-    // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.
-    if (entries.length === 0 && !page.missed) return undefined;
-    this.#operation.value = page.cursor;
-    // Schedule another event for the entries that did not fit into this page.
-    if (page.more === true) this.#changed();
-    return { id: page.cursor, json: yield* encodeJson(this.#memory, { ...page, entries }) };
-  }
-
-  end(): void {
-    this.#unwatch();
   }
 }

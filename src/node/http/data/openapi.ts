@@ -112,14 +112,6 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   const settings = (RESOURCES[type].settings ?? []).map((name) => inQuery(name, NUMBER, 'A setting of the key'));
   const parameters = [inPath('key'), ...(isElement ? [inPath('element')] : []), ...settings];
   const nameOf = (verb: string): string => `${verb} ${type}${isElement ? ' element' : ''}`;
-  const describeWrite = (verb: 'PUT' | 'DELETE'): Json => {
-    const name = verbs[verb];
-    if (name === undefined) return {};
-    // The body of a PUT is the first operand.
-    const [firstSchema] = operandsOf(writes[name] as Method, isElement).map(([, schema]) => schema);
-    const body = verb === 'PUT' ? firstSchema : undefined;
-    return { [verb.toLowerCase()]: writeOperation(type, nameOf(verb), `Calls ${name}`, body) };
-  };
   // Omit the writes of gauges and presences (`writesShares`). Their data belongs to a client session, which HTTP lacks.
   const calls = Object.entries(writesShares ? {} : writes)
     .filter(isAtThisPath)
@@ -127,22 +119,20 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   const readParameters = Object.entries(reads)
     .filter(isAtThisPath)
     .flatMap(([name, method]) => parametersOfRead(name, operandsOf(method, isElement)));
-  return {
-    parameters,
-    ...((verbs.GET !== undefined || readParameters.length > 0) && {
-      get: readOperation(
-        type,
-        nameOf('GET'),
-        `Calls ${verbs.GET ?? 'the method in the query'}`,
-        distinct(readParameters),
-      ),
-    }),
-    ...describeWrite('PUT'),
-    ...describeWrite('DELETE'),
-    ...(calls.length > 0 && {
-      post: writeOperation(type, nameOf('POST'), 'Calls a method by its name', { oneOf: calls }),
-    }),
-  };
+  const item: Record<string, unknown> = { parameters };
+  if (verbs.GET !== undefined || readParameters.length > 0) {
+    const summary = `Calls ${verbs.GET ?? 'the method in the query'}`;
+    item['get'] = readOperation(type, nameOf('GET'), summary, distinct(readParameters));
+  }
+  if (verbs.PUT !== undefined) {
+    // The body of a PUT is the first operand.
+    const [body] = operandsOf(writes[verbs.PUT] as Method, isElement).map(([, schema]) => schema);
+    item['put'] = writeOperation(type, nameOf('PUT'), `Calls ${verbs.PUT}`, body);
+  }
+  if (verbs.DELETE !== undefined) item['delete'] = writeOperation(type, nameOf('DELETE'), `Calls ${verbs.DELETE}`);
+  if (calls.length > 0)
+    item['post'] = writeOperation(type, nameOf('POST'), 'Calls a method by its name', { oneOf: calls });
+  return item;
 }
 
 /** The name and schema of each operand of a method. With `isElement`, omits the first, because the path has it. */

@@ -7,7 +7,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ObjectReader } from '../../../objects/object-store.js';
 import type { Permissions } from '../../access/permissions.js';
-import { isPlainRead } from '../objects/object-answer.js';
+import { isPlainRead } from '../objects/read-conditions.js';
 import { type HeaderList, sendWhole, shortText } from '../whole-answer.js';
 
 export interface RecentBlob {

@@ -13,7 +13,7 @@
  *   write     `#answerWrite` receives the body → `#writeWithRetries` → `#executeWrite` → `#replyWhenDurable`
  *
  * Reads and writes run through `#schedule`, which shares the event loop fairly among connections. Their errors go to
- * `#fail`.
+ * `#retryOrFail`.
  *
  * Cost of a GET: the request does not pass through the router of the other endpoints, which would take longer than the
  * read itself.
@@ -32,7 +32,7 @@ import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS, type WaitOptions } from '../../
 import { allowPage } from '../origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
-import { closeWhenIdle } from '../server.js';
+import { closeWhenIdle } from '../refuse-connection.js';
 import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
 import { LongBodies, SHORT_BODY_BYTES } from './long-bodies.js';
@@ -82,9 +82,9 @@ export class DataRequests {
   /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
   /** Caches the answers for small blobs, by URL. */
-  readonly #blobs = new RecentBlobs();
+  readonly #recentBlobs = new RecentBlobs();
   /** Caches parsed reads, by URL. */
-  readonly #reads = new RecentReads();
+  readonly #recentReads = new RecentReads();
   /** Limits how many writes with long bodies run at once, because parsing takes several times their size. */
   readonly #longBodies: LongBodies;
   readonly #values: ValueAnswers;
@@ -114,7 +114,10 @@ export class DataRequests {
     if (refusal !== undefined) return sendError(response, refusal);
     // Set the CORS headers, and answer a preflight request.
     if (headers.origin !== undefined) allowPage(response, headers.origin);
-    if (method === 'OPTIONS') return void response.writeHead(204).end();
+    if (method === 'OPTIONS') {
+      response.writeHead(204).end();
+      return;
+    }
     // Check availability before credentials: a joining node may not have the tokens yet, and would reject valid ones.
     const unavailable = gateway.refusal;
     if (unavailable !== undefined) {
@@ -138,21 +141,21 @@ export class DataRequests {
   #answerBlob(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
     try {
-      const isAnswered = this.#blobs.answer(request, response, permissions);
+      const isAnswered = this.#recentBlobs.answer(request, response, permissions);
       if (isAnswered) return;
     } catch (error) {
-      return this.#fail(exchange, error);
+      return this.#retryOrFail(exchange, error);
     }
     this.#closeWhenCredentialsEnd(exchange);
-    const answered = answerBlob(this.#host.objects, this.#blobs, request, response, permissions);
-    answered.catch((error: unknown) => this.#fail(exchange, error));
+    const answered = answerBlob(this.#host.objects, this.#recentBlobs, request, response, permissions);
+    answered.catch((error: unknown) => this.#retryOrFail(exchange, error));
   }
 
   #answerBacking(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
     this.#closeWhenCredentialsEnd(exchange);
     const answered = answerBacking(this.#host.gateway, this.#host.connectionMemory, request, response, permissions);
-    answered.catch((error: unknown) => this.#fail(exchange, error));
+    answered.catch((error: unknown) => this.#retryOrFail(exchange, error));
   }
 
   /** For requests that can take long: closes the connection if the token is revoked or expires before the answer. */
@@ -177,7 +180,7 @@ export class DataRequests {
   #answerWrite(exchange: Exchange): void {
     void readBody(exchange.request, this.#host.connectionMemory).then(
       (body) => this.#writeWithRetries(exchange, body),
-      (error: unknown) => this.#fail(exchange, error),
+      (error: unknown) => this.#retryOrFail(exchange, error),
     );
   }
 
@@ -191,7 +194,7 @@ export class DataRequests {
         const rest = work();
         return rest && this.#answeringErrors(exchange, rest);
       } catch (error) {
-        this.#fail(exchange, error);
+        this.#retryOrFail(exchange, error);
         return undefined;
       }
     });
@@ -211,12 +214,12 @@ export class DataRequests {
     try {
       yield* rest;
     } catch (error) {
-      this.#fail(exchange, error);
+      this.#retryOrFail(exchange, error);
     }
   }
 
   /** Answers with an error, unless the request is retried. If the answer has already begun, closes the connection. */
-  #fail({ response, retry }: Exchange, error: unknown): void {
+  #retryOrFail({ response, retry }: Exchange, error: unknown): void {
     if (error instanceof MerganserError && retry?.(error) === true) return;
     if (response.headersSent) {
       this.#host.gateway.internalErrors.reportBrokenAnswer(error);
@@ -243,7 +246,7 @@ export class DataRequests {
         exchange.response.setHeader('merganser-unreachable', unreachable.map(encodeURIComponent).join(', '));
       this.#schedule(exchange, () => this.#executeRead(exchange));
     } catch (error) {
-      this.#fail(exchange, error);
+      this.#retryOrFail(exchange, error);
     }
   }
 
@@ -284,7 +287,7 @@ export class DataRequests {
 
   /** Translates the URL of a read, and checks the permission. Errors: those of the address; NOT_ALLOWED. */
   #checkedRead({ url }: IncomingMessage, permissions: Permissions): UrlRead {
-    const read = this.#reads.at(url as string);
+    const read = this.#recentReads.at(url as string);
     checkOperation(permissions, read.command.target.key, read.command.operation);
     return read;
   }
@@ -310,7 +313,7 @@ export class DataRequests {
     const write = (): Steps<void> | undefined => this.#executeWrite(exchange, body);
     const writeLong = (): Steps<void> =>
       this.#longBodies.execute(`a request of ${exchange.request.socket.remoteAddress}`, body.length, write);
-    // If an attempt throws, `#fail` calls `retry`, which sets a timer for the next attempt.
+    // If an attempt throws, `#retryOrFail` calls `retry`, which sets a timer for the next attempt.
     const attempt = (): void =>
       this.#schedule({ ...exchange, retry }, () => {
         stopCounting?.();
@@ -325,8 +328,11 @@ export class DataRequests {
     const write = new WriteRequest(this.#host.gateway, exchange.request, exchange.permissions, body);
     // A short write returns its reply. A long write returns a generator that produces the reply.
     const reply = write.execute();
-    const confirm = (done: Reply): undefined => void this.#replyWhenDurable(exchange, write.copies, done);
-    if (!isSteps(reply)) return confirm(reply);
+    const confirm = (done: Reply): void => void this.#replyWhenDurable(exchange, write.copies, done);
+    if (!isSteps(reply)) {
+      confirm(reply);
+      return undefined;
+    }
     this.#closeWhenCredentialsEnd(exchange);
     return finishWith(reply, confirm);
   }
@@ -344,14 +350,17 @@ export class DataRequests {
         await this.#waitWhileConnected(exchange, 2 * (body?.length ?? 0), (signal) =>
           this.#host.waitForCopies(copies, { timeoutMs: DURABLE_MS, signal }),
         );
-      if (body === undefined) return void exchange.response.writeHead(status).end();
+      if (body === undefined) {
+        exchange.response.writeHead(status).end();
+        return;
+      }
       const headers = location === undefined ? [] : ['location', location];
       send(exchange.response, body, JSON_TYPE, headers, status);
     } catch (error) {
       // The write has happened, so always report TIMEOUT. Any other code would imply that nothing was written, and many
       // clients automatically retry after a 503.
       const { message } = this.#host.gateway.internalErrors.report(error);
-      this.#fail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
+      this.#retryOrFail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
     }
   }
 }

@@ -51,7 +51,7 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
     const type = store.type(key);
     if (type === undefined) return undefined;
     const ttl = store.ttl(key);
-    return { type, ...(ttl !== Number.POSITIVE_INFINITY && { ttl }) };
+    return ttl === Number.POSITIVE_INFINITY ? { type } : { type, ttl };
   };
   // `describe` computes the result. The operation `ttl` serves only for the permission check and the metrics.
   return { ...storeCommand(key, Op.store.ttl, [key]), read: describe };
@@ -68,7 +68,7 @@ function translateKeyWrite(verb: string, { key = '', element, parameters }: Addr
     { expire: true, expireAt: true, persist: true },
     'method',
   );
-  const changes = Object.values({ expire, expireAt, persist }).filter((value) => value !== undefined);
+  const changes = [expire, expireAt, persist].filter((value) => value !== undefined);
   const isOneValidChange = changes.length === 1 && (persist === undefined || persist === true);
   if (verb !== 'POST' || !isOneValidChange)
     throw wrongArgument('a key takes DELETE, or POST {"expire": MS}, {"expireAt": TIME} or {"persist": true}', body);

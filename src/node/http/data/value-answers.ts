@@ -87,14 +87,14 @@ export class ValueAnswers {
       throw new MerganserError('VERSION_CHANGED', `${url} does not have the version that If-Match names`);
     const form = request.headers.accept?.startsWith(JSON_TYPE) === true ? '-json' : '-bytes';
     const notModified = ifNoneMatch === undefined ? undefined : notModifiedHeaders(ifNoneMatch, tag, form);
-    if (notModified !== undefined) return void response.writeHead(304, notModified).end();
+    if (notModified !== undefined) {
+      response.writeHead(304, notModified).end();
+      return undefined;
+    }
 
     // 3. Read the value. Some commands bring a function that runs instead of their operation.
     const result = customRead === undefined ? performRead(this.#store, target, operation) : customRead(this.#store);
-    // The store may return a value in its binary encoding. Decode byte arrays, which may be sent raw, and short
-    // scalars. All other values are converted to JSON directly from the encoding.
-    const needsDecoding = EncodedValue.is(result) && (result.encoded[0] === ANY_BYTES || isShortScalar(result));
-    const value = needsDecoding ? result.decode() : result;
+    const value = decodeBytesOrScalar(result);
 
     // 4. Send it: as a page of query results, as raw bytes, as long JSON, or as short JSON.
     const isBinary = isBytes(value);
@@ -102,19 +102,25 @@ export class ValueAnswers {
     if (page !== undefined) {
       // If the page is full, `withNextPage` adds a link to the next page to `headers`.
       const documents = withNextPage(result as never, page, url, headers);
-      return sendInSteps(response, jsonAttempt(this.#memory, documents), headers);
+      return prepareLongJson(response, jsonAttempt(this.#memory, documents), headers);
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
-    if (isBinary && form === '-bytes') return sendBytes(response, value, headers);
+    if (isBinary && form === '-bytes') return sendOrPrepareBytes(response, value, headers);
     // The entries of a map arrive as batches of pairs, which only the stepwise encoder turns into a JSON object.
     const isMap = customRead === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
-    if (json === undefined) return sendInSteps(response, jsonAttempt(this.#memory, value, isMap), headers);
+    if (json === undefined) return prepareLongJson(response, jsonAttempt(this.#memory, value, isMap), headers);
     const body = `${json}\n`;
     send(response, body, JSON_TYPE, headers);
     if (stamp !== undefined) remember(urlRead, { stamp, headers, body });
     return undefined;
   }
+}
+
+/** Decodes byte arrays, which may be sent raw, and short scalars. Other encoded values become JSON directly. */
+function decodeBytesOrScalar(result: unknown): unknown {
+  if (!EncodedValue.is(result)) return result;
+  return result.encoded[0] === ANY_BYTES || isShortScalar(result) ? result.decode() : result;
 }
 
 /** The headers for a 304 if the client has the present version in the form that it requests; otherwise undefined. */
@@ -150,7 +156,11 @@ export function send(
   sendWhole(response, status, headers, body);
 }
 
-function sendBytes(response: ServerResponse, bytes: Uint8Array, headers: HeaderList): Attempt<void> | undefined {
+function sendOrPrepareBytes(
+  response: ServerResponse,
+  bytes: Uint8Array,
+  headers: HeaderList,
+): Attempt<void> | undefined {
   if (bytes.length < LONG_ANSWER_BYTES) return send(response, bytes, BYTES_TYPE, headers);
   return singleStepAttempt(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
 }
@@ -167,7 +177,7 @@ function singleStepAttempt(bytes: number, work: () => void): Attempt<void> {
 /**
  * Extends `encoding` with a last step that sends the JSON. Nothing is sent earlier, so the attempt can be discarded.
  */
-function sendInSteps(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
+function prepareLongJson(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
   function* steps(): Steps<void> {
     const pieces = yield* encoding.steps;
     response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${totalLength(pieces)}`]);

@@ -7,21 +7,13 @@
  * take memory, so all downloads share 16 MB: up to 16 downloads get 1 MB each, and 64 downloads get 256 kB each.
  */
 import { once } from 'node:events';
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
-import { parseHttpDate } from '../../../objects/http-date.js';
 import type { ObjectInfo, ObjectReader } from '../../../objects/object-store.js';
 import { type HeaderList, sendWhole } from '../whole-answer.js';
 import { connectionSignal } from './connection-signal.js';
-
-/** The conditions in the headers of a request. */
-export interface ReadConditions {
-  readonly ifMatch?: string | undefined;
-  readonly ifNoneMatch?: string | undefined;
-  readonly ifModifiedSince?: string | undefined;
-  readonly ifUnmodifiedSince?: string | undefined;
-}
+import { conditionsIn, needsFullResponse } from './read-conditions.js';
 
 /** The unsent bytes that all downloads together may buffer before they wait, and the most for one download. */
 const SHARED_WINDOW_BYTES = 16 << 20;
@@ -51,14 +43,20 @@ export async function sendObject(
   const { info } = reader;
   const isChanged = needsFullResponse(info, conditionsIn(request.headers));
   // A 304 omits the headers that describe the body, such as its checksum (RFC 9110, section 15.4.5).
-  if (!isChanged) return void response.writeHead(304, validatorsOf(info)).end();
+  if (!isChanged) {
+    response.writeHead(304, validatorsOf(info)).end();
+    return;
+  }
   const range = fixedRange ?? rangeIn(request.headers, info);
   const { start, end } = range ?? { start: 0, end: info.size };
   const headerList = objectHeaders(info, headers, end - start);
   // `Content-Range` cannot describe an empty range.
   const status = range === undefined || start === end ? 200 : 206;
   if (status === 206) headerList.push('content-range', `bytes ${start}-${end - 1}/${info.size}`);
-  if (request.method === 'HEAD' || start === end) return void response.writeHead(status, headerList).end();
+  if (request.method === 'HEAD' || start === end) {
+    response.writeHead(status, headerList).end();
+    return;
+  }
   // Fast path for a short range that is already in memory.
   const bytes = reader.readNow?.(start, end);
   if (bytes !== undefined) return sendWhole(response, status, headerList, bytes);
@@ -88,14 +86,6 @@ function validatorsOf({ etag, modified }: ObjectInfo): HeaderList {
   return ['etag', `"${etag}"`, 'last-modified', httpDate(modified)];
 }
 
-/** Whether a request is a GET without a range and without preconditions. */
-export function isPlainRead({ method, headers }: IncomingMessage): boolean {
-  const { ifMatch, ifNoneMatch, ifModifiedSince, ifUnmodifiedSince } = conditionsIn(headers);
-  return (
-    method === 'GET' && (headers.range ?? ifMatch ?? ifNoneMatch ?? ifModifiedSince ?? ifUnmodifiedSince) === undefined
-  );
-}
-
 /** Sends `first` and then `rest`, as fast as the client reads. Errors: INTERNAL_ERROR unless they have `size` bytes. */
 async function sendBytes(
   response: ServerResponse,
@@ -109,7 +99,10 @@ async function sendBytes(
     // Never send more bytes than `Content-Length` has announced.
     if (part.value.length > left) break;
     left -= part.value.length;
-    if (left === 0) return void response.end(part.value);
+    if (left === 0) {
+      response.end(part.value);
+      return;
+    }
     const hasRoom = response.write(part.value);
     // Flush the first part now. If further parts are available at once, Node.js would hold it back to send them
     // together.
@@ -122,40 +115,6 @@ async function sendBytes(
     await nextTurn();
   }
   throw new MerganserError('INTERNAL_ERROR', 'the store returned another number of bytes than the size of the object');
-}
-
-export function conditionsIn(headers: IncomingHttpHeaders): ReadConditions {
-  return {
-    ifMatch: headers['if-match'],
-    ifNoneMatch: headers['if-none-match'],
-    ifModifiedSince: headers['if-modified-since'],
-    ifUnmodifiedSince: headers['if-unmodified-since'],
-  };
-}
-
-/**
- * Returns false if the client has the present version already. Errors: VERSION_CHANGED if it expects another version.
- */
-export function needsFullResponse({ etag, modified }: ObjectInfo, conditions: ReadConditions): boolean {
-  const { ifMatch, ifNoneMatch, ifModifiedSince, ifUnmodifiedSince } = conditions;
-  // HTTP dates have no milliseconds.
-  const modifiedAt = Math.floor(modified / 1000) * 1000;
-  // A header with ETags takes precedence over one with a date. A missing date is NaN, so its comparison is false.
-  const isUnexpected =
-    ifMatch === undefined ? modifiedAt > parseHttpDate(ifUnmodifiedSince) : !matches(etag, etagsIn(ifMatch));
-  if (isUnexpected) throw new MerganserError('VERSION_CHANGED', 'the object has changed; read it again');
-  const isKnown =
-    ifNoneMatch === undefined ? modifiedAt <= parseHttpDate(ifModifiedSince) : matches(etag, etagsIn(ifNoneMatch));
-  return !isKnown;
-}
-
-/** The ETags in a header, without quotes; `*` stands for all. */
-export function etagsIn(header: string): string[] {
-  return header.split(',').map((etag) => etag.trim().replace(/^(?:W\/)?"?|"$/g, ''));
-}
-
-function matches(etag: string, etags: readonly string[]): boolean {
-  return etags.includes('*') || etags.includes(etag);
 }
 
 /** The requested range; undefined for the whole object. Errors: BAD_RANGE. */

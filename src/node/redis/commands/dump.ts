@@ -6,8 +6,9 @@
  */
 import { atLeast, type Commands, ONE_KEY } from '../command.js';
 import { refuseKeyInImport, writeContent } from '../copy-key.js';
+import { plainPartsOf } from '../dump/content-import.js';
 import { contentIn, payloadOf } from '../dump/payload.js';
-import { plainPartsOf, readContent } from '../dump/stored-content.js';
+import { readContent } from '../dump/stored-content.js';
 import { payloadCounter } from '../large-reads.js';
 import { replyPieces } from '../long-replies.js';
 import { RedisError, syntaxError } from '../redis-error.js';

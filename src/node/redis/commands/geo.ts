@@ -48,7 +48,9 @@ export const GEO: Commands = {
       options: ADD_OPTIONS,
       itemLength: ADD_ITEM_LENGTH,
       combine: 'sum',
-      check: (_, request, first) => void parseScores(request, first),
+      check(_, request, first) {
+        parseScores(request, first);
+      },
     },
     run: add,
   },
@@ -101,8 +103,8 @@ interface Search {
   radius?: number;
   /** Width and height in metres. */
   box?: readonly [number, number];
-  /** Metres per unit of the distances in the reply. */
-  unit: number;
+  /** For the distances in the reply. */
+  metresPerUnit: number;
   order?: 'asc' | 'desc';
   /** The maximum number of members in the result; infinite without the option COUNT. */
   count: number;
@@ -223,7 +225,7 @@ function parseSearch(
   { keyAt, storesResult }: { readonly keyAt: number; readonly storesResult: boolean },
 ): Search {
   const sorted = store.sorted(request.key(keyAt));
-  const search: Search = { sorted, unit: 1, count: Number.POSITIVE_INFINITY, withOptions: new Set() };
+  const search: Search = { sorted, metresPerUnit: 1, count: Number.POSITIVE_INFINITY, withOptions: new Set() };
   for (let i = keyAt + 1; i < request.count; i++) {
     const word = request.word(i);
     if (word === 'frommember' && search.centre === undefined) search.centre = memberPosition(sorted, request.name(++i));
@@ -231,13 +233,13 @@ function parseSearch(
       search.centre = parsePosition(request, i + 1);
       i += 2;
     } else if (word === 'byradius' && search.box === undefined) {
-      search.unit = parseUnit(request, i + 2);
-      search.radius = parseLength(request, i + 1, 'radius') * search.unit;
+      search.metresPerUnit = parseUnit(request, i + 2);
+      search.radius = parseLength(request, i + 1, 'radius') * search.metresPerUnit;
       i += 2;
     } else if (word === 'bybox' && search.radius === undefined) {
-      search.unit = parseUnit(request, i + 3);
+      search.metresPerUnit = parseUnit(request, i + 3);
       const [width, height] = [parseLength(request, i + 1, 'width'), parseLength(request, i + 2, 'height')];
-      search.box = [width * search.unit, height * search.unit];
+      search.box = [width * search.metresPerUnit, height * search.metresPerUnit];
       i += 3;
     } else if (word === 'storedist' && storesResult) search.storesDistance = true;
     else if (WITH_OPTIONS.includes(word) && !storesResult) search.withOptions.add(word);
@@ -277,11 +279,11 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
     ...(!isReadOnly && { mayWriteAnyKey: true, mergeNote: `with STORE, ${STORE_NOTE}` }),
     run(context, request) {
       const sorted = context.store.sorted(request.key(1));
-      const unit = parseUnit(request, radiusAt + 1);
+      const metresPerUnit = parseUnit(request, radiusAt + 1);
       const search: Search = {
         sorted,
-        unit,
-        radius: parseLength(request, radiusAt, 'radius') * unit,
+        metresPerUnit,
+        radius: parseLength(request, radiusAt, 'radius') * metresPerUnit,
         count: Number.POSITIVE_INFINITY,
         withOptions: new Set(),
       };
@@ -346,12 +348,12 @@ function isInBox(
 /** Runs the search, and replies with a list of names. With a WITH… option, each member is an array instead. */
 function* replyFound({ reply }: Context, search: Search): Steps<void> {
   const found = yield* find(search);
-  const { withOptions, unit } = search;
+  const { withOptions, metresPerUnit } = search;
   const begin = (): void => reply.array(found.length);
   yield* replyInParts(reply, found, begin, ({ member, score, position, distance: metres }) => {
     if (withOptions.size > 0) reply.array(1 + withOptions.size);
     reply.bulk(bytesOfName(member));
-    if (withOptions.has('withdist')) reply.bulk((metres / unit).toFixed(4));
+    if (withOptions.has('withdist')) reply.bulk((metres / metresPerUnit).toFixed(4));
     if (withOptions.has('withhash')) reply.integer(score);
     if (withOptions.has('withcoord')) writePosition(reply, position);
   });
@@ -359,12 +361,12 @@ function* replyFound({ reply }: Context, search: Search): Steps<void> {
 
 /** Replaces the key `search.targetKey` with the result of the search, and replies with the number of members. */
 function storeFound(context: Context, search: Search): Steps<void> {
-  const { storesDistance = false, unit, targetKey } = search;
+  const { storesDistance = false, metresPerUnit, targetKey } = search;
   function* compute(): Steps<Scored[]> {
     const found = yield* find(search);
     return found.map(({ member, score, distance: metres }) => ({
       member,
-      score: storesDistance ? metres / unit : score,
+      score: storesDistance ? metres / metresPerUnit : score,
     }));
   }
   return replaceMembers(context, targetKey as string, compute());

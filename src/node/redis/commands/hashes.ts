@@ -25,17 +25,8 @@ import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { replyValues } from '../several-values.js';
-import {
-  addFloat,
-  addTo,
-  BOTH_COUNT,
-  checkValues,
-  replyValue,
-  type Text,
-  textInSteps,
-  textOf,
-  storedValueOf,
-} from '../strings.js';
+import { checkValues, replyValue, type Text, textInSteps, textOf, storedValueOf } from '../stored-text.js';
+import { addFloat, addTo, BOTH_COUNT } from '../increments.js';
 import { checkType } from '../types.js';
 
 /** The default `mergeNote`: the text in docs/redis.md on the outcome if two regions write concurrently. */
@@ -69,7 +60,7 @@ export const HASHES: Commands = {
         increment: (n: number) => map.increment(field, n),
         replace: (text: Buffer) => setField(store, map, field, text),
       };
-      reply.integer(addTo(request.bigint(3), fieldOf(map, field), change, 'ERR hash value is not an integer'));
+      reply.integer(addTo(request.bigint(3), textOfField(map, field), change, 'ERR hash value is not an integer'));
     },
     BOTH_COUNT,
   ),
@@ -77,7 +68,7 @@ export const HASHES: Commands = {
     const field = request.name(2);
     const n = request.float(3);
     if (!Number.isFinite(n)) throw new RedisError('ERR value is NaN or Infinity');
-    const sum = addFloat(fieldOf(map, field), n, 'ERR hash value is not a float');
+    const sum = addFloat(textOfField(map, field), n, 'ERR hash value is not a float');
     setField(store, map, field, Buffer.from(sum));
     reply.shortBulk(sum);
   }),
@@ -109,16 +100,18 @@ export const HASHES: Commands = {
     splitting: { firstItem: 2, combine: 'list' },
   },
   hexists: read(3, (map, request, { reply }) => reply.oneOrZero(map.has(request.name(2)))),
-  hstrlen: read(3, (map, request, { reply }) => reply.integer(Buffer.byteLength(fieldOf(map, request.name(2)) ?? ''))),
+  hstrlen: read(3, (map, request, { reply }) =>
+    reply.integer(Buffer.byteLength(textOfField(map, request.name(2)) ?? '')),
+  ),
   hlen: read(2, (map, _, { reply }) => reply.integer(map.size())),
   hkeys: read(2, function* (map, _, { reply }) {
     yield* replyTexts(reply, yield* listInSteps(map.fieldsInSteps()), bytesOfName);
   }),
   hvals: read(2, function* (map, _, { reply }) {
-    yield* replyTexts(reply, yield* fieldsOf(map, reply), ([, value]) => value);
+    yield* replyTexts(reply, yield* allEntries(map, reply), ([, value]) => value);
   }),
   hgetall: read(2, function* (map, _, { reply }) {
-    const fields = yield* fieldsOf(map, reply);
+    const fields = yield* allEntries(map, reply);
     const begin = (): void => reply.map(fields.length);
     yield* replyInParts(reply, fields, begin, ([name, value]) => {
       reply.bulk(name);
@@ -127,7 +120,7 @@ export const HASHES: Commands = {
   }),
   // HRANDFIELD key [count [WITHVALUES]]
   hrandfield: read(atLeast(2), (map, request, { reply }) =>
-    randomItems(request, reply, map, { option: 'withvalues', of: (field) => fieldOf(map, field) ?? '' }),
+    randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(map, field) ?? '' }),
   ),
   // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
   hscan: {
@@ -167,14 +160,14 @@ function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
   return { ...write(arity, run, mergeNote), effects: ['read', 'write'] };
 }
 
-function fieldOf(map: MapHandle, field: string): Text | undefined {
+function textOfField(map: MapHandle, field: string): Text | undefined {
   // Despite its name, `getInSteps` returns a register's value at once. It leaves a long value encoded, and `textOf`
   // converts that form faster.
   return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
 }
 
 /** All fields with their values. Errors: ERR as soon as they are too large for a reply. */
-function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: Text, value: Text])[]> {
+function* allEntries(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: Text, value: Text])[]> {
   const fields: (readonly [Text, Text])[] = [];
   let bytes = 0;
   for (const batch of map.entriesInSteps()) {
@@ -196,15 +189,14 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
 }
 
 /**
- * Sets the pairs FIELD VALUE … after the key, and passes the number of new fields to `done`. The usual HSET completes
- * at once, without a generator. But overwriting a field that holds a set can take long, so `setFieldsInSteps` takes
- * over at the first such field.
+ * Sets the pairs FIELD VALUE … after the key. The usual HSET completes at once, without a generator. But overwriting a
+ * field that holds a set can take long, so `setFieldsInSteps` takes over at the first such field.
  */
 function setFields(
   store: Engine,
   map: MapHandle,
   request: Request,
-  done: (created: number) => void,
+  sendReply: (created: number) => void,
 ): Steps<void> | void {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   checkFields(request);
@@ -212,11 +204,11 @@ function setFields(
   for (let i = 2; i < request.count; i += 2) {
     const field = request.name(i);
     const type = map.type(field);
-    if (type === 'set') return setFieldsInSteps(store, map, request, i, (more) => done(created + more));
+    if (type === 'set') return setFieldsInSteps(store, map, request, i, (more) => sendReply(created + more));
     if (type === undefined) created++;
     setField(store, map, field, request.bytesAt(i + 1), type);
   }
-  return done(created);
+  return sendReply(created);
 }
 
 /** Checks the pairs FIELD VALUE … after the key. Errors: KEY_TOO_LONG, VALUE_TOO_LARGE. */
@@ -231,7 +223,7 @@ function* setFieldsInSteps(
   map: MapHandle,
   request: Request,
   from: number,
-  done: (created: number) => void,
+  sendReply: (created: number) => void,
 ): Steps<void> {
   let created = 0;
   for (let i = from; i < request.count; i += 2) {
@@ -250,7 +242,7 @@ function* setFieldsInSteps(
     if (map.size() === 0) map.set(field, storedValueOf(request.bytesAt(i + 1)), expiry);
     else setField(store, map, field, request.bytesAt(i + 1));
   }
-  done(created);
+  sendReply(created);
 }
 
 /** Replaces a field of any type. */

@@ -10,8 +10,9 @@ import { bytesIn } from '../../../store/export/json-value.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { contentOf } from '../copy-key.js';
-import { BY_NAMES, checkKeyCount, checkNames } from '../long-requests.js';
+import { BY_NAMES, checkNames } from '../long-requests.js';
 import { wrongType } from '../redis-error.js';
+import { checkKeyCount } from '../request-limits.js';
 import type { Request } from '../request.js';
 
 /** For docs/redis.md: the outcome if two regions use the command concurrently. */

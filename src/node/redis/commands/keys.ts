@@ -98,8 +98,7 @@ export const KEYS: Commands = {
     mayWriteAnyKey: true,
     mergeNote: 'a copy and a removal: concurrent writes to the old key stay there',
     *run(context, request) {
-      const replaces = true;
-      yield* move(context, request.key(1), request.key(2), replaces);
+      yield* move(context, request.key(1), request.key(2), /* replaces */ true);
       context.reply.ok();
     },
   },
@@ -113,8 +112,7 @@ export const KEYS: Commands = {
       const { store, reply } = context;
       const [from, to] = [request.key(1), request.key(2)];
       if (store.type(from) === undefined) throw new RedisError(NO_KEY);
-      const replaces = false;
-      const isRenamed = store.type(to) === undefined && (yield* move(context, from, to, replaces));
+      const isRenamed = store.type(to) === undefined && (yield* move(context, from, to, /* replaces */ false));
       reply.oneOrZero(isRenamed);
     },
   },
@@ -124,23 +122,7 @@ export const KEYS: Commands = {
     effects: ['read', 'write'],
     mayWriteAnyKey: true,
     mergeNote: 'the copy is a new write',
-    *run(context, request) {
-      const { store, reply, client } = context;
-      let [replaces, targetPrefix] = [false, client.keyPrefix];
-      for (let i = 3; i < request.count; i++) {
-        if (request.word(i) === 'replace') replaces = true;
-        else if (request.word(i) === 'db' && i + 1 < request.count) targetPrefix = markOf(databaseIn(request, ++i));
-        else throw syntaxError();
-      }
-      const [from, to] = [request.key(1), targetPrefix + request.name(2)];
-      if (from === to) throw new RedisError(SAME_KEY);
-      client.permissions.check('write', to);
-      if (replaces) client.permissions.check('delete', to);
-      // Complete any half-done deletions of the two keys before checking whether they exist.
-      yield* prepareCopy(store, [from, to]);
-      const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
-      reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
-    },
+    run: copy,
   },
   flushdb: {
     arity: atLeast(1),
@@ -195,6 +177,26 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
       yield;
     } while (cursor !== NO_CURSOR);
   return reply.null();
+}
+
+/** COPY SOURCE TARGET [DB n] [REPLACE] */
+function* copy(context: Context, request: Request): Steps<void> {
+  const { store, reply, client } = context;
+  let replaces = false;
+  let targetPrefix = client.keyPrefix;
+  for (let i = 3; i < request.count; i++) {
+    if (request.word(i) === 'replace') replaces = true;
+    else if (request.word(i) === 'db' && i + 1 < request.count) targetPrefix = markOf(databaseIn(request, ++i));
+    else throw syntaxError();
+  }
+  const [from, to] = [request.key(1), targetPrefix + request.name(2)];
+  if (from === to) throw new RedisError(SAME_KEY);
+  client.permissions.check('write', to);
+  if (replaces) client.permissions.check('delete', to);
+  // Complete any half-done deletions of the two keys before checking whether they exist.
+  yield* prepareCopy(store, [from, to]);
+  const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
+  reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
 }
 
 /** DEL and UNLINK. */

@@ -4,17 +4,12 @@
  *
  * Long commands are generators (`Steps`). Each `yield` is a *pause*, in which other clients may change the list. So a
  * command that has paused checks an element with `isUnchanged` before it removes the element or inserts next to it.
- *
- * SDK clients can store any JSON value in a list. Redis clients see its *text*: a string or bytes as they are, and any
- * other value as JSON. This conversion is slow for long arrays and objects, and is another reason to pause.
  */
-import { EncodedValue } from '../../../base/encoded-value.js';
-import { MAX_VALUE_BYTES } from '../../../base/limits.js';
-import { LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
+import type { Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
-import { finishWithinMemory, uncounted } from '../large-reads.js';
-import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
+import { popInParts } from '../long-pops.js';
+import { replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
   removingExpiredTarget,
@@ -29,19 +24,18 @@ import {
 } from '../pops.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { bytesOf, checkValues, type Text, textInSteps, textOf, storedValueOf } from '../strings.js';
-
-/** An element that has been read from a list. */
-interface Item {
-  readonly id: string;
-  /** The value as Redis clients see it. */
-  readonly text: Text;
-  /** The value in the store; a long one is still encoded. */
-  readonly value: unknown;
-}
-
-/** An element before its value is converted to text. */
-type StoredItem = Omit<Item, 'text'>;
+import { bytesOf, checkValues, storedValueOf } from '../stored-text.js';
+import {
+  countAtOnce,
+  type End,
+  hasBytes,
+  isUnchanged,
+  itemAt,
+  itemAtEnd,
+  itemsIn,
+  readForPop,
+  visitUntil,
+} from './list-items.js';
 
 /** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
@@ -49,8 +43,6 @@ const REMOVAL = 'removes the elements that have arrived in this region; concurre
 const POPS = 'both may return the same element';
 const MOVES = 'both may move the same element, which is then in the target twice';
 const ENDS = ['left', 'right'] as const;
-/** The left end has the index 0. */
-type End = (typeof ENDS)[number];
 /** The callbacks from which ../pops.ts builds LMPOP and the blocking pops. */
 const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany, countAtOnce };
 
@@ -159,52 +151,12 @@ function add(list: List, end: End, value: unknown): void {
   else list.prepend(value);
 }
 
-/** The elements with indexes in [from, to). */
-function itemsIn(list: List, from: number, to: number): Steps<Item[]> {
-  return withTexts(list.rangeInSteps(from, to));
-}
-
-/**
- * Collects batches of elements, and converts each value to its text. Pauses after each batch. Instead of a batch, the
- * store can yield undefined (a plain pause) or LATER (wait for other work); both are passed on.
- */
-function* withTexts(batches: Iterable<readonly StoredItem[] | typeof LATER | undefined>): Steps<Item[]> {
-  const items: Item[] = [];
-  for (const batch of batches) {
-    if (batch !== LATER)
-      for (const { id, value } of batch ?? [])
-        items.push({ id, value, text: (typeof value === 'string' ? value : yield* textInSteps(value)) as Text });
-    yield batch === LATER ? LATER : undefined;
-  }
-  return items;
-}
-
-/** An element by its index. Negative indexes count from the end. */
-function itemAt(list: List, index: number): Item | undefined {
-  const i = index < 0 ? list.size() + index : index;
-  const [element] = i < 0 || i >= list.size() ? [] : listAll(list.rangeInSteps(i, i + 1));
-  // List the fields explicitly, because `{ ...element, text }` would take a slow path in V8.
-  return element && { id: element.id, value: element.value, text: textOf(element.value) as Text };
-}
-
-function itemAtEnd(list: List, end: End): Item | undefined {
-  return itemAt(list, end === 'right' ? -1 : 0);
-}
-
 /** The indexes that KEY START STOP selects, as [from, to). STOP is included; negative ones count from the end. */
 function rangeIn(request: Request, size: number): [from: number, to: number] {
   const absolute = (index: number): number => (index < 0 ? size + index : index);
   const from = absolute(request.clamped(2));
   const last = absolute(request.clamped(3));
   return [Math.max(0, from), Math.max(0, Math.min(size, last + 1))];
-}
-
-/** Returns a test for elements with these bytes. */
-function hasBytes(bytes: Buffer): (item: Item) => boolean {
-  // `storedValueOf` returns a string for valid UTF-8, and otherwise the bytes.
-  const wanted = storedValueOf(bytes);
-  return ({ text }) =>
-    typeof wanted === 'string' ? text === wanted : typeof text !== 'string' && bytesOf(text).equals(wanted);
 }
 
 /** LREM KEY COUNT ELEMENT. A count of 2 removes the first two matches, -2 the last two, and 0 all. */
@@ -220,25 +172,6 @@ function* removeMatches(list: List, request: Request, context: Context): Steps<v
     return removed === limit;
   });
   context.reply.integer(removed);
-}
-
-/**
- * Calls `visit` for up to `length` elements, starting at `end`. Stops when `visit` returns true, and returns that
- * element. The search pauses, so a callback must check `isUnchanged` before it relies on an element for a write.
- */
-function* visitUntil(
-  context: Context,
-  list: List,
-  end: End,
-  length: number,
-  visit: (item: Item) => boolean,
-): Steps<Item | undefined> {
-  // Only one batch is in memory at a time, so `uncounted` exempts the batches from the command's memory limit.
-  for (const batch of uncounted(context, elementsAtEnd(list, length, end))) {
-    const found = (yield* withTexts([batch])).find(visit);
-    if (found !== undefined) return found;
-  }
-  return undefined;
 }
 
 interface PositionOptions {
@@ -295,73 +228,6 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
 }
 
 /**
- * Reads up to `length` elements for a pop, the outermost first. If possible it reads them without a pause, so that no
- * other client can pop them in between. If they are too many, or too slow to convert (`convertibleCount`), it
- * pauses and sets `hasPaused`. The pop must then check each element again.
- */
-function* readForPop(
-  context: Context,
-  list: List,
-  length: number,
-  end: End,
-): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
-  const elements = elementsAtEnd(list, length, end);
-  /**
-   * The elements that `tryWithoutPause` has consumed from `elements`, kept in case it gives up. Each element is a batch
-   * of its own, so that the free memory is checked after each conversion.
-   */
-  let consumed: StoredItem[][] | undefined;
-  function* tryWithoutPause(): Steps<Item[] | undefined> {
-    const listed = yield* listInSteps(elements);
-    consumed = listed.map((element) => [element]);
-    return convertibleCount(listed) < listed.length ? undefined : yield* withTexts(consumed);
-  }
-  // `finishWithinMemory` runs all steps without pausing, and only checks the free memory between them.
-  const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, tryWithoutPause()) : undefined;
-  if (atOnce !== undefined) return { items: atOnce, hasPaused: false };
-  const items = yield* withTexts(consumed ?? elements);
-  return { items, hasPaused: true };
-}
-
-/** Up to `length` elements at one end, the outermost first. */
-function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['rangeInSteps']> {
-  const size = list.size();
-  return end === 'right' ? list.reversedInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
-}
-
-/** How many of the `count` elements at one end BLMPOP can pop without a pause. */
-function countAtOnce(context: Context, key: string, end: End, count: number): number {
-  function* countInSteps(): Steps<number> {
-    const elements: StoredItem[] = [];
-    for (const batch of elementsAtEnd(context.store.list(key), count, end)) {
-      if (typeof batch === 'object') elements.push(...batch);
-      if (convertibleCount(elements) < elements.length) break;
-      yield;
-    }
-    return convertibleCount(elements);
-  }
-  return finishWithinMemory(context, countInSteps());
-}
-
-/**
- * How many of the leading elements can be converted to text in one step. Their arrays and objects may have
- * `MAX_VALUE_BYTES` in total. The first element always fits.
- */
-function convertibleCount(elements: readonly StoredItem[]): number {
-  let bytes = 0;
-  const firstOverLimit = elements.findIndex(({ value }) => {
-    bytes += bytesToConvert(value);
-    return bytes > MAX_VALUE_BYTES;
-  });
-  return firstOverLimit < 0 ? elements.length : Math.max(1, firstOverLimit);
-}
-
-/** The size of a long array or object, which an SDK client has stored and which must become JSON; otherwise 0. */
-function bytesToConvert(value: unknown): number {
-  return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
-}
-
-/**
  * Pops up to `length` elements and replies with them. Returns false, without a reply, if the list is empty.
  * @param begin writes the header of the reply, given the number of popped elements
  */
@@ -386,18 +252,6 @@ function* popUpTo(
     if (hasPopped) return true;
   }
   return false;
-}
-
-/** Whether the list still has an element that was read before a pause, with the same value. */
-function isUnchanged(list: List, { id, value, text }: Item): boolean {
-  // Despite its name, `getInSteps` returns at once. It leaves a long value encoded.
-  const present = list.getInSteps(id);
-  // Compare long values in their encoded form, because converting them to text again would be slow.
-  if (EncodedValue.is(value) && EncodedValue.is(present)) return Buffer.compare(value.encoded, present.encoded) === 0;
-  const presentText = textOf(present);
-  if (presentText === undefined || typeof presentText === 'string' || typeof text === 'string')
-    return presentText === text;
-  return bytesOf(presentText).equals(text);
 }
 
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */

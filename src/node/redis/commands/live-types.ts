@@ -19,7 +19,7 @@ import { replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { storedValueOf, textOf } from '../strings.js';
+import { storedValueOf, textOf } from '../stored-text.js';
 
 /** Values of `mergeNote`: texts for docs/redis.md on the outcome if several regions write concurrently. */
 const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';

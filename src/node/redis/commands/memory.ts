@@ -8,7 +8,8 @@ import { ContainerHandle } from '../../../store/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
 import { syntaxError } from '../redis-error.js';
 import { FIRST_PAGE, scanElements } from '../scan.js';
-import { isString, textInSteps } from '../strings.js';
+import { textInSteps } from '../stored-text.js';
+import { isString } from '../strings.js';
 import { readAnyType } from '../types.js';
 
 /** The fixed memory of each key or element (store/cells.ts). */

@@ -4,21 +4,13 @@
  * EVAL takes this path: `whenReady` waits until Lua can run, and starts the time limit. `scriptCommand` parses the
  * arguments, and runs the script without a pause. Each `redis.call` in the script comes back to `commandCallerFor`.
  */
-import { isSteps, LATER, type Steps } from '../../../base/steps.js';
-import {
-  acceptsCount,
-  atLeast,
-  type Command,
-  type Commands,
-  type Context,
-  countedKeys,
-  subcommandOf,
-  withSubcommands,
-} from '../command.js';
-import { checkMaxMemory, ScriptWrites } from '../full-memory.js';
-import { checkArgumentCount } from '../long-requests.js';
+import { LATER, type Steps } from '../../../base/steps.js';
+import { atLeast, type Command, type Commands, type Context, countedKeys, withSubcommands } from '../command.js';
+import { checkMaxMemory } from '../full-memory.js';
 import { RedisError } from '../redis-error.js';
+import { checkArgumentCount } from '../request-limits.js';
 import type { Request } from '../request.js';
+import { commandCallerFor } from '../script-calls.js';
 import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
 import type { ScriptRun } from '../scripts/scripts.js';
@@ -113,13 +105,7 @@ export function scriptCommand(
     // A script can write undeclared keys. `mayWriteAnyKey` makes it wait while another client has locked any key.
     ...(isReadOnly ? {} : { mayWriteAnyKey: true, mergeNote: RUNS_IN_ONE_REGION }),
     run: whenReady((context, request) => {
-      checkArgumentCount(request);
-      const keyCount = request.integer(2);
-      if (keyCount < 0) throw new RedisError("ERR Number of keys can't be negative");
-      const firstKey = 3;
-      const length = request.count - firstKey;
-      if (keyCount > length) throw new RedisError("ERR Number of keys can't be greater than number of args");
-      const texts = Array.from({ length }, (_, i) => request.bytesAt(firstKey + i));
+      const { keys, parameters } = argumentsOfScript(request);
       const { server, client, reply } = context;
       const { database } = client;
       const script = find(context, request, isReadOnly);
@@ -132,7 +118,6 @@ export function scriptCommand(
       const execute = commandCallerFor(context, mustOnlyRead);
       client.ignoresMaxMemory = allowsOom;
       try {
-        const [keys, parameters] = [texts.slice(0, keyCount), texts.slice(keyCount)];
         server.scripts.run(client.credential, { ...script, keys, parameters, execute }, reply);
       } finally {
         // SELECT in a script applies to the script only.
@@ -141,6 +126,18 @@ export function scriptCommand(
       }
     }),
   };
+}
+
+/** Reads NUMKEYS KEY … ARG …. Errors: ERR. */
+function argumentsOfScript(request: Request): Pick<ScriptCall, 'keys' | 'parameters'> {
+  checkArgumentCount(request);
+  const keyCount = request.integer(2);
+  if (keyCount < 0) throw new RedisError("ERR Number of keys can't be negative");
+  const firstKey = 3;
+  const length = request.count - firstKey;
+  if (keyCount > length) throw new RedisError("ERR Number of keys can't be greater than number of args");
+  const texts = Array.from({ length }, (_, i) => request.bytesAt(firstKey + i));
+  return { keys: texts.slice(0, keyCount), parameters: texts.slice(keyCount) };
 }
 
 /** Adds a script to the cache, and returns its SHA-1. Errors: ERR if the script is invalid. */
@@ -182,64 +179,4 @@ export function whenReady(execute: (context: Context, request: Request) => void)
   }
   // Copy a request that must wait, because the parser reuses its `Request` object.
   return (context, request) => (isReady(context) ? run(context, request) : wait(context, request.copy()));
-}
-
-/**
- * Returns the callback behind `redis.call`. It runs one command, which writes to the client's reply writer as usual.
- * The callback then cuts that reply out of the writer, and returns the bytes to the script.
- */
-function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
-  const { store, server, reply, client, commands, call } = context;
-  // Lets a script that has removed data finish its writes even if memory is full.
-  const writes = new ScriptWrites(store);
-  return (request, scriptRespVersion, checkTime) => {
-    const { respVersion, size: replyStart, errorCounts } = reply;
-    reply.respVersion = scriptRespVersion;
-    // Disable the error statistics. An error counts only if the script passes it on to its client.
-    reply.errorCounts = undefined;
-    client.isInScript = true;
-    try {
-      checkCommand(commands, request, isReadOnly);
-      const run = (): void => {
-        const unfinished = call(request);
-        // `call` returns steps for a long command, a `Blocked` for a blocking one, and otherwise undefined. A script
-        // cannot wait: steps run without pauses, and a blocked command times out at once.
-        if (isSteps(unfinished)) for (const _ of unfinished) checkTime();
-        else unfinished?.replyTimeout();
-      };
-      // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
-      reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
-    } catch (error) {
-      if (!(error instanceof RedisError)) throw error;
-      reply.error(error.message);
-    } finally {
-      client.isInScript = false;
-      reply.respVersion = respVersion;
-      reply.errorCounts = errorCounts;
-    }
-    return reply.cut(replyStart);
-  };
-}
-
-/** Scripts cannot use commands that change the state of the connection, or that concern scripts. */
-function isAllowedInScript(name: string, command: Command): boolean {
-  // `allowsAnonymous` marks commands such as AUTH and HELLO, and `isNeverQueued` commands such as EXEC.
-  const changesConnection = command.allowsAnonymous === true || command.isNeverQueued === true || name === 'client';
-  const changesSubscriptions = command.isForSubscribers === true && name !== 'ping';
-  // Only the commands for scripts and functions have `isReady`.
-  const concernsScripts = command.isReady !== undefined;
-  return !changesConnection && !changesSubscriptions && !concernsScripts && command.mustRunAlone !== true;
-}
-
-/** Errors: ERR if the script may not send this request. */
-function checkCommand(commands: Context['commands'], request: Request, isReadOnly: boolean): void {
-  const name = request.word(0);
-  const command = commands.get(name);
-  if (command === undefined) throw new RedisError('ERR Unknown command called from script');
-  if (!isAllowedInScript(name, command)) throw new RedisError('ERR This Redis command is not allowed from script');
-  if (!acceptsCount(command, request.count))
-    throw new RedisError('ERR Wrong number of args calling command from script');
-  const { effects = [] } = subcommandOf(command, request.word(1)) ?? command;
-  if (isReadOnly && effects.some((effect) => effect !== 'read'))
-    throw new RedisError('ERR Write commands are not allowed from read-only scripts.');
 }

@@ -20,7 +20,8 @@ import {
 } from '../command.js';
 import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
-import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
+import { popInParts } from '../long-pops.js';
+import { ITEMS_AT_ONCE, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { popCount } from '../pops.js';
@@ -87,7 +88,9 @@ export const SETS: Commands = {
     effects: ['write'],
     mergeNote: 'the element can be in both sets',
     run({ store, reply }, request) {
-      const [from, to, element] = [store.set(request.key(1)), store.set(request.key(2)), request.name(3)];
+      const from = store.set(request.key(1));
+      const to = store.set(request.key(2));
+      const element = request.name(3);
       const isThere = from.has(element);
       // Called only for its type check: a target that is not a set must fail before anything changes.
       to.has(element);
@@ -167,8 +170,7 @@ function* popRandom(context: Context, request: Request): Steps<void> {
   const hasCount = request.count > 2;
   const count = popCount(request);
   const isThere = (element: string): boolean => set.has(element);
-  const mayRepeat = false;
-  const sample = (): Steps<string[]> => set.sampleInSteps(count, mayRepeat, Math.random);
+  const sample = (): Steps<string[]> => set.sampleInSteps(count, /* mayRepeat */ false, Math.random);
   let chosen = yield* sample();
   // Sampling pauses, so other clients may have removed some of the chosen elements. `popInParts` skips such elements in
   // a large sample, but pops a small sample unchecked. So if a small sample is stale, draw it again with `finish`,
@@ -197,7 +199,9 @@ type Combine = (context: Context, keys: readonly string[]) => Steps<Pick<Readonl
 function* unionOfKeys({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
   const all = new Set<string>();
   for (const key of new Set(keys))
-    yield* mapInSteps(store.set(key).valuesInSteps(), (element) => void all.add(element));
+    yield* mapInSteps(store.set(key).valuesInSteps(), (element) => {
+      all.add(element);
+    });
   return all;
 }
 

@@ -16,27 +16,16 @@ import { ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../ba
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
-import { countMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError, syntaxError, wrongType } from '../redis-error.js';
 import { floatIn, type Request } from '../request.js';
 import { type Limit, NO_LIMIT, type Ranks } from '../sorted-ranges.js';
-import { bytesOf, isString, type Text, textInSteps, textsInSteps, storedValueOf } from '../strings.js';
+import { bytesOf, type Text, textsInSteps, storedValueOf } from '../stored-text.js';
+import { ELEMENT, limitedReader, type PatternReader } from './sort-patterns.js';
 
-/** In a pattern, `*` stands for the element, and `->` precedes the name of a field. */
-const [ELEMENT, FIELD] = ['*', '->'];
-/** The pattern for the element itself. */
-const ITSELF = '#';
-/** Limits the total bytes that one request reads through patterns, which can name a large value many times. */
-const MAX_READ_BYTES = 64 << 20;
-/** Memory for each value that is read through a pattern, besides its length. */
-const VALUE_OVERHEAD_BYTES = 64;
 /** Values up to this length are compared in JavaScript (`compareValues`). */
 const SHORT_BYTES = 64;
-
-/** Returns the value that a pattern names for an element; undefined if there is none. */
-type Reader = (pattern: Buffer, element: Buffer) => Steps<Buffer | undefined>;
 
 export const SORT: Commands = {
   sort: sortCommand({ isReadOnly: false }),
@@ -125,7 +114,7 @@ function isPauseDue(count: number, text: Text | undefined): boolean {
 
 /** For each element, the values of all patterns of GET. */
 function* readGetPatterns(
-  read: Reader,
+  read: PatternReader,
   elements: Buffer[],
   patterns: readonly Buffer[],
 ): Steps<(Buffer | undefined)[]> {
@@ -144,7 +133,8 @@ function optionsIn({ client: { permissions, keyPrefix } }: Context, request: Req
   let by: Buffer | undefined;
   let target: string | undefined;
   let limit: Limit = NO_LIMIT;
-  let [isReversed, isAlphabetic] = [false, false];
+  let isReversed = false;
+  let isAlphabetic = false;
   const patternAt = (i: number): Buffer => {
     const pattern = Buffer.from(request.bytesAt(i));
     const start = pattern.indexOf(ELEMENT);
@@ -210,7 +200,11 @@ function keepsOrder(by: Buffer | undefined): boolean {
   return by !== undefined && !by.includes(ELEMENT);
 }
 
-function* sortElements(read: Reader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Steps<Buffer[]> {
+function* sortElements(
+  read: PatternReader,
+  elements: Buffer[],
+  { by, isAlphabetic, isReversed }: Options,
+): Steps<Buffer[]> {
   const items: Item[] = [];
   for (const element of elements) {
     const text = by === undefined ? element : yield* read(by, element);
@@ -242,39 +236,4 @@ function compareTexts(a: Item, b: Item): number {
 /** The native `Buffer.compare` is much faster per byte, but its call overhead pays off only for long values. */
 function compareValues(a: Buffer, b: Buffer): number {
   return a.length > SHORT_BYTES ? Buffer.compare(a, b) : compareBytes(a, b);
-}
-
-/** Wraps `readPattern`, and counts the bytes that one request reads. The reader throws ERR above `MAX_READ_BYTES`. */
-function limitedReader(context: Context): Reader {
-  let bytes = 0;
-  return function* read(pattern, element) {
-    const value = yield* readPattern(context, pattern, element);
-    const valueBytes = VALUE_OVERHEAD_BYTES + (value?.length ?? 0);
-    // Also charge the bytes to the client. This throws OUT_OF_MEMORY if the node runs short.
-    countMemory(context, valueBytes);
-    bytes += valueBytes;
-    if (bytes <= MAX_READ_BYTES) return value;
-    throw new RedisError(`ERR the values of BY and GET take more than ${MAX_READ_BYTES} bytes; sort fewer elements`);
-  };
-}
-
-/** The value of the key, or of the field, that a pattern names for an element; undefined if there is none. */
-function* readPattern(
-  { store, strings, client }: Context,
-  pattern: Buffer,
-  element: Buffer,
-): Steps<Buffer | undefined> {
-  if (pattern.length === 1 && pattern.toString() === ITSELF) return element;
-  const starAt = pattern.indexOf(ELEMENT);
-  if (starAt < 0) return undefined;
-  const arrow = pattern.indexOf(FIELD, starAt);
-  const hasField = arrow >= 0 && arrow + FIELD.length < pattern.length;
-  const keyEnd = hasField ? arrow : pattern.length;
-  const bytes = Buffer.concat([pattern.subarray(0, starAt), element, pattern.subarray(starAt + 1, keyEnd)]);
-  const key = client.keyPrefix + nameOf(bytes, 0, bytes.length);
-  const type = store.type(key);
-  if (!hasField) return isString(type) ? strings.bytes(key) : undefined;
-  if (type !== 'map') return undefined;
-  const value = yield* textInSteps(store.map(key).getInSteps(nameOf(pattern, arrow + FIELD.length, pattern.length)));
-  return value === undefined ? undefined : bytesOf(value);
 }

@@ -8,8 +8,8 @@
 import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, countedKeys, endOfCountedKeys } from '../command.js';
-import { checkOpenedKeys } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
+import { checkOpenedKeys } from '../request-limits.js';
 import type { Request } from '../request.js';
 import { compareAsBytes } from '../names.js';
 import {
@@ -22,8 +22,9 @@ import {
   type Scores,
   zeroIfNaN,
 } from '../set-algebra.js';
+import { replyMembers } from '../sorted-replies.js';
 import { countCommon } from './sets.js';
-import { replaceMembers, replyMembers } from './sorted-sets.js';
+import { replaceMembers } from './sorted-sets.js';
 
 type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Steps<Scores>;
 

@@ -7,41 +7,33 @@
  *
  * Long commands are generators (`Steps`). Each `yield` is a pause in which other clients can run and change the data.
  */
-import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, LATER, type Steps } from '../../../base/steps.js';
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
 import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
 import { uncounted } from '../large-reads.js';
-import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
-import { bytesOfName } from '../names.js';
-import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../pops.js';
 import { randomItems } from '../random-items.js';
 import { RedisError, syntaxError } from '../redis-error.js';
-import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
+import { textOfFloat } from '../reply-writer.js';
 import type { Request } from '../request.js';
 import { addToScore, checkScore, scoreOf, setScore, setScoreEvenIfSame } from '../scores.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../sorted-ranges.js';
+import { replyMembers, replyScore } from '../sorted-replies.js';
 import { checkType } from '../types.js';
+import { SORTED_SET_POPS } from './sorted-set-pops.js';
 
-/** The end from which a command pops: the lowest or the highest scores. */
-type End = 'min' | 'max';
 /** Whether a command counts and lists members from the lowest score, or from the highest. */
 type Order = 'ascending' | 'descending';
-/** How a reply shows members: only their names, names and scores in one flat list, or a pair for each. */
-type Layout = 'names' | 'flat' | 'pairs';
 
 const REMOVAL_NOTE = 'removes the score that has arrived; a concurrent ZINCRBY survives with its own amount';
-const POP_NOTE = 'both may return the same member';
 const ADD_NOTE = 'of two scores that are set the last wins; increments add up';
 /** The positions of MIN and MAX in a request KEY MIN MAX. */
 const BOUND_POSITIONS = [2, 3] as const;
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
-/** The callbacks from which ../pops.ts builds ZMPOP and the blocking pops. */
-const POPPING: Popping<End> = { type: 'sorted', mergeNote: POP_NOTE, ends: ['min', 'max'], popOne, popMany };
 
 /**
  * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
@@ -50,7 +42,6 @@ const POPPING: Popping<End> = { type: 'sorted', mergeNote: POP_NOTE, ends: ['min
  *   mergeNote      text for docs/redis.md: the outcome if two regions run the command concurrently
  *   splitting      how a very long request is split into short requests, and how their replies are combined
  *   holdsTarget    the command locks its target key, so it waits while another client has locked any key
- *   handsOutData   the command writes and also returns stored data, as a pop does
  */
 export const SORTED_SETS: Commands = {
   zadd: {
@@ -63,7 +54,9 @@ export const SORTED_SETS: Commands = {
       options: ADD_OPTIONS,
       itemLength: 2,
       combine: 'sum',
-      check: (_, request, first) => void parseScores(request, first),
+      check: (_, request, first) => {
+        parseScores(request, first);
+      },
     },
     run: zadd,
   },
@@ -93,12 +86,7 @@ export const SORTED_SETS: Commands = {
   zremrangebyrank: removeRangeCommand('rank'),
   zremrangebyscore: removeRangeCommand('score'),
   zremrangebylex: removeRangeCommand('lex'),
-  zpopmin: popCommand('min'),
-  zpopmax: popCommand('max'),
-  zmpop: multiPop(POPPING),
-  bzpopmin: blockingPop(POPPING, 'min'),
-  bzpopmax: blockingPop(POPPING, 'max'),
-  bzmpop: blockingMultiPop(POPPING),
+  ...SORTED_SET_POPS,
   zcard: readCommand(2, (sorted, _, { reply }) => reply.integer(sorted.size())),
   zscore: readCommand(3, (sorted, request, { reply }) => replyScore(reply, scoreOf(sorted, request.name(2)))),
   zmscore: {
@@ -224,29 +212,6 @@ function optionsAllow(options: ReadonlySet<string>, before: number | undefined, 
   return !isRefused;
 }
 
-function replyScore(reply: ReplyWriter, score: number | undefined): void {
-  if (score === undefined) reply.null();
-  else reply.double(score);
-}
-
-/** Replies with members, and their scores if wanted: as pairs in RESP 3, and as a flat list in RESP 2. */
-export function replyMembers(reply: ReplyWriter, members: readonly Scored[], hasScores: boolean): Steps<void> {
-  const layoutWithScores = reply.respVersion === 3 ? 'pairs' : 'flat';
-  const layout = hasScores ? layoutWithScores : 'names';
-  const begin = (): void => beginMembers(reply, members.length, layout);
-  return replyInParts(reply, members, begin, (member) => replyMember(reply, member, layout));
-}
-
-function beginMembers(reply: ReplyWriter, count: number, layout: Layout): void {
-  reply.array(layout === 'flat' ? 2 * count : count);
-}
-
-function replyMember(reply: ReplyWriter, { member, score }: Scored, layout: Layout): void {
-  if (layout === 'pairs') reply.array(2);
-  reply.bulk(bytesOfName(member));
-  if (layout !== 'names') reply.double(score);
-}
-
 /**
  * Replaces `key` with a sorted set of the members that `compute` returns, and replies with their number. An empty
  * result deletes the key. The key is locked against other Redis writers meanwhile.
@@ -347,86 +312,4 @@ function removeRangeCommand(by: Selection): Command {
       context.reply.integer(removed);
     },
   };
-}
-
-/**
- * Reads up to `length` members for a pop, the outermost first. Up to `ITEMS_AT_ONCE` members are read without a pause,
- * so that no other client can pop them in between.
- */
-function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
-  const size = sorted.size();
-  const isReversed = end === 'max';
-  const allRanks = [0, size] as const;
-  const offsetAndCount = [0, Math.min(length, size)] as const;
-  const steps = membersIn(sorted, allRanks, isReversed, offsetAndCount);
-  return length <= ITEMS_AT_ONCE ? finish(steps) : yield* steps;
-}
-
-/**
- * Pops up to `length` members and replies with them. Returns false, without a reply, if nothing was popped.
- * @param begin writes the header of the reply, given the number of popped members
- */
-function* popUpTo(
-  context: Context,
-  sorted: Sorted,
-  end: End,
-  length: number,
-  layout: Layout,
-  begin: (count: number) => void,
-): Steps<boolean> {
-  const { reply } = context;
-  if (length === 0) return false;
-  // Retry if other clients have removed or changed all of the chosen members during a pause.
-  while (sorted.size() > 0) {
-    const hasPopped = yield* popInParts(reply, {
-      items: yield* outermost(sorted, length, end),
-      // If `outermost` may have paused, `popInParts` must recheck each member with `isThere`.
-      hasPaused: length > ITEMS_AT_ONCE,
-      begin,
-      write: (member) => replyMember(reply, member, layout),
-      remove: ({ member }) => sorted.delete(member),
-      isThere: ({ member, score }) => scoreOf(sorted, member) === score,
-      sizeOf: ({ member }) => Buffer.byteLength(member),
-    });
-    if (hasPopped) return true;
-  }
-  return false;
-}
-
-/** ZPOPMIN and ZPOPMAX: KEY [COUNT] */
-function popCommand(end: End): Command {
-  return {
-    arity: atLeast(2),
-    keys: ONE_KEY,
-    effects: ['read', 'write'],
-    handsOutData: true,
-    mergeNote: POP_NOTE,
-    *run(context, request) {
-      const { reply, store } = context;
-      // Even in RESP 3, only a request with a count has a reply of pairs.
-      const layout = request.count === 3 && reply.respVersion === 3 ? 'pairs' : 'flat';
-      const begin = (count: number): void => beginMembers(reply, count, layout);
-      const hasPopped = yield* popUpTo(context, store.sorted(request.key(1)), end, popCount(request), layout, begin);
-      if (!hasPopped) begin(0);
-    },
-  };
-}
-
-/** Pops for ZMPOP and BZMPOP, which reply with the key and its members. Returns false if the set is empty. */
-function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
-  const { reply, store } = context;
-  return popUpTo(context, store.sorted(key), end, length, 'pairs', (count) => beginPopped(reply, key, count));
-}
-
-/** Pops for BZPOPMIN and BZPOPMAX, which reply with key, member and score. Returns false if the set is empty. */
-function popOne({ store, reply }: Context, key: string, end: End): boolean {
-  const sorted = store.sorted(key);
-  const [first] = finish(outermost(sorted, 1, end));
-  if (first === undefined) return false;
-  reply.array(3);
-  reply.bulk(bytesOfName(key));
-  reply.bulk(bytesOfName(first.member));
-  reply.double(first.score);
-  sorted.delete(first.member);
-  return true;
 }

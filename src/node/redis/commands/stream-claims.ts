@@ -13,13 +13,15 @@ import type { PendingEntry, StreamGroup } from '../../../store/handles/stream-gr
 import type { Stream } from '../../../store/handles/stream.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { ITEMS_AT_ONCE, ReplyParts } from '../long-replies.js';
-import { checkArgumentCount } from '../long-requests.js';
 import { untilRefused } from '../partial-changes.js';
 import { LongReplyError, RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
+import { checkArgumentCount } from '../request-limits.js';
 import type { Request } from '../request.js';
-import { lowerBound, parseId, replyEntry } from '../stream-arguments.js';
-import { firstPending, groupOfCommand, idleTime, MAX_DELIVERED_BYTES, oneMoreDelivery } from './stream-groups.js';
+import { lowerBound, parseId } from '../stream-arguments.js';
+import { replyEntry } from '../stream-entries.js';
+import { firstPending, MAX_DELIVERED_BYTES, oneMoreDelivery } from '../xreadgroup.js';
+import { groupOfCommand, idleTime } from './stream-groups.js';
 
 const CLAIM_NOTE = 'both may receive the same entry; the last one is its consumer';
 
@@ -169,7 +171,9 @@ function claimOptions(
   from: number,
   now: number,
 ): Pick<Claim, 'deliveredAt' | 'deliveries' | 'isJustId' | 'isForced'> {
-  let [deliveredAt, isJustId, isForced] = [now, false, false];
+  let deliveredAt = now;
+  let isJustId = false;
+  let isForced = false;
   let deliveries: number | undefined;
   for (let i = from; i < request.count; i++) {
     const word = request.word(i);
@@ -226,7 +230,27 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
   const { store, reply } = context;
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
   const start = lowerBound(request.text(5));
-  let [limit, isJustId] = [DEFAULT_CLAIMED, false];
+  const { limit, isJustId } = autoclaimOptions(request);
+  const group = groupOfCommand(context, request);
+  const now = store.replica.clock.wall;
+  const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
+  const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
+  const { candidates, firstUnexamined } = yield* preparePending(reply, claim, start, limit);
+  const { claimed, removed, firstUnprocessed } = yield* commit(context, claim, candidates);
+  const parts = new ReplyParts(reply);
+  parts.add(() => {
+    reply.array(3);
+    // The cursor for the next call. `FIRST_ID` (0-0) means that the scan is complete.
+    reply.shortBulk((firstUnprocessed ?? firstUnexamined)?.id ?? FIRST_ID);
+  });
+  yield* addItems(parts, reply, claimed);
+  yield* addItems(parts, reply, removed);
+  yield* parts.endInSteps();
+}
+
+function autoclaimOptions(request: Request): { readonly limit: number; readonly isJustId: boolean } {
+  let limit = DEFAULT_CLAIMED;
+  let isJustId = false;
   for (let i = 6; i < request.count; i++) {
     const word = request.word(i);
     if (word === 'justid') isJustId = true;
@@ -234,17 +258,24 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
     else throw syntaxError();
     if (limit < 1 || limit > MAX_CLAIMED) throw new RedisError(COUNT_ERROR);
   }
-  const group = groupOfCommand(context, request);
-  const now = store.replica.clock.wall;
-  const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
-  const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
+  return { limit, isJustId };
+}
+
+/** Phase 1 of XAUTOCLAIM: prepares up to `limit` of the pending entries from `start` on. */
+function* preparePending(
+  reply: ReplyWriter,
+  claim: Claim,
+  start: ReturnType<typeof lowerBound>,
+  limit: number,
+): Steps<{ readonly candidates: Candidate[]; readonly firstUnexamined: PendingEntry | undefined }> {
   // A START of the form `(ID` excludes that ID.
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
   // Fetch one extra entry, so that its ID can be the cursor for the next call.
-  const pending = yield* firstPending(group.pendingInSteps(start.id), isWanted, maxExamined + 1);
+  const pending = yield* firstPending(claim.group.pendingInSteps(start.id), isWanted, maxExamined + 1);
   const candidates: Candidate[] = [];
-  let [examined, bytes] = [0, 0];
+  let examined = 0;
+  let bytes = 0;
   try {
     for (const { id } of pending) {
       if (examined === maxExamined || candidates.length === limit || bytes >= MAX_DELIVERED_BYTES) break;
@@ -258,14 +289,5 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
     // If the reply is full, claim the candidates so far. The next call continues with the entry that did not fit.
     if (!(error instanceof LongReplyError) || candidates.length === 0) throw error;
   }
-  const { claimed, removed, firstUnprocessed } = yield* commit(context, claim, candidates);
-  const parts = new ReplyParts(reply);
-  parts.add(() => {
-    reply.array(3);
-    // The cursor for the next call. `FIRST_ID` (0-0) means that the scan is complete.
-    reply.shortBulk((firstUnprocessed ?? pending[examined])?.id ?? FIRST_ID);
-  });
-  yield* addItems(parts, reply, claimed);
-  yield* addItems(parts, reply, removed);
-  yield* parts.endInSteps();
+  return { candidates, firstUnexamined: pending[examined] };
 }

@@ -7,7 +7,9 @@
  */
 import { forEachInSteps, listInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
-import type { Consumer, PendingEntry, Progress, StreamGroup } from '../../../store/handles/stream-group.js';
+import type { StreamEntry } from '../../../store/handles/stream-cells.js';
+import type { Progress } from '../../../store/handles/group-progress.js';
+import type { Consumer, PendingEntry, StreamGroup } from '../../../store/handles/stream-group.js';
 import type { Stream } from '../../../store/handles/stream.js';
 import { atLeast, type Command, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
 import { replyInParts, writeInParts, writeItems } from '../long-replies.js';
@@ -15,7 +17,8 @@ import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { countUpTo, replyEntry, writeEntries } from '../stream-arguments.js';
+import { countUpTo } from '../stream-arguments.js';
+import { replyEntry, writeEntries } from '../stream-entries.js';
 import { checkType } from '../types.js';
 import { groupOf } from './stream-groups.js';
 
@@ -159,20 +162,46 @@ function xinfoSubcommand(
 
 /** XINFO STREAM KEY [FULL [COUNT n]] */
 function* streamInfo(stream: Stream, request: Request, { reply }: Context): Steps<void> {
-  const isFull = request.word(3) === 'full';
-  const hasCount = request.word(4) === 'count' && request.count === 6;
-  const hasValidOptions = isFull && (request.count === 4 || hasCount);
-  if (request.count > 3 && !hasValidOptions) throw syntaxError();
-  const count = hasCount ? request.clamped(5) : DEFAULT_FULL_COUNT;
-  // COUNT 0 means no limit, and a negative COUNT selects the default.
-  const limit = count < 0 ? DEFAULT_FULL_COUNT : count || Number.MAX_SAFE_INTEGER;
-  const entries = isFull ? yield* listInSteps(stream.rangeInSteps(0, limit)) : [];
-  const groups = isFull ? yield* mapGroups(stream, describeGroup) : [];
+  if (request.count === 3) yield* writeSummary(reply, stream);
+  else yield* writeFull(reply, stream, parseFullLimit(request));
+}
+
+/** Reads FULL [COUNT n], and returns the longest length of each list. Errors: ERR. */
+function parseFullLimit(request: Request): number {
+  if (request.word(3) !== 'full') throw syntaxError();
+  if (request.count === 4) return DEFAULT_FULL_COUNT;
+  if (request.word(4) !== 'count' || request.count !== 6) throw syntaxError();
+  const count = request.clamped(5);
+  if (count === 0) return Number.MAX_SAFE_INTEGER;
+  return count < 0 ? DEFAULT_FULL_COUNT : count;
+}
+
+function* writeSummary(reply: ReplyWriter, stream: Stream): Steps<void> {
+  const firstEntry = beginStreamInfo(reply, stream, /* furtherPairs */ 3);
+  reply.fields({ groups: stream.groups().length });
+  const [lastEntry] = stream.last(1);
+  yield* writeNamedEntry(reply, 'first-entry', firstEntry);
+  yield* writeNamedEntry(reply, 'last-entry', lastEntry);
+}
+
+function* writeFull(reply: ReplyWriter, stream: Stream, limit: number): Steps<void> {
+  const entries = yield* listInSteps(stream.rangeInSteps(0, limit));
+  const groups = yield* mapGroups(stream, describeGroup);
+  beginStreamInfo(reply, stream, /* furtherPairs */ 2);
+  reply.bulk('entries');
+  yield* writeEntries(reply, entries);
+  reply.bulk('groups');
+  reply.array(groups.length);
+  for (const group of groups) yield* writeGroup(reply, group, limit);
+}
+
+/** Writes the pairs with which both forms of XINFO STREAM begin. Returns the first entry of the stream. */
+function beginStreamInfo(reply: ReplyWriter, stream: Stream, furtherPairs: number): StreamEntry | undefined {
   const { last, deleted, removed } = stream.history();
   const size = stream.size();
   const [first] = stream.after(FIRST_ID, 1);
   const nodes = Math.ceil(size / ENTRIES_PER_NODE);
-  reply.map(isFull ? 9 : 10);
+  reply.map(7 + furtherPairs);
   reply.fields({
     length: size,
     'radix-tree-keys': nodes,
@@ -182,26 +211,14 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
     'entries-added': size + removed,
     'recorded-first-entry-id': first?.id ?? FIRST_ID,
   });
-  if (isFull) {
-    reply.bulk('entries');
-    yield* writeEntries(reply, entries);
-    reply.bulk('groups');
-    reply.array(groups.length);
-    for (const group of groups) yield* writeGroup(reply, group, limit);
-    return;
-  }
-  reply.fields({ groups: stream.groups().length });
-  for (const [name, entry] of [
-    ['first-entry', first],
-    ['last-entry', stream.last(1)[0]],
-  ] as const) {
-    reply.bulk(name);
-    if (entry === undefined) reply.null();
-    else {
-      // `replyEntry` writes a short entry at once, and returns steps only for a long one.
-      yield* replyEntry(reply, entry.id, entry.value) ?? [];
-    }
-  }
+  return first;
+}
+
+function* writeNamedEntry(reply: ReplyWriter, name: string, entry: StreamEntry | undefined): Steps<void> {
+  reply.bulk(name);
+  if (entry === undefined) return reply.null();
+  const stepsOfLongEntry = replyEntry(reply, entry.id, entry.value);
+  if (stepsOfLongEntry !== undefined) yield* stepsOfLongEntry;
 }
 
 /**

@@ -29,33 +29,15 @@ import {
 } from '../command.js';
 import { ITEMS_AT_ONCE, writeInParts } from '../long-replies.js';
 import { blockOnKeys } from '../pops.js';
-import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
+import { checkArgumentCount } from '../request-limits.js';
 import type { Request } from '../request.js';
-import {
-  countBefore,
-  countUpTo,
-  encodedFieldsIn,
-  type Found,
-  fieldsIn,
-  idsIn,
-  lowerBound,
-  parseId,
-  readOptions,
-  replyFound,
-  replyIfFound,
-  upperBound,
-  writeEntries,
-} from '../stream-arguments.js';
+import { countBefore, countUpTo, idsIn, lowerBound, parseId, upperBound } from '../stream-arguments.js';
+import { encodedFieldsIn, fieldsIn, writeEntries } from '../stream-entries.js';
+import { type Found, readOptions, replyFound, replyIfFound } from '../xread.js';
+import { excessOf, parseTrimming, type Trimming } from '../stream-trimming.js';
 
 const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';
-/**
- * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with
- * every new entry then costs little.
- */
-const TRIM_BLOCK_SIZE = 100;
-/** The most entries that inexact trimming removes without the option LIMIT. */
-const DEFAULT_TRIM_LIMIT = 100 * TRIM_BLOCK_SIZE;
 const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable to add more items';
 
 export const STREAMS: Commands = {
@@ -107,16 +89,6 @@ export const STREAMS: Commands = {
   xread: { arity: atLeast(4), keys: keysAfterStreams(1), effects: ['read'], run: xread },
 };
 
-/** Which of the oldest entries are removed. Has either `maxLength` or `minId`. */
-interface Trimming {
-  readonly maxLength?: number;
-  readonly minId?: string;
-  /** The sign `~`: whether some entries beyond the threshold may stay. */
-  readonly isInexact: boolean;
-  /** The most entries to remove. */
-  readonly limit: number;
-}
-
 /** The options of XADD and XTRIM. */
 interface WriteOptions {
   /** The position of the first argument after the options. In XADD, that argument is the ID. */
@@ -139,39 +111,6 @@ function parseWriteOptions(request: Request): WriteOptions {
     } else if (word === 'maxlen' || word === 'minid') ({ trimming, end } = parseTrimming(request, end));
     else return { end, mustExist, trimming };
   }
-}
-
-/** Reads MAXLEN|MINID [=|~] threshold [LIMIT n] at argument `from`. `end` is the position after it. Errors: ERR. */
-function parseTrimming(request: Request, from: number): { readonly trimming: Trimming; readonly end: number } {
-  const sign = request.word(from + 1);
-  const isInexact = sign === '~';
-  const thresholdAt = isInexact || sign === '=' ? from + 2 : from + 1;
-  if (thresholdAt >= request.count) throw syntaxError();
-  const threshold: Pick<Trimming, 'maxLength' | 'minId'> =
-    request.word(from) === 'minid'
-      ? { minId: parseId(request.text(thresholdAt)) }
-      : { maxLength: request.clamped(thresholdAt) };
-  if ((threshold.maxLength ?? 0) < 0) throw new RedisError('ERR The MAXLEN argument must be >= 0.');
-  const hasLimit = request.word(thresholdAt + 1) === 'limit' && thresholdAt + 2 < request.count;
-  if (hasLimit && !isInexact)
-    throw new RedisError('ERR syntax error, LIMIT cannot be used without the special ~ option');
-  const limit = hasLimit ? request.clamped(thresholdAt + 2) : DEFAULT_TRIM_LIMIT;
-  if (limit < 0) throw new RedisError('ERR The LIMIT argument must be >= 0.');
-  // The limit applies only to inexact trimming, and LIMIT 0 means no limit.
-  const trimming = { ...threshold, isInexact, limit: isInexact && limit > 0 ? limit : Infinity };
-  return { trimming, end: thresholdAt + (hasLimit ? 3 : 1) };
-}
-
-/** Number of the oldest entries that must be removed. */
-function excessOf(stream: Stream, { maxLength, minId, isInexact, limit }: Trimming): number {
-  const excess = minId === undefined ? stream.size() - (maxLength ?? 0) : countBefore(stream, minId);
-  const count = Math.min(excess, limit);
-  if (count <= 0) return 0;
-  if (!isInexact || count >= stream.size()) return count;
-  // Round down, so that the total of removed entries is a whole number of blocks. Example: with 200 removed earlier
-  // and an excess of 130, this removes 100.
-  const beyondLastBlock = (stream.history().removed + count) % TRIM_BLOCK_SIZE;
-  return Math.max(0, count - beyondLastBlock);
 }
 
 /** XADD KEY [NOMKSTREAM] [MAXLEN|MINID …] ID FIELD VALUE … */
@@ -223,15 +162,18 @@ function addEntry(
 function parseExplicitId(stream: Stream, text: string): string {
   const { last } = stream.history();
   const [ms = '', sequence] = text.split('-');
-  const hasRequestedTime = (id: string): boolean => id.startsWith(`${ms}-`);
-  let id: string | undefined;
-  if (sequence === '*' && isNumber(ms)) id = hasRequestedTime(last) ? nextId(last) : `${ms}-0`;
-  else id = parseId(text);
+  const id = sequence === '*' && isNumber(ms) ? nextIdAt(ms, last) : parseId(text);
   if (id === FIRST_ID) throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
-  // The last test covers `5-*` when the time 5 has no sequence numbers left: `nextId` then returns `6-0`.
-  if (id === undefined || !isAfter(id, last) || (sequence === '*' && !hasRequestedTime(id)))
+  if (id === undefined || !isAfter(id, last))
     throw new RedisError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   return id;
+}
+
+/** The first ID with the time `ms`, or the one after `last` if that has this time; undefined if none is left. */
+function nextIdAt(ms: string, last: string): string | undefined {
+  if (!last.startsWith(`${ms}-`)) return `${ms}-0`;
+  const next = nextId(last);
+  return next !== undefined && next.startsWith(`${ms}-`) ? next : undefined;
 }
 
 /** XSETID KEY ID [ENTRIESADDED n] [MAXDELETEDID ID] */

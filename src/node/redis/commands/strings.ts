@@ -15,13 +15,15 @@ import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import type { Steps } from '../../../base/steps.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { type Expiry, MILLISECONDS, PAST, positiveExpiryIn, SECONDS, type TimeUnit, UNITS } from '../expiry-options.js';
-import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
+import { checkKeyCount } from '../request-limits.js';
 import type { Request } from '../request.js';
 import { checkKeys } from '../request-keys.js';
 import { replyValues } from '../several-values.js';
 import { editableCopy } from '../string-edits.js';
-import { addFloat, BOTH_COUNT, checkValues, isString, replyValue } from '../strings.js';
+import { checkValues, replyValue } from '../stored-text.js';
+import { addFloat, BOTH_COUNT } from '../increments.js';
+import { isString } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
 const readValue = new EncodedPrimitive();
@@ -293,12 +295,10 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   if (returnsOldValue) reply.bulk(strings.get(key));
   const isThere = store.type(key) !== undefined;
   const isRefused = isThere ? flags.has('nx') : flags.has('xx');
-  const finishReply = (): void => {
-    if (returnsOldValue) return;
-    if (isRefused) reply.null();
-    else reply.ok();
-  };
-  if (isRefused) return finishReply();
+  if (isRefused) {
+    if (!returnsOldValue) reply.null();
+    return;
+  }
   // Overwriting a key of another type deletes that key, which also needs the permission to delete.
   strings.checkReplacement(permissions, key);
   const text = request.bytesAt(2);
@@ -307,7 +307,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   return strings.replace([key], newExpiry === PAST ? [] : [text], () => {
     if (newExpiry === PAST) strings.delete(key);
     else strings.set(key, text, newExpiry);
-    finishReply();
+    if (!returnsOldValue) reply.ok();
   });
 }
 

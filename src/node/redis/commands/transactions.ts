@@ -5,30 +5,24 @@
  * The exception is a long transaction, which pauses so that other clients are served. If it writes, it continues after
  * its client has gone, or a part of its writes would be missing. The replies are kept until it is complete.
  *
- * A request *lacks room* if it runs out of memory or exceeds the size limit of the reply. Later requests must then not
- * change its keys (`ProtectedKeys`). Otherwise a failed LRANGE followed by DEL would delete a list that no client has
- * received. One exception: EXPIRE may follow a failed write of a single key, or that key would never expire.
+ * After a request has run out of memory, later ones must not change its keys (protected-keys.ts).
  *
  * Generators (`Steps`) pause by yielding. A plain `yield` only offers a pause; `yield LATER` must wait for other work.
  */
-import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
-import { checkFreeMemory } from '../large-reads.js';
-import { checkKeyCount } from '../long-requests.js';
 import { ReplyParts } from '../long-replies.js';
-import { RedisError, textOfError } from '../redis-error.js';
+import { ProtectedKeys } from '../protected-keys.js';
+import { RedisError } from '../redis-error.js';
+import { checkKeyCount } from '../request-limits.js';
 import type { Request } from '../request.js';
-import { keysOf, mayWrite } from '../request-keys.js';
+import { TransactionReplies } from '../transaction-replies.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
-/** Replies are moved out of the shared reply writer at this size, so that its buffer does not keep doubling. */
-const PART_BYTES = 1 << 20;
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
-const EXPIRY_COMMANDS: ReadonlySet<string> = new Set(['expire', 'pexpire', 'expireat', 'pexpireat']);
 
 /**
  * `isNeverQueued` makes a command run at once even after MULTI. `mayWriteAnyKey` makes it wait while a long command of
@@ -141,9 +135,6 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
 /**
  * Executes the queued requests, and replies with an array of their replies.
  *
- * All clients share one reply writer. So before each pause, the replies so far (from `repliesStart` on) are moved
- * to `parts`, and they are put back at the end. `reply.keptBytes` makes them count towards the size limit meanwhile.
- *
  * `call` starts a request, and returns its unfinished part:
  *
  *   undefined           the request is complete, and has written its reply
@@ -154,35 +145,7 @@ function* executeAll(context: Context, queue: readonly Request[], parts: ReplyPa
   const { client, reply, commands, call } = context;
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
-  let repliesStart = reply.size;
-  /** The reply to all further requests, once the transaction has exhausted the memory. */
-  let memoryError: string | undefined;
-  /** Moves the replies so far to `parts`, or drops them if the client has gone. May set `memoryError`. */
-  function keepReplies(): void {
-    const part = reply.cut(repliesStart);
-    if (part.length > 0 && client.connection.isReachable) {
-      parts.keep(part);
-      client.queuedBytes += part.length;
-    }
-    reply.keptBytes = parts.bytes;
-    if (memoryError !== undefined || !client.connection.isReachable) return;
-    try {
-      // Joining the parts at the end will copy them, so the same amount of memory is needed again.
-      checkFreeMemory(context, parts.bytes, parts.bytes);
-    } catch (error) {
-      if (!(error instanceof MerganserError)) throw error;
-      memoryError = textOfError(error);
-    }
-  }
-  /** Saves the replies, and lets other clients run. */
-  function* pause(step?: typeof LATER): Steps<void> {
-    keepReplies();
-    // The kept replies must not count towards the limits of other clients.
-    reply.keptBytes = 0;
-    yield step;
-    reply.keptBytes = parts.bytes;
-    repliesStart = reply.size;
-  }
+  const replies = new TransactionReplies(context, parts);
   reply.array(queue.length);
   const protectedKeys = new ProtectedKeys(context);
   let hasOnlyRead = true;
@@ -193,79 +156,22 @@ function* executeAll(context: Context, queue: readonly Request[], parts: ReplyPa
     hasOnlyRead &&= isRead;
     const isUselessRead = (): boolean => !client.connection.isReachable && isRead;
     if (isUselessRead()) continue;
-    const error = memoryError ?? (protectedKeys.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
+    const error = replies.memoryError ?? (protectedKeys.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
     // A request refused with NOT_EXECUTED protects its own keys too. For an executed request, `call` may set the flag.
     client.hasLackedRoom = error === NOT_EXECUTED;
     if (error !== undefined) reply.error(error);
     const unfinished = error === undefined ? call(request) : undefined;
     if (isSteps(unfinished)) {
       for (const step of unfinished) {
-        if (step === LATER || isLong()) yield* pause(step);
+        if (step === LATER || isLong()) yield* replies.pause(step);
         if (isUselessRead()) break;
       }
     } else unfinished?.replyTimeout();
     if (client.hasLackedRoom) protectedKeys.add(request);
-    if (isLong()) yield* pause();
-    else if (reply.size - repliesStart >= PART_BYTES) keepReplies();
+    if (isLong()) yield* replies.pause();
+    else replies.moveOutIfLarge();
   }
-  // If replies were moved to `parts`, add the remaining ones, and write them all back.
-  if (parts.bytes === 0) return;
-  parts.keep(reply.cut(repliesStart));
-  reply.keptBytes = 0;
-  yield* joinWhileReachable(context, parts);
-}
-
-/** Puts the replies back into the shared writer. The join doubles their memory, so it stops if the client leaves. */
-function* joinWhileReachable({ client }: Context, parts: ReplyParts): Steps<void> {
-  if (!client.connection.isReachable) return;
-  for (const step of parts.endInSteps()) {
-    yield step;
-    if (!client.connection.isReachable) return;
-  }
-}
-
-/** Which changes a protected key still accepts. */
-type Protection = 'expiry only' | 'no changes';
-
-/** The keys that the rest of a transaction must not change, because a request for them lacked room or was refused. */
-class ProtectedKeys {
-  readonly #context: Context;
-  /** The protected keys. Undefined until a request has lacked room. */
-  #keys: Map<string, Protection> | undefined;
-  /** Whether all keys are protected, because the keys of a failed request are unknown. */
-  #includesAll = false;
-
-  constructor(context: Context) {
-    this.#context = context;
-  }
-
-  /** Protects the keys of a request that lacked room or was refused with `NOT_EXECUTED`. */
-  add(request: Request): void {
-    const keys = keysOf(this.#context, request);
-    this.#keys ??= new Map();
-    this.#includesAll ||= keys === undefined;
-    // `handsOutData` marks writes that return stored data, such as LPOP.
-    const { handsOutData } = this.#context.commands.get(request.word(0)) ?? {};
-    const isHandingOut = handsOutData === true || handsOutData?.(request) === true;
-    const anyKey = (): boolean => true;
-    const isWrite = mayWrite(this.#context, request, anyKey);
-    // Allow an expiry only after a plain write of one key. After a failed read, pop or copy, an expiry could delete
-    // data that has never reached its destination.
-    const mayExpire = isWrite && !isHandingOut && keys?.length === 1;
-    for (const key of keys ?? []) {
-      // Never weaken the protection from an earlier request.
-      if (this.#keys.get(key) !== 'no changes') this.#keys.set(key, mayExpire ? 'expiry only' : 'no changes');
-    }
-  }
-
-  /** Whether the request may change a protected key, and so must be refused. */
-  mayBeChangedBy(request: Request): boolean {
-    const keys = this.#keys;
-    if (keys === undefined) return false;
-    const isExpiry = EXPIRY_COMMANDS.has(request.word(0));
-    const isProtected = (key: string): boolean => (isExpiry ? keys.get(key) === 'no changes' : keys.has(key));
-    return mayWrite(this.#context, request, (key) => this.#includesAll || isProtected(key));
-  }
+  yield* replies.putBack();
 }
 
 /**

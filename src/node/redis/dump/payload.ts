@@ -33,12 +33,24 @@ export type Content =
 const [WRITTEN_VERSION, NEWEST_VERSION] = [8, 80];
 const [VERSION_BYTES, CHECKSUM_BYTES] = [2, 8];
 /** The forms that are written. */
-const [STRING, LIST, SET, HASH, SORTED] = [0, 1, 2, 4, 5];
+const STRING = 0;
+const LIST = 1;
+const SET = 2;
+const HASH = 4;
+const SORTED = 5;
 /** The forms that are only read. */
 const SORTED_WITH_TEXT_SCORES = 3;
-const [LIST_ZIPLIST, SET_INTSET, SORTED_ZIPLIST, HASH_ZIPLIST, LIST_OF_ZIPLISTS] = [10, 11, 12, 13, 14];
-const [HASH_LISTPACK, SORTED_LISTPACK, LIST_QUICKLIST, SET_LISTPACK] = [16, 17, 18, 20];
-const [STREAM_2, STREAM_3] = [19, 21];
+const LIST_ZIPLIST = 10;
+const SET_INTSET = 11;
+const SORTED_ZIPLIST = 12;
+const HASH_ZIPLIST = 13;
+const LIST_OF_ZIPLISTS = 14;
+const HASH_LISTPACK = 16;
+const SORTED_LISTPACK = 17;
+const LIST_QUICKLIST = 18;
+const SET_LISTPACK = 20;
+const STREAM_2 = 19;
+const STREAM_3 = 21;
 /** The first byte of a library of functions. */
 const LIBRARY = 0xf5;
 /** `payloadOf` pauses after this many small buffers, or after one buffer of this length. */
@@ -49,7 +61,7 @@ const CHECKED_PER_STEP = 1 << 16;
 type FormReader = (reader: PayloadReader) => Steps<Content>;
 
 /** The reader for each form except STRING, which `contentIn` handles. The types of Redis modules are not supported. */
-const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
+const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
   [LIST, (reader) => collectItems(reader, 'list', reader.readStrings())],
   [SET, (reader) => collectItems(reader, 'set', reader.readStrings())],
   [
@@ -96,7 +108,7 @@ export function contentIn(payload: Buffer, countMemory: CountMemory): Steps<Cont
   return readCompletely(payload, countMemory, function* (reader): Steps<Content> {
     const form = reader.readByte();
     if (form === STRING) return { type: 'string', value: reader.readString() };
-    const read = FORMS.get(form);
+    const read = READERS_BY_FORM.get(form);
     if (read === undefined) throw new RedisError(`ERR Bad data format: the type ${form} is not supported`);
     return yield* read(reader);
   });
@@ -189,7 +201,7 @@ function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
 }
 
 /** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
-function* readerOf(payload: Buffer, countMemory: CountMemory): Steps<PayloadReader> {
+function* verifiedReader(payload: Buffer, countMemory: CountMemory): Steps<PayloadReader> {
   const end = payload.length - CHECKSUM_BYTES;
   const checksum = yield* checksumInSteps(payload.subarray(0, end));
   const isValid =
@@ -209,7 +221,7 @@ function* readCompletely<T>(
   countMemory: CountMemory,
   read: (reader: PayloadReader) => Steps<T>,
 ): Steps<T> {
-  const reader = yield* readerOf(payload, countMemory);
+  const reader = yield* verifiedReader(payload, countMemory);
   try {
     const result = yield* read(reader);
     if (reader.isAtEnd) return result;

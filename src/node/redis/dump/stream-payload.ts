@@ -155,20 +155,28 @@ function* readGroup(reader: PayloadReader, version: Version, entries: readonly E
   }
   const consumers: ConsumerContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) {
-    const [consumer, seenAt] = [reader.readString(), readTime(reader)];
-    // Before version 3 there is no separate active time. The active time -1 means "never".
-    const activeAt = version >= 3 ? readTime(reader) : seenAt;
-    const pending: PendingContent[] = [];
-    for (let owned = reader.readLength(); owned > 0; owned--) {
-      const entry = allPending.get(readRawId(reader));
-      if (entry === undefined) throw new RangeError('a consumer has an entry that is not pending');
-      pending.push(entry);
-      yield;
-    }
-    consumers.push({ name: consumer, seenAt, ...(activeAt >= 0 && { activeAt }), pending });
+    consumers.push(yield* readConsumer(reader, version, allPending));
     yield;
   }
-  return { name, after, ...(Number.isSafeInteger(read) && { read }), consumers };
+  return Number.isSafeInteger(read) ? { name, after, read, consumers } : { name, after, consumers };
+}
+
+function* readConsumer(
+  reader: PayloadReader,
+  version: Version,
+  allPending: ReadonlyMap<string, PendingContent>,
+): Steps<ConsumerContent> {
+  const [name, seenAt] = [reader.readString(), readTime(reader)];
+  // Before version 3 there is no separate active time. The active time -1 means "never".
+  const activeAt = version >= 3 ? readTime(reader) : seenAt;
+  const pending: PendingContent[] = [];
+  for (let owned = reader.readLength(); owned > 0; owned--) {
+    const entry = allPending.get(readRawId(reader));
+    if (entry === undefined) throw new RangeError('a consumer has an entry that is not pending');
+    pending.push(entry);
+    yield;
+  }
+  return activeAt >= 0 ? { name, seenAt, activeAt, pending } : { name, seenAt, pending };
 }
 
 /** Number of entries up to an ID, by binary search. */

@@ -6,7 +6,7 @@
  * The budget also checks the script's time limit, because the interpreter cannot do so while JavaScript runs.
  */
 import { RedisError } from '../redis-error.js';
-import type { LuaStack } from './lua.js';
+import type { LuaStack } from './lua-stack.js';
 
 /** The budget, as a fraction of the interpreter's memory limit. */
 const COPIED_SHARE = 1 / 2;

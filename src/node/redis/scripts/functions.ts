@@ -12,7 +12,7 @@ import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import type { Engine } from '../../../store/engine.js';
 import { unpooled } from '../../unpooled.js';
 import { RedisError } from '../redis-error.js';
-import { bytesOf, storedValueOf, type Text } from '../strings.js';
+import { bytesOf, storedValueOf, type Text } from '../stored-text.js';
 import type { Plain } from './plain-values.js';
 import type { Scripts } from './scripts.js';
 

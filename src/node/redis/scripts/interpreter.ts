@@ -5,7 +5,7 @@
  *
  * The *prelude* (prelude.ts) is Lua code that runs once per interpreter. It builds the sandbox from these functions.
  *
- * The owner calls `run` or `compile` inside `until`, which sets the time limit, and calls `clean` afterwards.
+ * The owner calls `run` or `compile` inside `withTimeLimit`, and calls `clean` afterwards.
  *
  * Values pass between JavaScript and Lua on a stack, as in Lua's C API. A function of the node finds its arguments at
  * the indexes 1 to `stack.size`, pushes its results, and returns their number. `plainAt` copies a Lua value to
@@ -23,7 +23,8 @@ import { BIT_OPERATIONS } from './bits.js';
 import { CopyBudget } from './copy-budget.js';
 import { decodeJson, encodeJson, JSON_DEFAULTS, type JsonSettings } from './json.js';
 import { formatInteger } from './long-integers.js';
-import { BOOLEAN, Lua, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
+import { BOOLEAN, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
+import { Lua } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
 import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
 import { plainAt, pushPlain } from './plain-values.js';
@@ -79,10 +80,10 @@ export class Interpreter {
   readonly #lua: Lua;
   /** The estimated size of the cache of compiled scripts. */
   #compiledBytes = 0;
-  /** The running script. Set by `run`, and cleared by `clean`. */
-  #current: ScriptCall | undefined;
+  /** Set by `run`, and cleared by `clean`. */
+  #runningScript: ScriptCall | undefined;
   /** The settings of `cjson`. `run` resets them, so that one script cannot affect the next. */
-  readonly #json: JsonSettings = { ...JSON_DEFAULTS };
+  readonly #jsonSettings: JsonSettings = { ...JSON_DEFAULTS };
   /** The RESP version of the replies to `redis.call`, independent of the client's. `redis.setresp` changes it. */
   #respVersion: RespVersion = 2;
 
@@ -104,7 +105,7 @@ export class Interpreter {
   }
 
   /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
-  until<T>(timeLimit: TimeLimit, work: () => T): T {
+  withTimeLimit<T>(timeLimit: TimeLimit, work: () => T): T {
     return this.#lua.withTimeLimit(timeLimit, work);
   }
 
@@ -113,8 +114,8 @@ export class Interpreter {
     const { hash, keys, parameters, functionName } = script;
     this.compile(hash, source);
     const { stack } = this.#lua;
-    this.#current = script;
-    Object.assign(this.#json, JSON_DEFAULTS);
+    this.#runningScript = script;
+    Object.assign(this.#jsonSettings, JSON_DEFAULTS);
     this.#respVersion = 2;
     // Calls execute(script, keys, parameters, functionName).
     stack.pushCopy(EXECUTE);
@@ -157,7 +158,7 @@ export class Interpreter {
 
   /** Drops the values that the last script has left on the stack. Must be called before the interpreter is reused. */
   clean(): void {
-    this.#current = undefined;
+    this.#runningScript = undefined;
     this.#lua.stack.size = COMPILED;
   }
 
@@ -167,7 +168,7 @@ export class Interpreter {
       call: (stack) => {
         const request = requestIn(stack);
         const checkTime = (): void => this.#lua.checkTime();
-        pushReply(stack, (this.#current as ScriptCall).execute(request, this.#respVersion, checkTime));
+        pushReply(stack, (this.#runningScript as ScriptCall).execute(request, this.#respVersion, checkTime));
         checkTime();
         return 1;
       },
@@ -196,7 +197,7 @@ export class Interpreter {
       },
       formatInteger,
       ...STRUCT_FUNCTIONS,
-      ...jsonFunctions(this.#json),
+      ...jsonFunctions(this.#jsonSettings),
       encodeMessagePack: (stack) => {
         const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
         const values = Array.from({ length: stack.size }, (_, i) =>

@@ -3,7 +3,7 @@
  * `%d` turns every larger number, such as a time in milliseconds, into -2147483648. prelude.ts therefore replaces
  * `string.format` with a version that calls `formatInteger` for these numbers.
  */
-import type { LuaFunction } from './lua.js';
+import type { LuaFunction } from './lua-stack.js';
 
 /** The radix for each conversion letter. The other letters (`d`, `i`, `u`) are decimal. */
 const BASES: Readonly<Record<string, number>> = { o: 8, x: 16, X: 16 };

@@ -9,7 +9,7 @@
  */
 import { RedisError } from '../redis-error.js';
 import { CopyBudget } from './copy-budget.js';
-import { BOOLEAN, type LuaStack, NIL, NULL, NUMBER, STRING, TABLE, TOP } from './lua.js';
+import { BOOLEAN, type LuaStack, NIL, NULL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
 
 export type Plain =
   | string

@@ -25,7 +25,7 @@
 import { LongReplyError, RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import { floatIn, MAX_INT64, MIN_INT64 } from '../request.js';
-import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
+import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
 
 const LINE_END = '\r\n';
 /** The maximum nesting depth of a result. Each level takes a stack slot, so the stack size serves as the depth. */
@@ -33,7 +33,13 @@ const MAX_DEPTH = 1000;
 /** An error or status line from a script is truncated to this length. */
 const MAX_LINE_BYTES = 64 << 10;
 /** The replies that become a table with one field, by their first byte. */
-const FIELDS: Readonly<Record<string, string>> = { '+': 'ok', '-': 'err', ',': 'double', '%': 'map', '~': 'set' };
+const WRAPPER_FIELDS: Readonly<Record<string, string>> = {
+  '+': 'ok',
+  '-': 'err',
+  ',': 'double',
+  '%': 'map',
+  '~': 'set',
+};
 /** The stack slots to reserve for a wrapper such as `{ map = { … } }`, including one key and value of the map. */
 const WRAPPER_SLOTS = 8;
 
@@ -48,7 +54,7 @@ export function pushReply(stack: LuaStack, reply: Buffer, at = 0): number {
   const kind = String.fromCharCode(reply[at] as number);
   const line = reply.subarray(at + 1, lineEnd);
   const text = line.toString('latin1');
-  const field = FIELDS[kind];
+  const field = WRAPPER_FIELDS[kind];
   if (field !== undefined) {
     // Build the wrapper `{ [field] = value }`.
     let next = end;
@@ -139,29 +145,30 @@ function writeTable(reply: ReplyWriter, stack: LuaStack, isResp3: boolean): void
 /** Writes the table at the top if it wraps a map, set, big number or verbatim string. Otherwise returns false. */
 function tryWriteWrapped(reply: ReplyWriter, stack: LuaStack, isResp3: boolean): boolean {
   const writeText = (): void => reply.bulk(stack.bytes(TOP));
-  const writePairs = (kind: 'map' | 'set'): void => {
-    // Iterate twice, because the reply begins with the count. Starting from `nil`, `next` replaces the key at the top
-    // with the next key and its value. The value must be popped before the next call.
-    let count = 0;
-    for (stack.pushNil(); stack.next(); stack.pop()) count++;
-    reply[kind](count);
-    for (stack.pushNil(); stack.next();) {
-      // Write a copy of the key, because `writeResult` pops its value, and `next` needs the key to continue.
-      stack.pushCopy(TOP - 1);
-      writeResult(reply, stack, isResp3);
-      if (kind === 'map') writeResult(reply, stack, isResp3);
-      else stack.pop();
-    }
-  };
   const writeVerbatim = (): void => {
     if (!tryWriteField(stack, 'string', STRING, writeText)) reply.array(0);
   };
   return (
-    tryWriteField(stack, 'map', TABLE, () => writePairs('map')) ||
-    tryWriteField(stack, 'set', TABLE, () => writePairs('set')) ||
+    tryWriteField(stack, 'map', TABLE, () => writePairs(reply, stack, 'map', isResp3)) ||
+    tryWriteField(stack, 'set', TABLE, () => writePairs(reply, stack, 'set', isResp3)) ||
     tryWriteField(stack, 'big_number', STRING, writeText) ||
     tryWriteField(stack, 'verbatim_string', TABLE, writeVerbatim)
   );
+}
+
+function writePairs(reply: ReplyWriter, stack: LuaStack, kind: 'map' | 'set', isResp3: boolean): void {
+  // Iterate twice, because the reply begins with the count. Starting from `nil`, `next` replaces the key at the top
+  // with the next key and its value. The value must be popped before the next call.
+  let count = 0;
+  for (stack.pushNil(); stack.next(); stack.pop()) count++;
+  reply[kind](count);
+  for (stack.pushNil(); stack.next();) {
+    // Write a copy of the key, because `writeResult` pops its value, and `next` needs the key to continue.
+    stack.pushCopy(TOP - 1);
+    writeResult(reply, stack, isResp3);
+    if (kind === 'map') writeResult(reply, stack, isResp3);
+    else stack.pop();
+  }
 }
 
 /** If the table at the top has a field of this type, calls `write` with that field at the top, and returns true. */
@@ -200,6 +207,6 @@ function countItems(stack: LuaStack): number {
 function integerOf(n: number): number | bigint {
   const whole = Math.trunc(n);
   if (Number.isSafeInteger(whole)) return whole;
-  if (!(whole < Number(MAX_INT64))) return MAX_INT64;
+  if (Number.isNaN(whole) || whole >= Number(MAX_INT64)) return MAX_INT64;
   return whole > Number(MIN_INT64) ? BigInt(whole) : MIN_INT64;
 }

@@ -11,15 +11,16 @@
  * Call order: a command waits until `isReady`, and then calls `add`, `run` or `functionsOf` inside `withinLimit`.
  */
 import type { NodeLog } from '../../log.js';
-import { unpooled } from '../../unpooled.js';
 import type { Client } from '../client.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
-import { Interpreter, type ResultReader, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
-import { ScriptTimeout, TOP } from './lua.js';
+import { Interpreter, type ResultReader, type ScriptCall, sha1 } from './interpreter.js';
+import { TOP } from './lua-stack.js';
+import { ScriptTimeout } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
+import { SourceCache } from './source-cache.js';
 import { type BusyReplies, MAX_MS, TimeLimit } from './time-limit.js';
 
 /** The least recently used interpreters beyond this number are closed. */
@@ -45,10 +46,7 @@ export class Scripts {
   #loadingError: Error | undefined;
   /** The pool of idle interpreters, by credential, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
-  /** The script cache: sources by SHA-1, the most recently used one last. */
-  readonly #sources = new Map<string, Buffer>();
-  /** The memory of `#sources`: the length of each source, plus an overhead of SCRIPT_BYTES. */
-  #sourceBytes = 0;
+  readonly #sources: SourceCache;
   /** The running command and its time limit. Both are set only during `withinLimit`. */
   #currentCommand: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
@@ -56,6 +54,7 @@ export class Scripts {
   constructor(log: NodeLog, maxBytes: number) {
     this.#log = log;
     this.#maxBytes = maxBytes;
+    this.#sources = new SourceCache(CACHE_SHARE * maxBytes);
   }
 
   /**
@@ -128,37 +127,25 @@ export class Scripts {
   }
 
   has(hash: string): boolean {
-    return this.#sources.has(hash);
+    return this.#sources.get(hash) !== undefined;
   }
 
   /** Compiles and caches a script, evicting old ones if needed. Returns its SHA-1. Errors: ERR if it is invalid. */
   add(credential: string, source: Buffer): string {
     const hash = sha1(source);
-    if (this.#sources.has(hash)) return hash;
+    if (this.has(hash)) return hash;
     try {
       this.#withInterpreter(credential, (interpreter) => interpreter.compile(hash, source));
     } catch (error) {
       if (!(error instanceof ScriptTimeout)) throw error;
       throw new RedisError(`ERR compiling the script was interrupted after ${MAX_MS} ms; send a shorter one`);
     }
-    // Copy the source into an allocation of its own, so that the cache does not keep a larger buffer in memory.
-    this.#sources.set(hash, unpooled(Buffer.from(source)));
-    this.#sourceBytes += source.length + SCRIPT_BYTES;
-    for (const oldest of this.#sources.keys()) {
-      if (this.#sourceBytes <= CACHE_SHARE * this.#maxBytes || oldest === hash) break;
-      this.#evictSource(oldest);
-    }
+    this.#sources.add(hash, source);
     return hash;
   }
 
   clear(): void {
     this.#sources.clear();
-    this.#sourceBytes = 0;
-  }
-
-  #evictSource(hash: string): void {
-    this.#sourceBytes -= (this.#sources.get(hash) as Buffer).length + SCRIPT_BYTES;
-    this.#sources.delete(hash);
   }
 
   /** Executes a cached script, and writes its result as the reply. Errors: NOSCRIPT, and those of the script. */
@@ -187,9 +174,7 @@ export class Scripts {
   #execute<T>(credential: string, script: ScriptCall, readResult: ResultReader<T>): T {
     const { hash } = script;
     const source = this.textOf(hash);
-    // Moves the script to the end of the map, as the most recently used one.
-    this.#sources.delete(hash);
-    this.#sources.set(hash, source);
+    this.#sources.noteUsed(hash, source);
     try {
       return this.#withInterpreter(credential, (interpreter) => interpreter.run(script, source, readResult));
     } catch (error) {
@@ -211,8 +196,7 @@ export class Scripts {
     this.#interpreters.delete(credential);
     let result: T;
     try {
-      // `until` makes Lua code throw `ScriptTimeout` when the time is up.
-      result = interpreter.until(this.#timeLimit ?? new TimeLimit(), () => work(interpreter));
+      result = interpreter.withTimeLimit(this.#timeLimit ?? new TimeLimit(), () => work(interpreter));
     } catch (error) {
       if (error instanceof RedisError) this.#returnToPool(credential, interpreter);
       throw error;

@@ -19,7 +19,7 @@
  */
 import { RedisError } from '../redis-error.js';
 import { CopyBudget } from './copy-budget.js';
-import { type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TOP } from './lua.js';
+import { type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TOP } from './lua-stack.js';
 
 interface Field {
   readonly option: string;

@@ -4,7 +4,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../../../src/base/error.js';
 import { EventStream, type LiveSource, type StreamHost } from '../../../../src/node/http/data/event-stream.js';
-import { LiveLog } from '../../../../src/node/http/data/live-values.js';
+import { LiveLog } from '../../../../src/node/http/data/live-log.js';
 import type { RequestTurns } from '../../../../src/node/http/data/request-turns.js';
 import { Listener } from '../../../../src/node/http/listener.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';

@@ -1,0 +1,85 @@
+/** Reads a file or standard input while showing the progress, and uploads it to a node. */
+import { type FileHandle, open } from 'node:fs/promises';
+import { MerganserError } from '../base/error.js';
+import { STDIO } from './files.js';
+import { bar, type ProgressLine } from './progress-line.js';
+import { requestStream } from './request.js';
+import { bytes } from './table.js';
+
+/** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
+const DECOMPRESSORS: Readonly<Record<string, string>> = { '1f8b': 'gunzip', '28b52ffd': 'unzstd', fd377a58: 'unxz' };
+
+/**
+ * Sends a file or standard input to a node, and returns the JSON response. Errors: those of `contentOf` and
+ * `requestStream`.
+ */
+export async function upload<T>(
+  file: string,
+  { node, path }: { readonly node: string; readonly path: string },
+  progress: ProgressLine,
+): Promise<T> {
+  const content = contentOf(file, (done) => progress.show(done));
+  // Reads the first chunk now, so that an unreadable file is reported before the node is contacted.
+  const first = await content.next();
+  let readError: unknown;
+  const sent = async function* (): AsyncGenerator<Uint8Array> {
+    if (first.done !== true) yield first.value;
+    try {
+      yield* content;
+    } catch (error) {
+      readError = error;
+      throw error;
+    }
+    progress.show('all data is sent; waiting until the node has stored it');
+  };
+  try {
+    return (await new Response(await requestStream(node, path, sent())).json()) as T;
+  } catch (error) {
+    // A read error also fails the request. Report the read error then, because it is the root cause.
+    throw readError ?? error;
+  } finally {
+    void content.return(undefined);
+  }
+}
+
+/**
+ * Reads a file or standard input. Errors: NOT_FOUND; BAD_ARGUMENT if it cannot be read or is compressed.
+ * @param showProgress receives a text that shows the progress
+ */
+export async function* contentOf(file: string, showProgress: (text: string) => void): AsyncGenerator<Uint8Array> {
+  let source: FileHandle | undefined;
+  let readBytes = 0;
+  try {
+    if (file !== STDIO) source = await open(file, 'r');
+    const stats = await source?.stat();
+    // Only a regular file has a known length. A named pipe or a device reports the size 0.
+    const size = stats?.isFile() === true ? stats.size : undefined;
+    const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? process.stdin;
+    for await (const chunk of chunks as AsyncIterable<Buffer>) {
+      if (readBytes === 0) refuseCompressed(nameOf(file), chunk);
+      readBytes += chunk.length;
+      showProgress(size === undefined ? bytes(readBytes) : `${bar(readBytes / size)} ${bytes(readBytes)}`);
+      yield chunk;
+    }
+  } catch (error) {
+    if (error instanceof MerganserError) throw error;
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT') throw new MerganserError('NOT_FOUND', `there is no file ${file}`);
+    throw new MerganserError('BAD_ARGUMENT', `cannot read ${nameOf(file)}: ${message}`);
+  } finally {
+    await source?.close();
+  }
+}
+
+/** The name of an input in messages. */
+export function nameOf(file: string): string {
+  return file === STDIO ? 'standard input' : file;
+}
+
+/** Errors: BAD_ARGUMENT if the file begins like a compressed one. */
+function refuseCompressed(name: string, firstChunk: Buffer): void {
+  const digits = firstChunk.toString('hex', 0, 4);
+  const start = Object.keys(DECOMPRESSORS).find((first) => digits.startsWith(first));
+  if (start === undefined) return;
+  throw new MerganserError('BAD_ARGUMENT', `${name} is compressed; decompress it first, with ${DECOMPRESSORS[start]}`);
+}

@@ -1,0 +1,70 @@
+/** Where the certificate of a node comes from: configured files, or the node itself (authority.ts). */
+import { readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { MerganserError } from '../../base/error.js';
+import { type ListenAddress, peerAddress } from '../config.js';
+import type { NodeOptions } from '../node-options.js';
+import { hostsOf, isLoopback } from '../reachability.js';
+import { issueCertificate } from './authority.js';
+import type { ClusterSecret } from './secret.js';
+
+/** In the PEM format. */
+interface PemFiles {
+  readonly cert: string | Buffer;
+  readonly key: string | Buffer;
+  readonly ca?: string | Buffer;
+}
+
+export interface CertificateSource {
+  /** Names of the files that are read. */
+  readonly files: readonly string[];
+  /** Whether all connections need TLS. If not, only the command line uses it. */
+  readonly isRequired: boolean;
+  readPem(): Promise<PemFiles>;
+}
+
+/** A source that reads the configured certificate files; undefined if there are none. Errors: BAD_CONFIG. */
+export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): CertificateSource | undefined {
+  if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return undefined;
+  if (tlsCert === undefined || tlsKey === undefined)
+    throw new MerganserError('BAD_CONFIG', 'a certificate needs both --tls-cert and --tls-key');
+  if (tls === false) throw new MerganserError('BAD_CONFIG', '--no-tls contradicts --tls-cert; remove one of them');
+  return {
+    files: tlsCa === undefined ? [tlsCert, tlsKey] : [tlsCert, tlsKey, tlsCa],
+    isRequired: true,
+    async readPem() {
+      const [cert, key] = await Promise.all([readFile(tlsCert), readFile(tlsKey)]);
+      return tlsCa === undefined ? { cert, key } : { cert, key, ca: await readFile(tlsCa) };
+    },
+  };
+}
+
+/**
+ * A source that issues certificates from the cluster secret; undefined if the node has no listener or TLS is off. TLS
+ * is on by default if the node has a secret. Errors: BAD_CONFIG.
+ */
+export function selfIssuedSource(
+  { tls, advertise = [], allowHosts = [] }: NodeOptions,
+  secret: ClusterSecret | undefined,
+  listen: ListenAddress | undefined,
+): CertificateSource | undefined {
+  const wantsTls = tls ?? secret !== undefined;
+  if (listen === undefined || !wantsTls) return undefined;
+  if (secret === undefined) throw new MerganserError('BAD_CONFIG', 'TLS needs a certificate or a cluster secret');
+  const others = [...allowHosts, ...advertise.map((url) => new URL(peerAddress(url)).hostname)];
+  return {
+    files: [],
+    // By default, a node that only its own machine can reach also accepts plain connections.
+    isRequired: tls ?? !isLoopback(listen.host),
+    async readPem() {
+      // Strip the brackets around IPv6 addresses.
+      const hosts = [...hostsOf(listen), ...others].map((host) => host.replaceAll(/[[\]]/g, ''));
+      return issueCertificate(secret, [...new Set(hosts)].filter(isHost), Date.now());
+    },
+  };
+}
+
+/** Whether a certificate can name this host: an IP address, or a name in ASCII. */
+function isHost(host: string): boolean {
+  return isIP(host) !== 0 || /^[\w.-]+$/.test(host);
+}

@@ -1,0 +1,239 @@
+/**
+ * Writes and deletes objects. objects.ts explains records, blobs and slices.
+ *
+ * A write first stores the bytes and then the record, so a record never refers to bytes that do not exist. Bytes
+ * without a record remain after a crash, and when an object is replaced or deleted; garbage.ts removes them.
+ *
+ * A write is answered when it would survive the end of this process: on the disk, on another node, or else in the
+ * backing store. It does not wait for other regions. Instead, a reader that finds no object waits for their records.
+ *
+ * Example: a `put` into a bucket with a backing store.
+ *
+ *   1. `storeBody` stores the slices here and on other nodes.
+ *   2. `writeObject` writes the 'object' record.
+ *   3. `finishChange` waits until the record is safe, and queues the upload. The client gets its answer.
+ *   4. After the upload, a 'backed' record replaces the 'object' record, and the slices are released.
+ */
+import type { BackedBucket } from './backed-bucket.js';
+import type { DocumentSave } from './backed-collections.js';
+import type { BlobKeeper } from './blob-keeper.js';
+import { storeBody } from './body.js';
+import type { BucketDirectory } from './bucket-directory.js';
+import type { Cluster, Copies } from './copies.js';
+import { checkCondition } from './condition.js';
+import type { Garbage } from './garbage.js';
+import { verifyBodyAgainstKey } from './named-blobs.js';
+import type { BodyOptions, Condition, ObjectInfo, PutOptions } from './object-store.js';
+import type { ObjectsOptions } from './objects-options.js';
+import type { WriteOptions } from './part-uploads.js';
+import { type ChangeRecord, infoOf, isDeletion, type ObjectRecord, type Records } from './records.js';
+import { type Blob, crcOf, MAX_RECORDED_CRCS, newBlobId, type SentBlob } from './slices/slice.js';
+import type { Slices } from './slices/slices.js';
+import type { IncomingBody } from './slow-uploads.js';
+
+interface NodeServices {
+  readonly options: ObjectsOptions;
+  readonly records: Records;
+  readonly slices: Slices;
+  readonly garbage: Garbage;
+  readonly copies: Copies;
+  readonly backed: ReadonlyMap<string, BackedBucket>;
+  readonly cluster: Cluster;
+  readonly directory: BucketDirectory;
+  readonly keeper: BlobKeeper;
+}
+
+export class ObjectWrites {
+  readonly #node: NodeServices;
+  /** The bodies that clients send now. */
+  readonly incomingBodies: Set<IncomingBody> = new Set();
+
+  constructor(node: NodeServices) {
+    this.#node = node;
+  }
+
+  /**
+   * Creates or replaces an object.
+   * @param key a function is called after the body has arrived, so that the key can be the body's checksum
+   * @param save given if the object is the saved form of a document
+   */
+  async put(
+    bucket: string,
+    key: string | (() => string),
+    body: AsyncIterable<Uint8Array>,
+    { headers, ifMatch, ifNoneMatch, ...bodyOptions }: PutOptions,
+    save?: DocumentSave,
+  ): Promise<ObjectInfo> {
+    if (!this.#node.directory.has(bucket)) await this.#node.options.caughtUp();
+    this.#node.directory.checkTarget(bucket, typeof key === 'string' ? key : undefined);
+    const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
+    // Refuses early, before the body arrives. `writeObject` checks the condition again.
+    if (typeof key === 'string' && !this.#node.backed.has(bucket)) this.#checkCondition(bucket, key, condition);
+    // In the bucket `blobs`, a key can be a checksum, which the body must match.
+    const checked = typeof key === 'string' ? verifyBodyAgainstKey(bucket, key, body) : body;
+    return this.storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
+      const record = { size: blob.size, etag: blob.md5, modified: this.#node.options.now(), headers, blobs: [blob] };
+      const name = typeof key === 'string' ? key : key();
+      const isDocument = save !== undefined;
+      try {
+        return await this.writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, ...save });
+      } catch (error) {
+        // The error may have occurred after the record was written. In that case the record still needs the blob.
+        const isRecorded = this.#node.records.writtenObject(bucket, name)?.blobs[0]?.id === blob.id;
+        if (!isRecorded) this.#node.keeper.abandon(blob);
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Stores a body as a new blob, and returns the result of `writeRecord`.
+   * @param writeRecord writes a record that refers to the blob. Until it ends, the bytes do not count as garbage. Its
+   *   argument `areBytesUnsaved` is true if the bucket has a backing store, and a slice is only in this node's memory
+   */
+  async storeBody<T>(
+    bucket: string,
+    body: AsyncIterable<Uint8Array>,
+    options: BodyOptions,
+    writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
+  ): Promise<T> {
+    const blob = { id: newBlobId(), size: 0, node: this.#node.cluster.self };
+    const endWrite = this.#node.garbage.beginWrite(blob.id);
+    const backed = this.#node.backed.get(bucket);
+    let areBytesUnsaved = false;
+    const crcs: number[] = [];
+    const sink = {
+      store: async (name: string, bytes: Buffer) => {
+        if (backed !== undefined) crcs.push(crcOf(name, bytes));
+        const isSaved = await this.#storeSlice(blob, name, bytes);
+        if (isSaved) return;
+        // The slice is only in this node's memory. Its second copy goes to the backing store, or to another region.
+        if (backed !== undefined) areBytesUnsaved = true;
+        else await this.#node.copies.sendToOtherRegion(blob, name, bytes);
+      },
+      discard: (received: Blob) => {
+        // The client need not wait for the other nodes.
+        void this.#node.copies.release(received);
+        return this.#node.garbage.delete([received]);
+      },
+      uploads: this.incomingBodies,
+    };
+    try {
+      const stored = await storeBody(blob, body, options, sink);
+      const hasCrcs = crcs.length > 0 && crcs.length <= MAX_RECORDED_CRCS;
+      return await writeRecord(hasCrcs ? { ...stored, crcs } : stored, areBytesUnsaved);
+    } finally {
+      endWrite();
+    }
+  }
+
+  /**
+   * Stores a slice here and on other nodes. If no other node has stored it, it is synced to this node's disk. Returns
+   * false if it is only in the memory of this node.
+   */
+  async #storeSlice(blob: Blob, name: string, bytes: Buffer): Promise<boolean> {
+    const isAlone = this.#node.cluster.others().length === 0;
+    const sent = this.#node.copies.send(blob, name, bytes);
+    const written = this.#node.slices.write(name, bytes, isAlone ? 'durable' : 'kept');
+    // Wait for both even if one fails. After an error the caller releases the copies, and that release must not
+    // overtake a write that is still in flight.
+    await Promise.allSettled([sent, written]);
+    const [copies] = await Promise.all([sent, written]);
+    if (copies === 0 && !isAlone && this.#node.slices.isPersistent)
+      await this.#node.slices.write(name, bytes, 'durable');
+    return copies > 0 || this.#node.slices.isPersistent;
+  }
+
+  /**
+   * Replaces an object after its bytes were stored. `otherChanges` runs in the same transaction as the write of the
+   * record, and `madeAt` can backdate the change. Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing store
+   * must have the object now.
+   */
+  async writeObject(
+    bucket: string,
+    key: string,
+    record: ObjectRecord,
+    {
+      condition,
+      areBytesUnsaved,
+      isDocument = false,
+      otherChanges = () => undefined,
+      madeAt,
+    }: WriteOptions & Partial<Pick<DocumentSave, 'madeAt'>>,
+  ): Promise<ObjectInfo> {
+    const backed = this.#node.backed.get(bucket);
+    const register = this.#node.records.object(bucket, key);
+    this.#node.directory.checkTarget(bucket, key);
+    // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
+    const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
+    const mustWriteDirectly =
+      backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
+    if (mustWriteDirectly) {
+      // Bypass the upload queue in three cases. If the bytes are only in this node's memory, a crash would leave a
+      // record without bytes. If the write has a condition, only the backing store can decide it for all regions. If
+      // the backing store may refuse the object, the client must receive that error.
+      await backed.writeDirectly(key, record, condition);
+      this.#node.records.write(otherChanges);
+    } else {
+      const previous = register.get();
+      if (backed === undefined) this.#checkCondition(bucket, key, condition);
+      // The plan names the node that will upload the change, and the `timestamp` that orders the change.
+      const plan = backed?.planUpload(key, madeAt?.());
+      this.#node.records.write(() => {
+        register.set({ ...record, ...plan });
+        otherChanges();
+      });
+      await this.finishChange(bucket, key, previous, isDocument);
+    }
+    return infoOf(key, record);
+  }
+
+  /** @param save given if the object is the saved form of a document */
+  async delete(bucket: string, key: string, save?: DocumentSave): Promise<void> {
+    this.#node.directory.checkTarget(bucket, key);
+    const register = this.#node.records.object(bucket, key);
+    const record = register.get();
+    const backed = this.#node.backed.get(bucket);
+    if (backed === undefined) register.delete();
+    else {
+      // A record marks the deletion until it is uploaded.
+      this.#node.records.write(() => {
+        register.set({
+          isDeleted: true,
+          modified: this.#node.options.now(),
+          ...backed.planUpload(key, save?.madeAt()),
+        });
+        save?.otherChanges();
+      });
+      // The replaced write was still waiting for its upload. A disconnected node can upload it after this deletion, so
+      // leave a tombstone, which has the object deleted again (tombstones.ts).
+      if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
+    }
+    await this.finishChange(bucket, key, record, save !== undefined);
+  }
+
+  /**
+   * Waits until a change may be answered, and passes it on to the backing store, if there is one.
+   * @param previous the record that the change has replaced
+   */
+  async finishChange(
+    bucket: string,
+    key: string,
+    previous: ChangeRecord | undefined,
+    isDocument = false,
+  ): Promise<void> {
+    const isSaved = await this.#node.options.saved();
+    if (previous !== undefined && !isDeletion(previous)) this.#node.keeper.release(previous.blobs);
+    const backed = this.#node.backed.get(bucket);
+    if (backed === undefined) return;
+    backed.noteChange(key, /* isNew */ true);
+    // Without a disk or another node, only the backing store can make the change survive a crash.
+    const mustAwaitUpload = backed.isWriteThrough || (!isSaved && backed.mustAwaitStore(isDocument));
+    if (mustAwaitUpload) await backed.uploadAndWait(key);
+  }
+
+  /** Errors: VERSION_CHANGED. */
+  #checkCondition(bucket: string, key: string, condition: Condition): void {
+    checkCondition(key, this.#node.records.writtenObject(bucket, key), condition);
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Computes the next page of a log for a reader, and detects entries that the reader has missed.
+ *
+ * Readers follow a log with a *cursor*. Each entry has a dot: its writer `actor` and a sequence number `n`. A cursor is
+ * an encoded version vector that covers the dots of the entries that the reader has received.
+ *
+ * Example: a reader's cursor is { us: 5 }, and the log has the entries us:5, us:9 and eu:2. `since` returns us:9 and
+ * eu:2, with the cursor { us: 9, eu: 2 }. If the cap had dropped an entry us:7, the page would also report `missed`.
+ */
+import type { ActorTable } from '../../base/actor.js';
+import { hashText, mix } from '../../base/hash.js';
+import { type Batches, forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
+import { joinDotsInto } from '../../crdt/chain.js';
+import * as crdt from '../../crdt/log.js';
+import { VersionVector } from '../../crdt/version-vector.js';
+import type { Access } from '../access.js';
+import { readCursor, writeCursor } from '../tokens/log-cursor.js';
+
+export interface LogEntry<T> {
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  readonly value: T;
+}
+
+export interface LogPage<T> {
+  /** Entries in the order in which they became visible in this replica. */
+  readonly entries: LogEntry<T>[];
+  /**
+   * Whether the reader has missed entries because the cap dropped them, either here or at another node before they were
+   * replicated. Entries removed by `clear` do not count.
+   */
+  readonly missed: boolean;
+  /** The cursor for the next call, at this node or another one. */
+  readonly cursor: string;
+  /** Present if further entries did not fit into this page. Only pages for remote clients are limited. */
+  readonly more?: true;
+}
+
+export type PageInBatches<E> = Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<E> };
+
+/** Returns one page of the entries that `cursor` does not cover, in order of arrival, and the next cursor. */
+export function* pageSince<E>(
+  access: Access,
+  key: string,
+  head: number,
+  cursor: string | undefined,
+  convert: (entry: crdt.Entry) => E,
+  maxBytes: number = Infinity,
+): Steps<PageInBatches<E>> {
+  const { slots, actors } = access.replica;
+  // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
+  const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
+  const chunks = crdt.since(slots, head, received);
+  const dropped = crdt.lastDropped(slots, head);
+  const hasLoss = cursor !== undefined && cursor !== '' && crdt.hasMissedEntries(slots, head, received);
+  // If everything fits into one page, the next cursor covers the old cursor and every write that the log has now.
+  const endOfLog = received.clone();
+  joinDotsInto(slots, head, endOfLog);
+  const nextCursor = writeCursor({ covered: endOfLog, foreign }, key, actors);
+  const { entries, bytes } = yield* unreadEntries(chunks, received);
+  // Report a loss only once: `knownLoss` is the previous page's `hashOfLoss`, so an equal hash means no new loss.
+  const missed = hasLoss && knownLoss !== (yield* hashOfLoss(entries, received, dropped, actors));
+  if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+  // The entries exceed one page. Return the first ones, with a cursor that covers only these.
+  const end = yield* endOfPage(entries, endOfLog, maxBytes);
+  const page: crdt.Entry[] = [];
+  yield* forEachInSteps(entries, (entry) => {
+    if (entry.n <= end.get(entry.actor)) page.push(entry);
+  });
+  const lossAtEnd = yield* hashOfLoss(entries, end, dropped, actors);
+  const result = {
+    entries: inBatches([page], convert),
+    missed,
+    cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd }, key, actors),
+  };
+  return page.length < entries.length ? { ...result, more: true } : result;
+}
+
+/** The entries that `received` does not cover, in order of arrival, and their total size. */
+function* unreadEntries(
+  chunks: Iterable<readonly crdt.Entry[]>,
+  received: VersionVector,
+): Steps<{ entries: crdt.Entry[]; bytes: number }> {
+  const entries: crdt.Entry[] = [];
+  let bytes = 0;
+  for (const chunk of chunks) {
+    for (const entry of chunk) {
+      if (entry.n <= received.get(entry.actor)) continue;
+      entries.push(entry);
+      bytes += entry.bytes;
+    }
+    yield;
+  }
+  yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
+  return { entries, bytes };
+}
+
+/**
+ * A fingerprint of the *loss*: the entries beyond `covered` that the cap has dropped. Undefined if there are none. It
+ * hashes node names instead of local actor numbers, so it is the same at all nodes.
+ *
+ * The fingerprint keeps successive pages from reporting the same loss. Example: the cap drops entries by time, not by
+ * dot, so it can drop us:9 while us:1 to us:8 remain. The first page reports the loss and ends at us:4. That cursor
+ * still lies before us:9, so the second page detects the loss again, but finds the fingerprint unchanged.
+ *
+ * The log knows only the highest dropped dot of each actor, so dropping us:6 as well would go unnoticed. The hash
+ * therefore includes that dot (us:9) and also the unread entries below it (us:5 to us:8).
+ * @param dropped by actor, the highest dot that the cap has dropped
+ */
+function* hashOfLoss(
+  entries: readonly crdt.Entry[],
+  covered: VersionVector,
+  dropped: readonly number[],
+  actors: ActorTable,
+): Steps<number | undefined> {
+  let hash: number | undefined;
+  // Sum the hashes of the dots, so that their order does not matter.
+  const add = (actor: number, n: number): void => {
+    if (n > covered.get(actor)) hash = ((hash ?? 0) + mix(hashText(actors.get(actor).node) ^ mix(n))) >>> 0;
+  };
+  dropped.forEach((n, actor) => add(actor, n));
+  if (hash === undefined) return undefined;
+  yield* forEachInSteps(entries, ({ actor, n }) => {
+    if (n < (dropped[actor] ?? 0)) add(actor, n);
+  });
+  return hash;
+}
+
+/**
+ * Chooses about `maxBytes` of entries for a page, and returns the version vector at which the page ends. A cursor has
+ * only one dot per actor, so the page must take each actor's entries in dot order, even if they arrived out of order.
+ * @param entries the unread entries, in order of arrival
+ * @param endOfLog a vector that covers all of `entries`
+ */
+function* endOfPage(entries: readonly crdt.Entry[], endOfLog: VersionVector, maxBytes: number): Steps<VersionVector> {
+  /** By actor: a stack of the entries that are not in the page yet, with the lowest dot on top. */
+  const rest: (crdt.Entry[] | undefined)[] = [];
+  yield* forEachInSteps(entries, (entry) => (rest[entry.actor] ??= []).push(entry));
+  for (const own of rest) if (own !== undefined) yield* sortInSteps(own.reverse(), (a, b) => b.n - a.n);
+  // The order of arrival decides which actor is next, and that actor contributes its lowest remaining dot.
+  let bytes = 0;
+  yield* forEachInSteps(entries, ({ actor }) => {
+    if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
+  });
+  const end = new VersionVector();
+  // For each actor, the page ends just before the first entry that did not fit.
+  endOfLog.dots.forEach((dot, actor) => {
+    const next = rest[actor]?.at(-1);
+    end.raise(actor, next === undefined ? dot : next.n - 1);
+  });
+  return end;
+}
+
+export function* inBatches<E>(
+  parts: readonly (readonly crdt.Entry[])[],
+  convert: (entry: crdt.Entry) => E,
+): Batches<E> {
+  // `Batches` yields at least one array, also for an empty log.
+  yield [];
+  for (const part of parts)
+    for (let i = 0; i < part.length; i += ITEMS_PER_STEP) yield part.slice(i, i + ITEMS_PER_STEP).map(convert);
+}

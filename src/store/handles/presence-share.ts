@@ -1,0 +1,50 @@
+/** The members that one session has announced in one presence. */
+import { ownText } from '../../base/text.js';
+
+/** Members removed per call when a session ends, about a millisecond of work. */
+const MEMBERS_PER_CALL = 500;
+
+export class PresenceShare {
+  readonly #join: (member: string, meta: unknown) => void;
+  readonly #leave: (member: string) => void;
+  readonly #members = new Set<string>();
+
+  constructor(join: (member: string, meta: unknown) => void, leave: (member: string) => void) {
+    this.#join = join;
+    this.#leave = leave;
+  }
+
+  /** Errors: as `Presence.join`. */
+  join(member: string, meta: unknown): void {
+    this.#join(member, meta);
+    // Copy the name, because it may be a slice that keeps a much longer string in memory.
+    this.#members.add(ownText(member));
+  }
+
+  /** Errors: TYPE_CONFLICT; then the member is still present. */
+  leave(member: string): void {
+    this.#leave(member);
+    this.#members.delete(member);
+  }
+
+  has(member: string): boolean {
+    return this.#members.has(member);
+  }
+
+  get size(): number {
+    return this.#members.size;
+  }
+
+  get isEmpty(): boolean {
+    return this.size === 0;
+  }
+
+  /** Removes up to MEMBERS_PER_CALL members. Call it repeatedly until `isEmpty`. Errors: TYPE_CONFLICT. */
+  end(): void {
+    let left = MEMBERS_PER_CALL;
+    for (const member of this.#members) {
+      if (left-- === 0) return;
+      this.leave(member);
+    }
+  }
+}
