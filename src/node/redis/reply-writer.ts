@@ -272,7 +272,8 @@ export class ReplyWriter {
     for (let limit = 10; rest >= limit; limit *= 10) digits++;
     for (let i = at + digits - 1; i >= at; i--) {
       const next = Math.floor(rest / 10);
-      block[i] = ZERO + rest - next * 10;
+      // Subtract first, because `ZERO + rest` can exceed 2^53 and be rounded.
+      block[i] = ZERO + (rest - next * 10);
       rest = next;
     }
     this.#end = at + digits;

@@ -283,3 +283,20 @@ it('the limit for replies stays disabled until the outermost exemption ends', ()
   });
   expect(() => reply.checkRoom(2 ** 30)).toThrow('request less');
 });
+
+it.each([Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER])('the integer %d is sent exactly', (n) => {
+  const writer = new ReplyWriter();
+  writer.integer(n);
+  expect(String(writer.take())).toBe(`:${n}\r\n`);
+});
+
+it('LMOVE keeps the types of values that other clients have written', async () => {
+  const node = await aNode();
+  const client = await RawClient.open(urlOf(node));
+  const values = [{ a: 1 }, 5, null, Uint8Array.of(65), ['x'.repeat(3000)], ['y'.repeat(100_000)], 'text'];
+  for (const value of values) {
+    node.store.list('from').append(value);
+    await client.call('LMOVE', 'from', 'to', 'LEFT', 'RIGHT');
+  }
+  expect(node.store.list('to').values()).toEqual(values);
+});

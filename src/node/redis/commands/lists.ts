@@ -24,7 +24,7 @@ import {
 } from '../pops.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { bytesOf, checkValues, storedValueOf } from '../stored-text.js';
+import { checkValues, storedValueOf } from '../stored-text.js';
 import {
   countAtOnce,
   type End,
@@ -336,7 +336,7 @@ function moveOne({ store, reply }: Context, source: string, target: string, [fro
   if (item === undefined) return false;
   // The removal comes last, because the reply and the insertion can fail.
   reply.bulk(item.text);
-  add(store.list(target), to, storedValueOf(bytesOf(item.text)));
+  add(store.list(target), to, item.value);
   list.delete(item.id);
   return true;
 }
