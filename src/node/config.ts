@@ -146,7 +146,9 @@ export function peerAddress(text: string): string {
   if (address.protocol === 'https:') address.protocol = 'wss:';
   if (address.pathname === '/') address.pathname = '/peer';
   if (address.hash !== '') {
-    throw new MerganserError('BAD_CONFIG', `"${shown}" is not a node's address: it has a fragment, ${address.hash}`);
+    // In an address with credentials, the fragment may be the rest of a password that contains `#`.
+    const detail = shown === text ? `, ${address.hash}` : '';
+    throw new MerganserError('BAD_CONFIG', `"${shown}" is not a node's address: it has a fragment${detail}`);
   }
   if (!isPeerAddress(address.href)) {
     throw new MerganserError('BAD_CONFIG', `"${shown}" is not a WebSocket address; it looks like ws://10.0.0.2:7400`);

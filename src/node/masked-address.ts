@@ -7,10 +7,17 @@
 const SECRET_PARAMETER = /([?&][\w-]*(?:pass|secret|token|key|sig)[\w-]*=)[^&]*/gi;
 /** Everything up to the last `@`. The group is the scheme, if there is one. */
 const USER_AND_PASSWORD = /^([\w+.-]+:\/\/)?.*@/s;
+/** The beginning of an address that has no sign of a password before its query. */
+const PLAIN_UNTIL_QUERY = /^(?:[\w+.-]+:\/\/)?[^:@&?]*\?/;
 
 /** The address with `***` in place of its user, its password and the values of secret query parameters. */
 export function maskedAddress(address: string): string {
   const masked = address.replace(SECRET_PARAMETER, '$1***');
   // In the URL of a local folder, an `@` is part of the path.
-  return masked.startsWith('file:///') ? masked : masked.replace(USER_AND_PASSWORD, '$1***@');
+  if (masked.startsWith('file:///')) return masked;
+  // An `@` in a secret parameter is ambiguous. The secret precedes it in `redis://u:pw?key=x@host`, and surrounds it in
+  // `redis://host:1?key=p@w`. So show only the scheme.
+  const hasAtInSecret = address.match(SECRET_PARAMETER)?.some((parameter) => parameter.includes('@')) === true;
+  if (hasAtInSecret && !PLAIN_UNTIL_QUERY.test(address)) return `${USER_AND_PASSWORD.exec(address)?.[1] ?? ''}***`;
+  return masked.replace(USER_AND_PASSWORD, '$1***@');
 }

@@ -32,3 +32,15 @@ describe('addresses and names', () => {
     expect(() => checkName('n'.repeat(200))).toThrow(expect.objectContaining({ code: 'BAD_CONFIG' }));
   });
 });
+
+it.each([
+  'ws://u:12#hunter@h',
+  'ws://h?token=a#hunter',
+  'redis://u:hunter&key=x@h',
+  'redis://u:hunter?key=x@h',
+  'redis://u:a@hunter&key=x@h',
+  'redis://hunter&key=x@h',
+  'redis://u:a@h?password=b@hunter',
+])('the error for %s does not show the password', (address) => {
+  expect(() => peerAddress(address)).toThrow(/^(?!.*hunter).*\*\*\*/);
+});
