@@ -145,3 +145,18 @@ test('the chunked entries of a log equal a sorted array, and later changes do no
     runs(40),
   );
 });
+
+test('a reader finds an entry that is appended after all recent chunks were removed', () => {
+  const { slots } = new ListAndArray(1);
+  const entry = (actor: number, n: number): Entry => ({ time: n, actor, n, lift: 0, value: 0, bytes: 1, arrival: n });
+  const actorAt = (i: number): number => (i === 600 ? 2 : Number(i >= 1024));
+  const list = Entries.of(Array.from({ length: 6 * 512 }, (_, i) => entry(actorAt(i), i + 1)));
+  // Make room in the second chunk, which will become the last one.
+  list.removeUpTo(slots, undefined, (actor) => (actor === 2 ? Infinity : 0));
+  const seen = new VersionVector();
+  seen.raise(0, 1024);
+  list.newerThan(seen);
+  list.removeUpTo(slots, undefined, (actor) => (actor === 1 ? Infinity : 0));
+  list.add(slots, entry(0, 5000));
+  expect(list.newerThan(seen)).toEqual([entry(0, 5000)]);
+});

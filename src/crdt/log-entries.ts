@@ -239,6 +239,8 @@ export class Entries {
       return;
     }
     const chunk = this.#writableChunk(lastIndex);
+    // After `removeUpTo` has removed all recent chunks, the last chunk is one that `#frontDots` covers. Exclude it.
+    if (this.#frontChunks > lastIndex) this.#frontChunks = lastIndex;
     chunk.entries.push(entry);
     chunk.dots?.raise(entry.actor, entry.n);
     chunk.lowestDots = undefined;

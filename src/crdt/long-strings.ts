@@ -80,5 +80,6 @@ export class LongStrings {
     this.#owners = [NO_OWNER];
     this.#free = NONE;
     this.#bytes = 0;
+    this.#cursor = FIRST_INDEX;
   }
 }
