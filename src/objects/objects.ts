@@ -152,7 +152,6 @@ export class Objects implements ObjectStore {
       storeBody: (bucket, body, bodyOptions, writeRecord) =>
         this.#writes.storeBody(bucket, body, bodyOptions, writeRecord),
       writeObject: (bucket, key, record, writeOptions) => this.#writes.writeObject(bucket, key, record, writeOptions),
-      release: (blobs) => this.#keeper.release(blobs),
       abandon: (blob) => this.#keeper.abandon(blob),
     });
   }

@@ -72,7 +72,7 @@ interface Storage {
   finishChange(bucket: string, key: string): Promise<void>;
   /** Errors: NOT_FOUND if there is no such bucket; BAD_KEY if its backing store refuses the key. */
   checkTarget(bucket: string, key?: string): void;
-  /** Like `release`, but skips the blobs that the object uses, because another node may have completed the upload. */
+  /** Allows the eviction of blobs, unless the object uses them: a concurrent request may have completed the upload. */
   releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void;
   /** Stores a body as a new blob. @param writeRecord writes a record that refers to the blob */
   storeBody<T>(
@@ -83,8 +83,6 @@ interface Storage {
   ): Promise<T>;
   /** Writes the record of an object. */
   writeObject(bucket: string, key: string, record: ObjectRecord, options: WriteOptions): Promise<ObjectInfo>;
-  /** Allows the eviction of blobs that are no longer needed. */
-  release(blobs: readonly Blob[]): void;
   /** Allows all nodes to evict a blob whose record was not written. */
   abandon(blob: Blob): void;
 }
@@ -144,15 +142,15 @@ export class PartUploads implements Uploads {
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
   ): Promise<Part> {
-    await this.#awaitUpload(bucket, id);
+    const { key } = await this.#awaitUpload(bucket, id);
     return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
       // `isAtRisk` makes `complete` wait for the backing store, because only one node has the bytes, in its memory.
-      return this.#writePart(bucket, id, number, areBytesUnsaved ? { ...record, isAtRisk: true } : record);
+      return this.#writePart(bucket, key, id, number, areBytesUnsaved ? { ...record, isAtRisk: true } : record);
     });
   }
 
-  async #writePart(bucket: string, id: string, number: number, record: PartRecord): Promise<Part> {
+  async #writePart(bucket: string, key: string, id: string, number: number, record: PartRecord): Promise<Part> {
     const register = this.#records.part(bucket, id, number);
     const previous = register.get();
     try {
@@ -164,7 +162,7 @@ export class PartUploads implements Uploads {
       throw error;
     }
     await this.#storage.saved();
-    if (previous !== undefined) this.#storage.release([previous.blob]);
+    if (previous !== undefined) this.#storage.releaseUnused(bucket, key, [previous.blob]);
     return partOf(number, record);
   }
 
@@ -195,7 +193,11 @@ export class PartUploads implements Uploads {
       otherChanges: () => this.#deleteRecords(bucket, id, all),
     });
     const used = new Set(chosen.map(({ number }) => number));
-    this.#storage.release(all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob));
+    this.#storage.releaseUnused(
+      bucket,
+      key,
+      all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob),
+    );
     return info;
   }
 
@@ -229,10 +231,15 @@ export class PartUploads implements Uploads {
   }
 
   async abort(bucket: string, id: string): Promise<void> {
+    const { key } = await this.#awaitUpload(bucket, id);
     const all = await this.#arrivedParts(bucket, id);
     this.#deleteRecords(bucket, id, all);
     await this.#storage.saved();
-    this.#storage.release(all.map(([, { blob }]) => blob));
+    this.#storage.releaseUnused(
+      bucket,
+      key,
+      all.map(([, { blob }]) => blob),
+    );
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Requests, uploads and records of other nodes that overlap. Most tests write those records themselves. */
-import { rename, rm } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -16,6 +16,7 @@ import type { Objects } from '../../src/objects/objects.js';
 import { type ObjectRecord, Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { newBlobId, seal, SLICE_BYTES, sliceName } from '../../src/objects/slices/slice.js';
+import { Slices } from '../../src/objects/slices/slices.js';
 import { Engine } from '../../src/store/engine.js';
 import { aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import {
@@ -515,4 +516,26 @@ it('a waiting change is reported once no member has its backing store', async ()
   await objects.delete('box', 'a');
   await objects.maintain(0);
   expect(objects.status.uploadProblem).toBeUndefined();
+});
+
+it('an abort does not release the parts of an upload that is completed meanwhile', async () => {
+  const [objects, records] = await started();
+  const { id } = await objects.uploads.create('box', 'k', {});
+  await objects.uploads.putPart('box', id, 1, inChunks(Buffer.from('one')), plain);
+  const { blob, ...part } = records.part('box', id, 1).get()!;
+  const release = vi.spyOn(Slices.prototype, 'release');
+  onTestFinished(() => release.mockRestore());
+  const aborting = objects.uploads.abort('box', id);
+  records.object('box', 'k').set({ ...part, blobs: [blob] });
+  await aborting;
+  expect(String(await read(objects, 'k'))).toBe('one');
+  expect(release).not.toHaveBeenCalled();
+});
+
+it('a listing skips a file that another program has put into the backing folder', async () => {
+  const folder = await testFolder();
+  const backing = new Store(folder);
+  await backing.put('k', 'one');
+  await writeFile(join(folder, '100%'), '');
+  expect((await backing.list(EVERYTHING)).objects).toMatchObject([{ key: 'k' }]);
 });

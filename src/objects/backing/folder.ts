@@ -213,13 +213,21 @@ export class FolderBacking implements BackingStore {
     for await (const entry of await opendir(folder, { bufferSize: NAMES_AT_ONCE })) {
       const path = join(folder, entry.name);
       if (entry.isDirectory()) yield* this.#keysIn(path);
-      else if (entry.isFile() && !entry.name.startsWith(UNFINISHED)) yield this.#keyAt(path);
+      else if (entry.isFile() && !entry.name.startsWith(UNFINISHED)) {
+        const key = this.#keyAt(path);
+        if (key !== undefined) yield key;
+      }
     }
   }
 
   /** The inverse of `#pathOf`. Removes the separators, and the hyphens that mark folders. */
-  #keyAt(path: string): string {
-    return decodeURIComponent(path.slice(this.#folder.length).replace(/[/\\]-?/g, ''));
+  #keyAt(path: string): string | undefined {
+    try {
+      return decodeURIComponent(path.slice(this.#folder.length).replace(/[/\\]-?/g, ''));
+    } catch {
+      // A name such as `100%` encodes no key, so the file belongs to another program.
+      return undefined;
+    }
   }
 
   #pathOf(key: string): string {
