@@ -35,15 +35,16 @@ export class Digests {
 
   async #computeInSlices(): Promise<ExactDigest> {
     const run = new DigestRun(this.#store.replica);
-    do {
-      await nextTurn();
-      if (this.#isStopped) {
-        run.stop();
-        throw new MerganserError('SHUTTING_DOWN', 'the node stops');
-      }
-      this.#runSlice(run);
-    } while (run.result === undefined);
-    this.#running = undefined;
+    try {
+      do {
+        await nextTurn();
+        if (this.#isStopped) throw new MerganserError('SHUTTING_DOWN', 'the node stops');
+        this.#runSlice(run);
+      } while (run.result === undefined);
+    } finally {
+      run.stop();
+      this.#running = undefined;
+    }
     return { digest: run.result, vv: this.#store.vv() };
   }
 

@@ -108,9 +108,10 @@ export class SessionClosing {
       // Steps 3 and 4. `isClosedHere` tells whether this node is responsible. If not, it has nothing left to do.
       const outcome = first.session.isClosedHere ? this.#transferSumsAndDelete(first, end) : 'done';
       if (outcome === 'paused') return this.#runAfter(SLICE_PAUSE_MS);
-      this.#queue.shift();
       if (outcome === 'done') this.#onRemoved(first.session);
       else this.#queue.push({ ...first, steps: undefined, isPostponed: true });
+      // Dequeue last, because `#runAfter` expects a session that has failed at the head of the queue.
+      this.#queue.shift();
       // A short transfer never yields, so `#transferSumsAndDelete` does not check the time. Thousands can be queued.
       if (this.#queue.length > 0 && performance.now() >= end) return this.#runAfter(SLICE_PAUSE_MS);
     }

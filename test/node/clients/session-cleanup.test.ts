@@ -34,3 +34,16 @@ it('sessions with few sums use up a time slice', () => {
   timers.pass(1);
   expect([removed, timers.size]).toEqual([10, 0]);
 });
+
+it('the removal of a session is repeated if its callback fails', () => {
+  const timers = new ManualTimers();
+  const store = { replica: { cluster: { isKnownToAll: () => true } } };
+  const onRemoved = vi.fn().mockImplementationOnce(() => {
+    throw new Error('failed');
+  });
+  const closing = new SessionClosing(store as never, timers, { reportTask: vi.fn() } as never, onRemoved);
+  closing.close({ close: vi.fn() } as never);
+  timers.pass(0);
+  timers.pass(1000);
+  expect([onRemoved.mock.calls.length, timers.size]).toEqual([2, 0]);
+});
