@@ -10,6 +10,7 @@
  * bytes each. If concurrent versions disagree on when a text ends, the earliest time wins. So a region that has not
  * learned of a rotation cannot undo it.
  */
+import { isPlainObject } from '../../base/argument.js';
 
 /** The `until` of a text that a record lists as ended: a time in the past. */
 export const ENDED = 0;
@@ -49,7 +50,9 @@ export function isTokenRecord(value: unknown): boolean {
   const areStrings = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
   const isTokenText = (text: unknown): boolean => {
     const { hash, until = 0, proofs = {} } = Object(text) as Partial<TokenText>;
-    return typeof hash === 'string' && Number.isFinite(until) && areStrings(Object.values(Object(proofs)));
+    return (
+      typeof hash === 'string' && Number.isFinite(until) && isPlainObject(proofs) && areStrings(Object.values(proofs))
+    );
   };
   return (
     areStrings(allow) &&

@@ -380,11 +380,11 @@ describe('the access tokens of a cluster', () => {
     await expect(connect(urlOf(other), { token })).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
   });
 
-  it('stay valid if a backup adds a malformed record', async () => {
+  it.each(['objects', null])('stay valid if a backup adds a record with %s as proofs', async (kind) => {
     const [node, author] = [await aClosedNode(), await aNode()];
     const token = await aToken(node, 'web', ['read:*']);
     const [fingerprint = ''] = new ClusterSecret([SECRET]).fingerprints;
-    const secrets = [{ hash: 'x', proofs: { [fingerprint]: { toString: 1, valueOf: 1 } } }];
+    const secrets = [{ hash: 'x', proofs: kind === null ? null : { [fingerprint]: { toString: 1, valueOf: 1 } } }];
     engineOf(author.store)
       .reservedRegister('token/web')
       .set({ allow: ['admin'], created: 1, secrets });
