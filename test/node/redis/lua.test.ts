@@ -1,4 +1,4 @@
-import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../../src/node/log.js';
 import { scriptBudget } from '../../../src/node/memory/budgets.js';
 import { CopyBudget } from '../../../src/node/redis/scripts/copy-budget.js';
@@ -121,6 +121,19 @@ describe('the scripts of a node with little memory', () => {
   ])('have less room for their %s, and the next one has all of it again', (_, source, error) => {
     expect(() => run(source)).toThrow(error);
     run(fill(120, 'i .. s'));
+  });
+
+  it('free their arguments when they end', () => {
+    const isCrowded = vi.spyOn(Lua.prototype, 'isCrowded', 'get');
+    onTestFinished(() => isCrowded.mockRestore());
+    const hash = add('return 1');
+    for (let i = 0; i < 100; i++)
+      scripts.run(
+        'another user',
+        { hash, keys: [], parameters: [Buffer.alloc(20_000, i)], execute: () => Buffer.of() },
+        new ReplyWriter(),
+      );
+    expect(isCrowded.mock.results.filter(({ value }) => value === true)).toHaveLength(0);
   });
 
   it('are forgotten earlier', () => {

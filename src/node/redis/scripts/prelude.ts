@@ -22,7 +22,8 @@ const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum 
  * The Lua source. A guide to its less obvious parts, in order:
  *
  * Setup
- * - `protected` maps each read-only proxy to its content. `__mode = 'k'` makes its keys weak.
+ * - `protected` maps each read-only proxy to its content. `__mode = 'kv'` makes its keys and values weak. Lua 5.1 would
+ *   never free a strong value that refers to its key, as `globals._G` does. A proxy's metatable retains the content.
  * - Host functions report errors like Lua's `pcall`: their first result, `isDone`, means success. The loop over `host`
  *   wraps each function with `results`, which strips that flag and raises the error. `call` keeps the unwrapped
  *   function that executes a Redis command, because `redis.pcall` must return errors instead of raising them.
@@ -54,14 +55,14 @@ local host, seed = ...
 -- The global variables of the script that is executed.
 local current
 -- Tables that scripts cannot change, with their content.
-local protected = setmetatable({}, { __mode = 'k' })
+local protected = setmetatable({}, { __mode = 'kv' })
 
 local readOnly = 'Attempt to modify a readonly table'
 local function refuseChange() error(readOnly, 2) end
 
 -- What scripts receive instead of the metatable of a protected table.
 local metatable = setmetatable({}, { __newindex = refuseChange, __metatable = false })
-protected[metatable] = {}
+protected[metatable] = metatable
 
 -- Returns a table with the same content that scripts can only read.
 local function protect(content)
