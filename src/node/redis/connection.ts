@@ -127,6 +127,8 @@ export class RedisConnection implements ClientConnection {
   #steps: Steps<void> | undefined;
   /** Whether the long command in `#steps` changes data. */
   #stepsChangeData = false;
+  /** Whether CLIENT REPLY suppresses the reply to the last command that began in steps, such as EXEC. */
+  #areStepsSilent = false;
   #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseForMs`. */
   #isPaused = false;
@@ -365,7 +367,7 @@ export class RedisConnection implements ClientConnection {
     if (this.client.isInReadingTransaction && this.#isPaused) {
       // If the pause has only just begun, the replies to earlier requests are still in the shared writer.
       if (this.#isWorking) this.#sendReplies();
-      this.#output.send(Buffer.from(`-${textOfError(reason)}\r\n`));
+      if (!this.#areStepsSilent) this.#output.send(Buffer.from(`-${textOfError(reason)}\r\n`));
     }
     this.destroy();
   }
@@ -521,6 +523,7 @@ export class RedisConnection implements ClientConnection {
     if (rest !== undefined) {
       if (isSteps(rest)) {
         this.#steps = isSilent ? withoutReply(rest, replies) : rest;
+        this.#areStepsSilent = isSilent;
         this.#stepsChangeData = changesData(commandOf(this.#reader.request).command);
         this.#turnShare.beginCommand();
       } else this.#block(rest, isSilent);

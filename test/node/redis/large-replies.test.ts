@@ -162,8 +162,8 @@ it.each([
   expect(mostBytes).toBeGreaterThan(800_000);
 });
 
-/** Sends a transaction that pauses after each step, and exceeds the budget with its third GET. */
-async function exceedBudget(first: string, ...last: readonly string[]): Promise<void> {
+/** Makes a transaction pause after each step, and exceed the budget with its third `GET text`. */
+function limitBudget(): void {
   store.register('text').set('x'.repeat(10_000));
   onTestFinished(() => void vi.restoreAllMocks());
   // The first GET seems to take so long that the transaction begins to pause.
@@ -174,6 +174,11 @@ async function exceedBudget(first: string, ...last: readonly string[]): Promise<
   vi.spyOn(ConnectionMemory.prototype, 'noteGrowth').mockImplementation((consumer) => {
     if (consumer.usedBytes() > 30_000) consumer.release(new MerganserError('OVER_BUDGET', 'too large'));
   });
+}
+
+/** Sends a transaction that exceeds the budget between the commands `first` and `last`. */
+async function exceedBudget(first: string, ...last: readonly string[]): Promise<void> {
+  limitBudget();
   for (const command of ['MULTI', first, 'GET text', 'GET text', 'GET text', ...last])
     await client.call(...command.split(' '));
   client.send(requestOf(['EXEC']));
@@ -182,6 +187,13 @@ async function exceedBudget(first: string, ...last: readonly string[]): Promise<
 it('a transaction that only reads is refused as soon as it pauses beyond the budget', async () => {
   await exceedBudget('EXISTS n');
   expect(await client.reply()).toEqual(new Error('ERR OVER_BUDGET too large'));
+  await expect(client.reply()).rejects.toThrow('closed');
+});
+
+it('a transaction beyond the budget receives no error after CLIENT REPLY OFF', async () => {
+  limitBudget();
+  for (const command of ['CLIENT REPLY OFF', 'MULTI', 'GET text', 'GET text', 'GET text', 'GET text', 'EXEC'])
+    client.send(requestOf(command.split(' ')));
   await expect(client.reply()).rejects.toThrow('closed');
 });
 
