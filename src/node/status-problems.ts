@@ -5,7 +5,7 @@
  * code or, if it has none, by its wording (console/remedies.ts).
  */
 import { describeValue } from '../base/argument.js';
-import { MAX_MEMBERS } from '../base/limits.js';
+import { MAX_CLOSED_MEMBERS, MAX_MEMBERS } from '../base/limits.js';
 import type { ObjectsStatus, QueueStatus } from '../objects/status.js';
 import type { Membership } from '../sync/membership/membership.js';
 import { listNames } from '../sync/scrub/name-list.js';
@@ -219,7 +219,9 @@ export function memberTableProblems({ table, members }: Membership): string[] {
   const away = [...members.others()].filter(({ down }) => down).map(({ node }) => node);
   const isFilling = away.length > 0 && endedCount > MAX_MEMBERS - size;
   if (room > 0 && !isFilling) return [];
-  const effect = room === 0 ? 'ignores further ones' : `has room for ${room} more`;
+  const freeRows = MAX_MEMBERS + MAX_CLOSED_MEMBERS - size;
+  const effect =
+    room === 0 ? 'ignores further ones' : `has room for ${freeRows} more, of which ${room} can be running or evicted`;
   const remedy = isFilling
     ? `start or evict ${away.join(', ')}, so that it can drop the ${endedCount} that have ended`
     : 'evict those that will not return';
