@@ -23,13 +23,13 @@ const INTERNAL_NAMES = `
   endTurn events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
   hello highestAnswered ignore int interrupt isBusy isCancelled isCollected isConnected isEmpty isInternal isKnown
   isNested isObject isResumed keep keyOf kind label lastId lastProblem lastProcess lastToken listener ms newBatch
-  noteCalled noteExecuted noteReceived numberOf operation partsForNewIds ping pong position prepareMove probe
-  problem problems promise promised readDone readFailed readOfKey ready received refusalOf refuse refused release
+  noteCalled noteExecuted noteReceived numberOf operation partsForNewIds ping pong position prepareMove probe problem
+  problems promise promised queuedCount readDone readFailed readOfKey ready received refusalOf refuse refused release
   removeAbortListener removeCall repeatShare repeatShares repetitions replaceItems request rest restart result resume
   scheduleSearch sendBatch sendBye sent sequence sessionToken setDocument settle shareRecord silent sink snapshotRead
-  start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue target targetNumber turn
-  uint unanswered unpause unsubscribe updateDocument waitForRoom wantsTokens welcome welcomed whenIdle why whyUnsent
-  withNewStack write writeFailed writeResult writesDone`;
+  start stateSum stop string subscriptionCount subscriptionInterrupted subscriptionRefused subscriptionValue target
+  targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom wantsTokens welcome welcomed
+  whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
 
 /** States and kinds that the client only compares, and that become numbers. None may be part of the API or of a message. */
 const INTERNAL_STRINGS = 'accepted dialling greeted new paused pausing read stopped subscription waiting write'.split(

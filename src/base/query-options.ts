@@ -35,6 +35,6 @@ function checkCondition(name: string, condition: unknown): void {
   const isUndefined =
     condition === undefined || (isPlainObject(condition) && Object.values(condition).includes(undefined));
   if (!isUndefined) return;
-  const remedy = 'leave it out to find all documents, or use null to find those without the field';
+  const remedy = 'omit it for all documents, or use null for documents without the field';
   throw new MerganserError('BAD_ARGUMENT', `the condition on ${name} is undefined; ${remedy}`);
 }

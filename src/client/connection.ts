@@ -116,7 +116,7 @@ export class Connection {
     this.#heartbeat = new Heartbeat(settings.heartbeat, {
       ping: () => session.ping(),
       silent: (ms) => this.#abandon(`the node sent nothing for ${ms} ms`),
-      isBusy: () => session.queued > 0,
+      isBusy: () => session.queuedCount > 0,
       buffered: () => this.#socket?.buffered ?? 0,
     });
     this.#nearer = new NearerNode(urls, settings, (url, nearer) => void this.#moveTo(url, nearer));

@@ -259,8 +259,8 @@ export class Database extends KeyWrites {
       state: this.#state,
       session: this.#session.name,
       connected: this.#lastConnected,
-      queued: this.#session.queued,
-      subscriptions: this.#session.subscriptions,
+      queued: this.#session.queuedCount,
+      subscriptions: this.#session.subscriptionCount,
       lastWrite: lastId,
       ackedWrite: answeredUpTo,
     };

@@ -5,7 +5,8 @@
  * connection 5 s later.
  *
  * A large answer arrives as one message, and the connection is silent until it is complete. A healthy connection can
- * thus look dead. So each abandoned connection doubles the ping timeout of the next one, until a ping is answered.
+ * thus look dead. So each abandoned connection doubles the ping timeout of the next one, until a connection has
+ * worked for a whole interval.
  */
 /** The silence after which a client with waiting calls sends a ping. Also the tolerance for a late timer. */
 const BUSY_MS = 1_000;
@@ -39,7 +40,7 @@ export class Heartbeat {
   #checkedAt = 0;
   /** The unsent bytes at the last check. */
   #buffered = 0;
-  /** Multiplies the ping timeout. It doubles with each abandoned connection, and an answer resets it to 1. */
+  /** Multiplies the ping timeout. It doubles with each abandoned connection, and a lasting one resets it to 1. */
   #timeoutFactor = 1;
 
   /** @param intervalMs Infinity disables the heartbeat */
@@ -53,8 +54,9 @@ export class Heartbeat {
   start(): void {
     this.stop();
     if (this.#intervalMs === Number.POSITIVE_INFINITY) return;
-    this.#checkedAt = this.#receivedAt = this.#pingedAt = performance.now();
-    this.#timer = setInterval(() => this.#check(performance.now()), this.#pauseMs);
+    const startedAt = performance.now();
+    this.#checkedAt = this.#receivedAt = this.#pingedAt = startedAt;
+    this.#timer = setInterval(() => this.#check(startedAt), this.#pauseMs);
   }
 
   stop(): void {
@@ -67,7 +69,8 @@ export class Heartbeat {
   }
 
   /** Runs every `#pauseMs`. Sends a ping after a long silence, or reports the timeout of the ping in flight. */
-  #check(now: number): void {
+  #check(startedAt: number): void {
+    const now = performance.now();
     const buffered = this.#events.buffered();
     // Restart the silence in two cases. If this check is very late, this process was suspended or busy, and could not
     // receive. If the send buffer has shrunk, the node is still reading from the connection.
@@ -76,10 +79,9 @@ export class Heartbeat {
     this.#checkedAt = now;
     this.#buffered = buffered;
     // Any message after the ping counts as its answer.
-    if (this.#pingedAt !== undefined && this.#receivedAt > this.#pingedAt) {
-      this.#pingedAt = undefined;
-      this.#timeoutFactor = 1;
-    }
+    if (this.#receivedAt > (this.#pingedAt ?? 0)) this.#pingedAt = undefined;
+    // Early messages, such as the answer to the handshake, keep the factor, because the large answer may follow them.
+    if (this.#receivedAt - startedAt > this.#intervalMs) this.#timeoutFactor = 1;
     const silentMs = now - this.#receivedAt;
     if (this.#pingedAt === undefined) {
       const pingAfterMs = this.#events.isBusy() ? Math.min(BUSY_MS, this.#intervalMs) : this.#intervalMs;

@@ -147,11 +147,11 @@ export class Session implements NodeMessageHandler {
   }
 
   /** Number of operations without an answer. */
-  get queued(): number {
+  get queuedCount(): number {
     return this.#writes.size + this.#reads.size;
   }
 
-  get subscriptions(): number {
+  get subscriptionCount(): number {
     return this.#subscriptions.size;
   }
 
@@ -210,7 +210,7 @@ export class Session implements NodeMessageHandler {
 
   /** Resolves once no operation waits for an answer. */
   whenIdle(): Promise<void> {
-    return this.#whenAnswered(() => this.queued === 0);
+    return this.#whenAnswered(() => this.queuedCount === 0);
   }
 
   /** Resolves once `condition` returns true. It is called now, and after each answer. */
@@ -294,8 +294,8 @@ export class Session implements NodeMessageHandler {
 
   /** The error for a new call if the session is closed or its queue is full; otherwise undefined. */
   #refusal(): MerganserError | undefined {
-    const isFull = this.#closeError === undefined && this.queued >= this.#options.maxQueued;
-    if (isFull) return new MerganserError('QUEUE_FULL', `${this.queued} operations wait for an answer`);
+    const isFull = this.#closeError === undefined && this.queuedCount >= this.#options.maxQueued;
+    if (isFull) return new MerganserError('QUEUE_FULL', `${this.queuedCount} operations wait for an answer`);
     return this.#closeError?.withNewStack();
   }
 

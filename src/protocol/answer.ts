@@ -267,7 +267,7 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
   } catch {
     // Not a message of a node.
   }
-  const message = 'the server does not speak the protocol of clients; check the port and the path';
+  const message = 'the server does not use the client protocol; check the port and path';
   return new MerganserError('NOT_A_NODE', message);
 }
 

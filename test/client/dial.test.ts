@@ -171,10 +171,10 @@ describe('a server that is no node', () => {
     ['a web server', () => aServerThatSends(OK), 'HTTP status 200'],
     ['Redis', () => aServerThatSends("-ERR wrong number of arguments for 'get' command\r\n"), 'does not speak HTTP'],
     ['a server for another protocol over HTTP', () => aServerThatSends(UPGRADED), 'does not accept WebSockets'],
-    ['a chat server with texts', () => aChatServer('{"welcome":true}'), 'the protocol of clients'],
-    ['a chat server with bytes', () => aChatServer(Buffer.from([77, 1])), 'the protocol of clients'],
+    ['a chat server with texts', () => aChatServer('{"welcome":true}'), 'the client protocol'],
+    ['a chat server with bytes', () => aChatServer(Buffer.from([77, 1])), 'the client protocol'],
     ['a node at another path', async () => `${urlOf(await aNode())}/status`, 'HTTP status 404'],
-    ['a node at the address for peers', async () => `${urlOf(await aNode())}/peer`, 'the protocol of clients'],
+    ['a node at the address for peers', async () => `${urlOf(await aNode())}/peer`, 'the client protocol'],
     ['a node without TLS', async () => urlOf(await aNode()).replace('http', 'wss'), 'begin its address with ws://'],
   ])('is reported without another attempt: %s', async (_, start, reason) => {
     await expect(connect(await start(), { connectTimeout: Number.POSITIVE_INFINITY })).rejects.toMatchObject({
@@ -280,6 +280,22 @@ describe('the heartbeat', () => {
     const began = Math.floor(performance.now() / 1000);
     vi.advanceTimersByTime(12_000);
     expect(events).toEqual([`silent at ${began + 10}`]);
+  });
+
+  it.each([
+    ['keeps the longer timeout after the handshake', 1, 10],
+    ['returns to the usual timeout once the connection has lasted', 120, 5],
+  ])('%s', (_, messages, timeout) => {
+    const { heartbeat, events } = beating();
+    vi.advanceTimersByTime(16_000);
+    heartbeat.start();
+    for (let i = 0; i < messages; i++) {
+      vi.advanceTimersByTime(100);
+      heartbeat.noteReceived();
+    }
+    vi.advanceTimersByTime(30_000);
+    const [askedAt = 0, silentAt = 0] = events.slice(2).map((event) => Number(event.split(' ')[2]));
+    expect(silentAt - askedAt).toBe(timeout);
   });
 });
 

@@ -112,7 +112,7 @@ describe('a write that waits for another region, while a later one is answered',
     const abort = new AbortController();
     const [client] = await overtaken('counter', Op.counter.increment, { ...DURABLE, signal: abort.signal });
     abort.abort();
-    expect(client.session.queued).toBe(0);
+    expect(client.session.queuedCount).toBe(0);
   });
 });
 
