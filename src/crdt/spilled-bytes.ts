@@ -1,6 +1,6 @@
 /**
  * Byte strings that an arena (byte-arena.ts) has moved to disk, because memory is short. A reference is one negative
- * number with the position and the length. Each read of a string reads the file.
+ * number with the position and the length. Each read of a string reads the file, unless its page is still in memory.
  *
  * The file consists of pages of about 2 MiB, and a page of records: [owner | length | bytes]. The *owner* is the cell
  * whose state refers to the string. A page goes through these states:

@@ -118,7 +118,7 @@ export function runningMembers(parts: Parts): Member[] {
  * Resolves with true once another node or the disk has all writes of this node so far. Resolves with false if there
  * is nowhere to save them: no disk, and no link to a member that has finished joining.
  * Errors: TIMEOUT, SHUTTING_DOWN.
- * @param isBackground true if no client is waiting. The writes are then sent in the next regular step, not at once
+ * @param isBackground true if no client is waiting. The writes are then sent after the usual pause between steps
  */
 async function waitUntilSaved(parts: Parts, ownRegion: string, isBackground: boolean): Promise<boolean> {
   // `dot` is the number of this node's last write.

@@ -80,7 +80,7 @@ const MAX_UPLOADS = 1000;
 export interface DocumentSave {
   /** The timestamp to which the change is backdated; undefined to use the current time. */
   readonly madeAt: () => number | undefined;
-  /** Runs in the same transaction as the write of the metadata. */
+  /** Runs in the same transaction as the write of the metadata, or after a direct write to the backing store. */
   readonly otherChanges: () => void;
 }
 

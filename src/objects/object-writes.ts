@@ -146,8 +146,8 @@ export class ObjectWrites {
 
   /**
    * Replaces an object after its bytes were stored. `otherChanges` runs in the same transaction as the write of the
-   * record, and `madeAt` can backdate the change. Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing store
-   * must have the object now.
+   * record, or afterwards if the object goes directly to the backing store. `madeAt` can backdate the change.
+   * Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing store must have the object now.
    */
   async writeObject(
     bucket: string,

@@ -57,7 +57,7 @@ export interface WriteOptions {
   readonly areBytesUnsaved: boolean;
   /** Whether the object is the saved form of a document. */
   readonly isDocument?: boolean;
-  /** Runs in the same transaction as the write of the record. */
+  /** Runs in the same transaction as the write of the record, or after a direct write to the backing store. */
   readonly otherChanges?: (() => void) | undefined;
 }
 

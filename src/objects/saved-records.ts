@@ -2,7 +2,7 @@
  * Tells whether a document of a backed collection (backed-collections.ts) has a change that its bucket lacks.
  *
  * Each saved document has a *saved record*: a replicated register with the checksum of the content that the bucket has
- * received. It is written in one transaction with the object's metadata.
+ * received. It is written in one transaction with the object's metadata, or after a direct write to the backing store.
  *
  * If nodes write a saved record concurrently, it keeps all their *versions*. `isUnsaved` decides as follows:
  *

@@ -45,7 +45,7 @@ export interface LogCursor {
   readonly foreign: readonly TokenDot[];
   /**
    * A hash of the entries beyond `covered` that the log's cap had already dropped when the cursor was issued.
-   * handles/log.ts uses it to avoid reporting the same missed entries on every page.
+   * log-pages.ts uses it to avoid reporting the same missed entries on every page.
    */
   readonly knownLoss?: number | undefined;
 }
