@@ -211,8 +211,8 @@ export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;
  */
 export const MAX_MEMBERS: number = 1024;
 /**
- * Extra room in the member table for nodes that have left, whose rows cannot be dropped while a member is away. A
- * joining node receives and verifies each row, so this many rows cost it about 2 MB.
+ * Extra room in the member table for nodes that have left, whose rows cannot be dropped while a member is away.
+ * Every new link, also a reconnection, first carries the whole table: about 2 MB with this many rows.
  */
 export const MAX_CLOSED_MEMBERS: number = 8192;
 /** Names of nodes, regions, clusters and collections. */
