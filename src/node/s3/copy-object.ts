@@ -1,4 +1,4 @@
-/** CopyObject, and what it shares with the copying of a part (uploads.ts). objects.ts describes how handlers work. */
+/** The S3 operation CopyObject. UploadPartCopy (uploads.ts) shares its helpers. objects.ts describes handlers. */
 import type { ObjectInfo, ObjectReader } from '../../objects/object-store.js';
 import { SLICE_BYTES } from '../../objects/slices/slice.js';
 import { parseRange } from '../http/objects/object-answer.js';
