@@ -15,7 +15,8 @@
  *   `decodeUpdate`          the decoded operations   not noticed   no
  *   `decodeUpdateInSteps`   the decoded operations   refused       yes
  *
- * The first three only *scan*: they walk over the bytes without creating Yjs objects, which is much faster.
+ * The first three only *scan*: they walk over the bytes without creating Yjs objects, which is much faster. They
+ * build no values either, so they can check an update whose content would not fit into the heap.
  */
 import * as decoding from 'lib0/decoding';
 import * as Y from 'yjs';
@@ -25,6 +26,7 @@ import { finish, type Steps } from '../base/steps.js';
 import { notAStateVector } from './doc-encoder.js';
 import { FlawError, RepairingReader, UpdateReader } from './doc-flaws.js';
 import { isGap, skipOperation } from './doc-operations.js';
+import { checkJson } from './doc-plain-values.js';
 import {
   decodeAtOnce,
   type DecodedUpdate,
@@ -130,8 +132,8 @@ function* scanOperations(reader: UpdateReader, onOperations: OnRange): Steps<voi
       const { clock } = position;
       // A gap is a placeholder for operations that the update does not contain.
       const isMissing = isGap(reader);
-      // Advances `position.clock`. `JSON.parse` serves only to throw if the operation contains invalid JSON.
-      skipOperation(reader, position, JSON.parse);
+      // Advances `position.clock`.
+      skipOperation(reader, position, checkJson);
       checkRange(clock, position.clock - clock);
       if (!isMissing) onOperations(position.client, clock, position.clock);
       if (pace.endStepIfDue()) yield;

@@ -24,9 +24,9 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { joinBytes } from '../base/byte-array.js';
 import { ITEM_BYTES } from '../base/limited-decoding.js';
-import { fromUtf8 } from '../base/text.js';
 import { LAST_NUMBER, UpdateReader } from './doc-flaws.js';
 import {
+  characterBoundary,
   isNextText,
   type OnJson,
   skipBytes,
@@ -35,6 +35,7 @@ import {
   skipOptions,
   skipText,
   skipValue,
+  utf16Length,
 } from './doc-plain-values.js';
 
 /** Measured memory of an operation without its content, and of an empty document. */
@@ -141,9 +142,7 @@ export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number)
   const { arr, pos: start } = reader;
   if (sequence.isText) {
     const textEnd = start + sequence.left;
-    reader.pos = Math.min(end, textEnd);
-    // Do not stop inside a UTF-8 character: also skip its up to three continuation bytes (10xxxxxx).
-    while (reader.pos < Math.min(end + 3, textEnd) && (arr[reader.pos] as number) >> 6 === 0b10) reader.pos++;
+    reader.pos = characterBoundary(arr, end, textEnd);
     sequence.left = textEnd - reader.pos;
     return OPERATION_BYTES + reader.pos - start;
   }
@@ -247,7 +246,7 @@ function readClockCount(reader: UpdateReader, kind: number, end: number): number
   if (kind !== Kind.text) return 1;
   // Skip the length prefix, which counts bytes of UTF-8.
   skipNumbers(reader, 1);
-  return fromUtf8(reader.arr, reader.pos, end).length;
+  return utf16Length(reader.arr, reader.pos, end);
 }
 
 function skipNumbers(reader: decoding.Decoder, count: number): number {

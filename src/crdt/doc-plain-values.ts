@@ -15,6 +15,7 @@ import { MAX_DOC_DEPTH } from '../base/limits.js';
 import { PROTO } from '../base/storable.js';
 import { fromUtf8, isUtf8, utf8 } from '../base/text.js';
 import type { UpdateReader } from './doc-flaws.js';
+import { checkJsonSyntax } from './doc-json-syntax.js';
 
 /** Estimates the memory of parsed JSON: each of these characters begins an array, object, field or item. */
 const JSON_BYTES: Readonly<Record<number, number>> = {
@@ -44,7 +45,35 @@ const JSON_NULL = Uint8Array.of('null'.length, ...utf8('null'));
 const EMPTY_OBJECT = Uint8Array.of(ANY_OBJECT, 0);
 const EMPTY_TEXT = Uint8Array.of(0);
 
-export type OnJson = (text: string) => unknown;
+/** A longer text is decoded in pieces, because it may not fit into the heap as one string. */
+const TEXT_PIECE_BYTES = 1 << 16;
+
+export type OnJson = (json: Uint8Array) => void;
+
+/** Throws unless the bytes are JSON in UTF-8. An `OnJson` for `skipJson`, which has limited the nesting. */
+export function checkJson(json: Uint8Array): void {
+  utf16Length(json, 0, json.length);
+  checkJsonSyntax(json);
+}
+
+/** The length in UTF-16 of the text from `start` to `end`. Throws unless the bytes are UTF-8. */
+export function utf16Length(bytes: Uint8Array, start: number, end: number): number {
+  let length = 0;
+  for (let from = start; from < end;) {
+    const to = characterBoundary(bytes, from + TEXT_PIECE_BYTES, end);
+    length += fromUtf8(bytes, from, to).length;
+    from = to;
+  }
+  return length;
+}
+
+/** The first offset from `at` on that is not inside a UTF-8 character, but at most `end`. */
+export function characterBoundary(bytes: Uint8Array, at: number, end: number): number {
+  let boundary = Math.min(at, end);
+  // A character has up to three continuation bytes (10xxxxxx).
+  while (boundary < Math.min(at + 3, end) && (bytes[boundary] as number) >> 6 === 0b10) boundary++;
+  return boundary;
+}
 
 /** Skips a count, followed by that many items. `depth` is the number of arrays and objects around the items. */
 export function skipItems(
@@ -151,7 +180,7 @@ export function skipJson(reader: UpdateReader, onJson: OnJson | undefined): numb
     reader.onFlaw(TOO_DEEP, JSON_NULL, () => skipBytes(reader));
     return 0;
   }
-  onJson?.(fromUtf8(reader.arr, reader.pos - length, reader.pos));
+  onJson?.(reader.arr.subarray(reader.pos - length, reader.pos));
   let bytes = length;
   for (let at = from; at < reader.pos; at++) bytes += JSON_BYTES[reader.arr[at] as number] ?? 0;
   return bytes;
@@ -171,7 +200,8 @@ function isJsonTooDeep(json: Uint8Array): boolean {
 
 export function skipText(reader: UpdateReader): number {
   const length = skipBytes(reader);
-  if (!isUtf8(reader.arr, reader.pos - length, reader.pos)) throw new Error('a text is not encoded in UTF-8');
+  if (length > TEXT_PIECE_BYTES) utf16Length(reader.arr, reader.pos - length, reader.pos);
+  else if (!isUtf8(reader.arr, reader.pos - length, reader.pos)) throw new Error('a text is not encoded in UTF-8');
   return length;
 }
 
