@@ -1,5 +1,6 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { Interpreter } from '../../../src/node/redis/scripts/interpreter.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
@@ -284,6 +285,14 @@ it.each([
   stopClock();
   const texts = 'local text, texts = ("x"):rep(1e6), {}; for i = 1, 70 do texts[i] = text end';
   expect(String(await run(`${texts}; return type(${call})`))).toMatch('take more than 64 MB');
+});
+
+it.each(['return 1', 'error("failed")'])('cached scripts do not keep their arguments: %s', async (body) => {
+  stopClock();
+  const runs = vi.spyOn(Interpreter.prototype, 'run');
+  onTestFinished(() => runs.mockRestore());
+  for (let i = 0; i < 100; i++) await run(`${body} -- ${i}`, [], [`${i}`.padEnd(100_000, 'x')]);
+  expect((runs.mock.contexts[0] as Interpreter).usedBytes).toBeLessThan(5e6);
 });
 
 it('a text is repeated up to the limit of memory, however often', async () => {

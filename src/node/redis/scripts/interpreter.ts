@@ -156,10 +156,13 @@ export class Interpreter {
     this.#compiledBytes = 0;
   }
 
-  /** Drops the values that the last script has left on the stack. Must be called before the interpreter is reused. */
+  /** Drops the last script's arguments and results. Must be called before the interpreter is reused. */
   clean(): void {
     this.#runningScript = undefined;
     this.#lua.stack.size = COMPILED;
+    this.#lua.stack.pushCopy(EXECUTE);
+    const [parameterCount, resultCount] = [0, 0];
+    this.#lua.call(parameterCount, resultCount);
   }
 
   /** The functions of the node, which the prelude passes on to scripts. Each returns its number of results. */

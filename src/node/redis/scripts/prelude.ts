@@ -54,6 +54,8 @@ export const PRELUDE: string = String.raw`
 local host, seed = ...
 -- The global variables of the script that is executed.
 local current
+-- That script, or the library.
+local currentScript
 -- Tables that scripts cannot change, with their content.
 local protected = setmetatable({}, { __mode = 'kv' })
 
@@ -297,7 +299,15 @@ local libraryIndex = { __index = libraries }
 local function execute(script, globals)
   current = protect(setmetatable(globals, libraryIndex))
   globals._G = current
+  currentScript = script
   return setfenv(script, current)()
+end
+
+-- A compiled script stays in the cache, where it would keep its global variables alive, including KEYS and ARGV.
+local noGlobals = {}
+local function releaseGlobals()
+  if currentScript then setfenv(currentScript, noGlobals) end
+  current, currentScript = nil, nil
 end
 
 -- Reads the arguments of redis.register_function: a name and a function, or a table.
@@ -351,7 +361,9 @@ local function describe(functions)
 end
 
 -- Executes a script, or a library and one of its functions. An empty name returns a description of all functions.
+-- A call without a script cleans up after the previous call, which may have ended with an error.
 return function(script, keys, arguments, name)
+  if not script then return releaseGlobals() end
   if not name then return execute(script, { KEYS = keys, ARGV = arguments }) end
   local functions = register(script)
   if name == '' then return describe(functions) end

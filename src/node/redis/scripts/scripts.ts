@@ -212,7 +212,6 @@ export class Scripts {
   #returnToPool(credential: string, interpreter: Interpreter): void {
     // Drop an interpreter that is more than half full, because its garbage could make the next script fail.
     if (interpreter.isCrowded) return;
-    // Drop the values that the script has left on the Lua stack.
     interpreter.clean();
     this.#interpreters.set(credential, interpreter);
     let usedBytes = 0;
