@@ -168,3 +168,23 @@ it('a copy with the waiting operations is complete once the missing ones arrive'
     expect(copy.read(shown), `seed ${seed}`).toEqual(shown(expected));
   }
 });
+
+it('accepts in steps a whole document in which 1,200 editors have inserted before different first letters', () => {
+  const author = new Y.Doc();
+  author.clientID = 1;
+  const inParts = store().doc('page');
+  author.on('update', (update: Uint8Array) => inParts.apply(update));
+  for (let i = 0; i < 1200; i++) {
+    author.getText('body').insert(0, 'x');
+    const encoder = new Y.UpdateEncoderV1();
+    // One client, one operation, the client's number, its clock.
+    for (const n of [1, 1, 2 + i, 0]) encoder.writeLen(n);
+    const [id, next] = [Y.createID(2 + i, 0), Y.createID(1, i)];
+    new Y.Item(id, null, null, null, next, null, null, new Y.ContentString(`${i}`)).write(encoder, 0);
+    encoder.writeLen(/* deletions */ 0);
+    inParts.apply(encoder.toUint8Array());
+  }
+  const whole = store().doc('page');
+  finish(whole.applyInSteps(inParts.update()));
+  expect(whole.toJSON()).toEqual(inParts.toJSON());
+});

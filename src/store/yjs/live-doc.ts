@@ -73,6 +73,11 @@ const MAX_COMPARISONS = 500_000;
  * the comparisons of all edits in the document's history.
  */
 const COMPARISONS_PER_OPERATION = 32;
+/**
+ * An update that is applied with pauses may also compare each of its editors with each other, up to this many editors.
+ * Their insertions would cause the same work if they arrived one by one.
+ */
+const MAX_CONCURRENT_EDITORS = 4000;
 
 /** An update that repeats more known deletions than this is re-encoded without them before it is stored. */
 const MAX_REPEATED_RANGES = 16;
@@ -398,10 +403,13 @@ export class LiveDoc {
   /**
    * Applies an update of a Yjs client. Returns undefined if nothing of it is new. If the work fails or is interrupted,
    * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS, VALUE_TOO_LARGE, OUT_OF_MEMORY.
-   * @param limitBytes the memory up to which the update may enlarge the document by splitting its operations
+   * @param limitBytes the memory up to which the update may enlarge the document by splitting its operations. Given
+   *   only by a caller that pauses between the steps
    */
-  apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number = Infinity): Steps<LocalChange | undefined> {
-    return this.#whileBusy(this.#applyEditorUpdate(update, decoded, limitBytes));
+  apply(update: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<LocalChange | undefined> {
+    const editors = limitBytes === undefined ? 0 : Math.min(decoded.structs.size, MAX_CONCURRENT_EDITORS);
+    const maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount + editors ** 2;
+    return this.#whileBusy(this.#applyEditorUpdate(update, decoded, limitBytes ?? Infinity, maxComparisons));
   }
 
   /**
@@ -436,14 +444,19 @@ export class LiveDoc {
    *
    * (*) `changes` if earlier operations were waiting, because this update may have unblocked them.
    */
-  *#applyEditorUpdate(update: Uint8Array, decoded: SortedUpdate, limitBytes: number): Steps<LocalChange | undefined> {
+  *#applyEditorUpdate(
+    update: Uint8Array,
+    decoded: SortedUpdate,
+    limitBytes: number,
+    maxComparisons: number,
+  ): Steps<LocalChange | undefined> {
     const doc = this.#doc;
     const integration = this.#integration;
     const { isWaiting: wasWaiting, replacedPairs: replacedPairsBefore } = integration;
     let isDone = false;
     try {
       integration.placement.comparisons = 0;
-      integration.placement.maxComparisons = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
+      integration.placement.maxComparisons = maxComparisons;
       const changes = yield* this.#integrateWithinLimit(limitBytes, decoded);
       // `changes` records neither operations that still wait, nor split surrogate pairs that were replaced with U+FFFD.
       const hasUnrecordedEffects = integration.isWaiting || integration.replacedPairs > replacedPairsBefore;
