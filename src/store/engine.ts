@@ -54,6 +54,8 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
+import type { PlainKey } from './export/key-format.js';
+import { KeyReplacement } from './export/key-replacement.js';
 import { addToCopy, canAddToCopy, isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
 import { KeyWatches } from './key-watches.js';
 import { PausedDeletions } from './paused-deletions.js';
@@ -207,11 +209,6 @@ export class Engine extends Store {
     return this.#access.guard.withReplicationMemoryLimit(work);
   }
 
-  /** Runs writes that are never refused for lack of memory. */
-  withoutMemoryCheck<T>(work: () => T): T {
-    return this.#access.guard.withoutMemoryCheck(work);
-  }
-
   /**
    * Refuses every write with this error from now on. Reads and merges continue. Unless it is temporary, the fence can
    * never be removed or replaced.
@@ -326,6 +323,11 @@ export class Engine extends Store {
    */
   importKeys(replaces: boolean, isTrial: boolean): KeyImport {
     return new KeyImport(this, this.#access, replaces, isTrial);
+  }
+
+  /** Replaces all of these keys or none. The objects of each key must have passed a trial of `importKeys`. */
+  replaceKeys(objectsByKey: readonly (readonly PlainKey[])[]): Steps<void> {
+    return new KeyReplacement(this, this.#access).replace(...objectsByKey);
   }
 
   /** The names of up to `limit` keys with a prefix, after the name `after`. Waits until large frames are merged. */

@@ -19,7 +19,7 @@
  *   other writes (`addsData`)       refused             refused
  */
 import { MerganserError } from '../../base/error.js';
-import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
+import { isSteps, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { changesData, type Command, type Context, subcommandOf } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
@@ -91,13 +91,6 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
   } finally {
     steps.return();
   }
-}
-
-/**
- * Runs steps that restore data which a failed command has overwritten. Skips the memory check: the data fitted before.
- */
-export function restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
-  return wrapEachStep(steps, (step) => store.withoutMemoryCheck(step));
 }
 
 /**

@@ -2,6 +2,7 @@
  * Replaces an existing key with validated objects of an import (key-import.ts). A small key takes one transaction. For
  * a large key, replication and disk writes are suspended until it is whole again, so that other nodes and the disk
  * have either the old content or the new one. If a write fails, the old content is restored from a snapshot.
+ * Several keys can be replaced together, with the same guarantees for the whole group.
  *
  * A *write* is a function that fits into one transaction. `others` detects writes of clients or other regions to the
  * new content (other-writes.ts), which a restore must not delete.
@@ -28,6 +29,12 @@ import { isImportable, plainWrites, readPlainKey, withPresentSetting } from './p
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { PlainKey } from './key-format.js';
 
+/** The content for one key. `last` is its last object, which provides its name, type and expiry. */
+interface Content {
+  readonly last: PlainKey;
+  readonly writes: readonly (() => void)[];
+}
+
 export class KeyReplacement {
   readonly #store: StoreWithSteps;
   readonly #access: Access;
@@ -37,35 +44,39 @@ export class KeyReplacement {
     this.#access = access;
   }
 
-  /** Replaces an existing key, in one transaction if it is small. @param objects all objects of the new content */
-  *replace(objects: readonly PlainKey[]): Steps<void> {
-    const last = objects.at(-1) as PlainKey;
-    // The old key may have expired while the objects arrived. If it is large, remove it in steps first.
-    yield* this.#store.removeBeforeCreation([last.key]) ?? [];
-    yield* waitForOtherImports(this.#access, last.key);
-    // Objects that omit a setting, such as a log's `cap`, inherit it from the old key.
-    const writes = this.#writesOf(objects.map((plain) => withPresentSetting(this.#access, plain)));
-    if (writes.length > 1 || this.#isLarge(last.key)) yield* this.#replaceInSteps(last, writes);
-    else this.#commitWrite(last, writes, 0);
+  /** Replaces existing keys, in one transaction if they are small. @param objectsByKey all new objects of each key */
+  *replace(...objectsByKey: readonly (readonly PlainKey[])[]): Steps<void> {
+    const keys = objectsByKey.map((objects) => (objects[0] as PlainKey).key);
+    // An old key may have expired while the objects arrived. If it is large, remove it in steps first.
+    yield* this.#store.removeBeforeCreation(keys) ?? [];
+    yield* waitForOtherImports(this.#access, ...keys);
+    const contents = objectsByKey.map((objects) => ({
+      last: objects.at(-1) as PlainKey,
+      // Objects that omit a setting, such as a log's `cap`, inherit it from the old key.
+      writes: this.#writesOf(objects.map((plain) => withPresentSetting(this.#access, plain))),
+    }));
+    if (contents.some(({ last, writes }) => writes.length > 1 || this.#isLarge(last.key)))
+      yield* this.#replaceInSteps(contents);
+    else this.#store.transaction(() => contents.forEach((content) => this.#runWrite(content, 0)));
   }
 
   #writesOf(objects: readonly PlainKey[]): (() => void)[] {
     return objects.flatMap((plain) => [...plainWrites(this.#store, this.#access, plain)]);
   }
 
-  /** Replaces a key in several transactions, because its old or new content is large. Expects validated `writes`. */
-  *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
+  /** Replaces keys in several transactions, because some old or new content is large. Expects validated content. */
+  *#replaceInSteps(contents: readonly Content[]): Steps<void> {
     const { guard, replica } = this.#access;
     // Check the resources before anything is deleted. The writes themselves then skip the memory check.
-    checkCapacity(replica.cells, writes.length * MAX_TRANSACTION_CHANGES);
+    checkCapacity(replica.cells, contents.flatMap(({ writes }) => writes).length * MAX_TRANSACTION_CHANGES);
     guard.checkWritable();
     guard.checkMemory();
-    replica.keysInImport.add(last.key);
+    for (const { last } of contents) replica.keysInImport.add(last.key);
     // Registering the steps in `replica.replacements` suspends replication and disk writes. Other code may then run the
     // steps to their end (`Replica.finishReplacements`), and must not receive this import's error. So the steps store
     // their error in `errors`, and it is thrown below.
     const errors: unknown[] = [];
-    const steps = this.#overwriteOrRestore(last, writes, errors);
+    const steps = this.#overwriteOrRestore(contents, errors);
     replica.replacements.add(steps);
     try {
       for (;;) {
@@ -77,7 +88,7 @@ export class KeyReplacement {
       // disk during a replacement.
       finish(steps);
       replica.replacements.delete(steps);
-      replica.keysInImport.delete(last.key);
+      for (const { last } of contents) replica.keysInImport.delete(last.key);
     }
     if (errors.length > 0) throw errors[0];
   }
@@ -86,22 +97,29 @@ export class KeyReplacement {
    * Writes the new content, and restores the old content from a snapshot if that fails. Validation cannot foresee every
    * error, because other writers continue. Adds the error to `errors` instead of throwing it.
    */
-  *#overwriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
+  *#overwriteOrRestore(contents: readonly Content[], errors: unknown[]): Steps<void> {
     const before = new SnapshotView(this.#access);
     // Keep the snapshot open even if memory runs short, because it will have the only local copy of the old content.
     before.pin();
-    const others = new OtherWrites(this.#store, last.key);
-    let hasChanged = false;
+    const watches = contents.map(({ last }) => new OtherWrites(this.#store, last.key));
+    let [changedCount, replacedCount] = [0, 0];
     try {
-      for (const step of this.#overwrite(last, writes, others)) {
-        hasChanged = true;
-        yield step;
+      for (const [i, content] of contents.entries()) {
+        if (i > 0) this.#access.guard.checkMemory();
+        // An error before a key's first pause leaves it unchanged, because its first transaction is rolled back.
+        for (const step of this.#overwrite(content, watches[i] as OtherWrites)) {
+          changedCount = i + 1;
+          yield step;
+        }
+        changedCount = replacedCount = i + 1;
       }
     } catch (error) {
-      // An error before the first pause needs no restore: only the first transaction has run, and it was rolled back.
-      errors.push(hasChanged ? yield* this.#recoverFrom(error, before, others) : error);
+      let reported = error;
+      for (const [i, others] of watches.slice(0, changedCount).entries())
+        reported = yield* this.#recoverFrom(reported, this.#restore(before, others, i < replacedCount));
+      errors.push(reported);
     } finally {
-      others.end();
+      for (const others of watches) others.end();
       before.close();
     }
   }
@@ -109,10 +127,10 @@ export class KeyReplacement {
   /**
    * Tries to restore the old content. Returns the error to report: `error`, with a warning if the restore has failed.
    */
-  *#recoverFrom(error: unknown, before: SnapshotView, others: OtherWrites): Steps<unknown> {
+  *#recoverFrom(error: unknown, restore: Steps<boolean>): Steps<unknown> {
     let cause = 'others have already written to the new content';
     try {
-      const isRestored = yield* this.#restore(before, others);
+      const isRestored = yield* restore;
       if (isRestored) return error;
     } catch (restoreError) {
       cause = `the old content could not be written again either (${asMerganserError(restoreError).code})`;
@@ -124,21 +142,22 @@ export class KeyReplacement {
   /**
    * Restores the content and expiry of a key from the snapshot `before`. Gives up and returns false if others have
    * written to the new content. If the key ends up with partial content, old or new, it is marked as incomplete.
+   * @param isForced restores despite such writes, because the old content was meant for a later key, which has failed
    */
-  *#restore(before: SnapshotView, others: OtherWrites): Steps<boolean> {
+  *#restore(before: SnapshotView, others: OtherWrites, isForced: boolean): Steps<boolean> {
     const { guard } = this.#access;
     const { key } = others;
     let isComplete = false;
     try {
       const snapshot = yield* before.accessInSteps(key);
       const old = yield* this.#contentIn(snapshot, key);
-      const isDeleted = yield* deleteUnlessWritten(this.#deleteAllTypes(key), others);
-      if (!isDeleted) return false;
+      const deletion = this.#deleteAllTypes(key);
+      if (isForced) yield* deletion;
+      else if (!(yield* deleteUnlessWritten(deletion, others))) return false;
       if (old !== undefined) {
-        const { last, writes } = old;
-        yield* this.#overwrite(last, writes, others);
+        yield* this.#overwrite(old, others);
         // The old key had no expiry, so remove the default expiry that recreating it may have applied.
-        if (last.expireAt === undefined) guard.withoutMemoryCheck(() => this.#store.persist(key));
+        if (old.last.expireAt === undefined) guard.withoutMemoryCheck(() => this.#store.persist(key));
       }
       // If an earlier import had left the old content incomplete, the restored key must be marked again.
       isComplete = !isIncomplete(snapshot, key);
@@ -149,7 +168,7 @@ export class KeyReplacement {
   }
 
   /** Returns the writes that recreate a key from a snapshot; undefined if the key is missing or not importable. */
-  *#contentIn(snapshot: Access, key: string): Steps<{ last: PlainKey; writes: (() => void)[] } | undefined> {
+  *#contentIn(snapshot: Access, key: string): Steps<Content | undefined> {
     const type = snapshot.typeOf(key);
     if (type === undefined || !isImportable(type)) return undefined;
     if (type === 'doc') {
@@ -162,27 +181,27 @@ export class KeyReplacement {
     return { last: objects.at(-1) as PlainKey, writes: this.#writesOf(objects) };
   }
 
-  /** Deletes a key and runs the `writes`, one per step. `last` is the key's last object, which provides its expiry. */
-  *#overwrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {
+  /** Deletes a key and runs the writes of its content, one per step. */
+  *#overwrite(content: Content, others: OtherWrites): Steps<void> {
+    const { last, writes } = content;
     if (this.#isLarge(last.key)) yield* this.#deleteAllTypes(last.key);
     for (let i = 0; i < writes.length; i++) {
       if (i > 0) yield;
-      others.runUnwatched(() => this.#access.guard.withoutMemoryCheck(() => this.#commitWrite(last, writes, i)));
+      const commit = (): void => this.#store.transaction(() => this.#runWrite(content, i));
+      others.runUnwatched(() => this.#access.guard.withoutMemoryCheck(commit));
     }
   }
 
   /**
-   * Runs `writes[i]` of a replacement in a transaction. The first transaction also deletes the old key. If a large key
+   * Runs `writes[i]` within the caller's transaction. The first transaction also deletes the old key. If a large key
    * was already deleted in steps, it deletes anything that others have written meanwhile. Later transactions delete
    * only a key of another type that has appeared under the same name.
    */
-  #commitWrite(last: PlainKey, writes: readonly (() => void)[], i: number): void {
-    this.#store.transaction(() => {
-      const sparedType = i === 0 ? undefined : last.type;
-      finish(this.#deleteAllTypes(last.key, sparedType));
-      writes[i]?.();
-      if (i === writes.length - 1) markComplete(this.#store, this.#access, last);
-    });
+  #runWrite({ last, writes }: Content, i: number): void {
+    const sparedType = i === 0 ? undefined : last.type;
+    finish(this.#deleteAllTypes(last.key, sparedType));
+    writes[i]?.();
+    if (i === writes.length - 1) markComplete(this.#store, this.#access, last);
   }
 
   /**

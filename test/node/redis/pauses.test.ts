@@ -279,6 +279,68 @@ it('SWAPDB keeps both values of a name if the second write fails', async () => {
   expect([await call('GET a'), await call('SELECT 0', 'GET a')]).toEqual(['1', '0']);
 });
 
+it('SWAPDB keeps two counters whose scales differ', async () => {
+  store.counter('k', { scale: 2 }).increment(1.25);
+  store.counter(`${markOf(1)}k`).increment(7);
+  expect(String(await call('SWAPDB 0 1'))).toMatch('another scale');
+  expect([store.counter('k', { scale: 2 }).value(), store.counter(`${markOf(1)}k`).value()]).toEqual([1.25, 7]);
+});
+
+/** Calls `work` between any two steps of a command. */
+function atEachPause(work: () => void): void {
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => (work(), false));
+  onTestFinished(() => checks.mockRestore());
+}
+
+it.each([1, 1200])('SWAPDB loses no set of %i if the node stops after its first write', async (size) => {
+  const engine = engineOf(store);
+  const [first, second] = [store.set('k'), store.set(`${markOf(1)}k`)];
+  for (let i = 0; i < size; i++) first.add(`a${i}`);
+  second.add('b');
+  atEachPause(() => {
+    if (!second.has('b')) engine.fence(new MerganserError('SHUTTING_DOWN', 'refused'), { isTemporary: true });
+  });
+  await call('SWAPDB 0 1');
+  engine.removeTemporaryFence();
+  expect([first.values(), second.size()]).toEqual([['b'], size]);
+});
+
+it('SWAPDB lets no frame be encoded while a value is in neither database', async () => {
+  fillSource();
+  const keys = ['from', `${markOf(1)}from`] as const;
+  store.register(keys[1]).set('b');
+  const types = new Set<string>();
+  atEachPause(() => {
+    if (engineOf(store).replica.unmergedCells === 0) types.add(keys.map((key) => store.type(key)).join());
+  });
+  await call('SWAPDB 0 1');
+  expect([...types]).toEqual(['list,register', 'register,list']);
+});
+
+it('SWAPDB keeps the increments of SDK clients under a name that both databases have', async () => {
+  const [first, second] = [store.counter('k'), store.counter(`${markOf(1)}k`)];
+  first.increment(1000);
+  second.increment(1);
+  let sum = 1001;
+  atEachPause(() => {
+    for (const counter of [first, second]) counter.increment();
+    sum += 2;
+  });
+  await call('SWAPDB 0 1');
+  expect([first.value() + second.value(), second.value() > 1000]).toEqual([sum, true]);
+});
+
+it('SWAPDB keeps a key that an SDK client creates in the other database meanwhile', async () => {
+  await call('SADD k a');
+  const snapshots = vi.spyOn(engineOf(store), 'snapshotView');
+  const other = `${markOf(1)}k`;
+  atEachPause(() => {
+    if (snapshots.mock.calls.length > 0 && store.type(other) === undefined) store.set(other).add('b');
+  });
+  await call('SWAPDB 0 1');
+  expect([store.set('k').values(), store.set(other).values()]).toEqual([['b'], ['a']]);
+});
+
 /** Begins a command, and pauses it when `isTime`. Returns a function that continues it, and returns its reply. */
 async function pausedWhen(sender: RawClient, command: string, isTime: () => boolean): Promise<() => Promise<Reply>> {
   const paused = new Promise<() => void>((resolve) => {

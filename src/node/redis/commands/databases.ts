@@ -9,14 +9,15 @@
  * docs/redis.md about concurrent use in two regions.
  */
 import { databaseOf, DATABASES, markOf } from '../../../base/databases.js';
-import type { Steps } from '../../../base/steps.js';
+import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
+import { LATER, type Steps } from '../../../base/steps.js';
 import { dataTypeOf } from '../../../store/data-type.js';
 import type { Engine } from '../../../store/engine.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
+import { OtherWrites } from '../../../store/export/other-writes.js';
 import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
-import { moveKey, notCopyable, prepareCopy, refuseKeyInImport, sourceOf, writeContent } from '../copy-key.js';
-import { restoreDespiteFullMemory } from '../full-memory.js';
+import { moveKey, notCopyable, prepareCopy, refuseKeyInImport, sourceOf } from '../copy-key.js';
 import { withoutRefusal } from '../large-reads.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -66,7 +67,7 @@ export const DATABASE_COMMANDS: Commands = {
       const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
       const { client, server } = context;
       const isInEitherDatabase = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
-      // Finish even if the client leaves, because stopping between the two writes of an exchange would lose a key.
+      // Finish even if the client leaves, because stopping would leave the databases half exchanged.
       // Restore the flag afterwards instead of clearing it, because an enclosing EXEC has set it too.
       const mustFinishBefore = client.mustFinishCommand;
       client.mustFinishCommand = true;
@@ -134,35 +135,65 @@ function* swapDatabases(context: Context, [first, second]: readonly [string, str
 }
 
 /** Exchanges the contents of two keys. Either key may be missing. */
-function* swapKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
-  const { store } = context;
-  const replaces = true;
-  // A large key is deleted in steps. Finish such a deletion, so that no half-deleted key is copied.
-  yield* store.completeDeletions([first, second]);
-  // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
-  if (store.type(second) === undefined) return void (yield* moveKey(context, first, second, replaces));
-  if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));
-  // Both keys exist. Read both contents into memory, and then overwrite each key.
-  const [firstContent, secondContent] = [yield* sourceOf(context, first), yield* sourceOf(context, second)];
-  yield* replace(context, second, firstContent);
-  try {
-    return yield* replace(context, first, secondContent);
-  } catch (error) {
-    // The second key is already overwritten, and `secondContent` is the only copy of its content. Write it back.
-    yield* restoreDespiteFullMemory(store, replace(context, second, secondContent));
-    throw error;
+function* swapKeys(context: Context, keys: readonly [string, string]): Steps<void> {
+  if (yield* trySwap(context, keys)) return;
+  // Another writer has interfered, and may do so in every pause. So small keys now pause only if they must wait.
+  for (;;) {
+    const isSmall = keys.every((key) => context.store.elementCount(key) <= MAX_TRANSACTION_WRITES);
+    const attempt = trySwap(context, keys);
+    if (yield* isSmall ? withoutOptionalPauses(attempt) : attempt) return;
+    yield;
   }
+}
+
+function* withoutOptionalPauses(steps: Steps<boolean>): Steps<boolean> {
+  try {
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      if (step.value === LATER) yield LATER;
+    }
+  } finally {
+    steps.return(false);
+  }
+}
+
+/** Returns false, and changes nothing, if the write of an SDK client or another region requires a new attempt. */
+function* trySwap(context: Context, keys: readonly [string, string]): Steps<boolean> {
+  const { store } = context;
+  const [first, second] = keys;
+  const replaces = false;
+  // A large key is deleted in steps. Finish such a deletion, so that no half-deleted key is copied.
+  yield* store.completeDeletions(keys);
+  // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
+  if (store.type(second) === undefined) return yield* moveKey(context, first, second, replaces);
+  if (store.type(first) === undefined) return yield* moveKey(context, second, first, replaces);
+  const watches = keys.map((key) => new OtherWrites(store, key));
+  try {
+    for (const others of watches) others.watch();
+    const copies = [yield* checkedCopy(context, first, second), yield* checkedCopy(context, second, first)];
+    if (copies.some((parts) => parts.length === 0)) return false;
+    // A large key is not read again, because a busy writer would change it during each attempt.
+    const isSmall = copies.every((parts) => parts.length === 1);
+    if (isSmall && watches.some((others) => others.wereDetected())) return false;
+    yield* store.replaceKeys(copies);
+    return true;
+  } finally {
+    for (const others of watches) others.end();
+  }
+}
+
+/** Returns the content of `from` under the name `to`, without writing it. Errors: those that its import would have. */
+function* checkedCopy(context: Context, from: string, to: string): Steps<PlainKey[]> {
+  const parts = (yield* sourceOf(context, from)).map((part) => ({ ...part, key: to }));
+  const [replaces, isTrial] = [true, true];
+  const trial = context.store.importKeys(replaces, isTrial);
+  for (const part of parts) yield* trial.add(part);
+  return parts;
 }
 
 /** Whether a key exists and owns its content. Gauges and presences do not: they consist of the shares of sessions. */
 export function hasOwnContent(store: Engine, key: string): boolean {
   const type = store.type(key);
   return type !== undefined && dataTypeOf(type).share === undefined;
-}
-
-/** Overwrites a key with `content`. Empty content deletes the key. */
-function* replace({ store, strings }: Context, key: string, content: readonly PlainKey[]): Steps<void> {
-  const replaces = true;
-  if (content.length > 0) yield* writeContent(store, key, content, replaces);
-  else yield* strings.deleteInSteps(key);
 }
