@@ -16,13 +16,13 @@
  * Both stages can take long. So they are generators (`Steps`), and other clients may be served at each `yield`.
  *
  * Invariant: all subscribers of a node see the messages in the same order, because fan-outs never overlap. Example: the
- * fan-out of message A has paused halfway when B is published. The publisher of B does not wait, but sends the
- * remaining copies of A without a pause, and then begins with B. So no publisher starves, and no backlog builds up.
+ * fan-out of message A has paused halfway when B is published. B joins a queue, and its publisher helps to send the
+ * remaining copies of A, in steps. So a publisher depends neither on other publishers nor on later messages.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
-import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { type Cleanup, CleanupQueue } from '../clients/cleanup-queue.js';
 import { TURN_MS, type TurnQueue } from '../clients/turn-queue.js';
 import type { InternalErrors } from '../internal-errors.js';
@@ -44,6 +44,11 @@ const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
 /** A fan-out yields after `ITEMS_PER_STEP` copies of its message, or after this many bytes if that comes first. */
 const BYTES_PER_STEP = 256 << 10;
+/**
+ * Beyond this many unfinished fan-outs, the oldest is completed without a pause. That limits the memory of messages
+ * whose publishers have left, and the work for a script that publishes.
+ */
+const MAX_FAN_OUTS = 16;
 
 /** The first item of the message that a subscriber receives. */
 const MESSAGE_TYPES: Readonly<Record<SubscriptionKind, string>> = {
@@ -78,8 +83,10 @@ export class Channels {
   readonly #maxQueuedBytes: number;
   /** The running `#drainNotifications`; undefined once all notifications are delivered. */
   #notificationDrain: Steps<void> | undefined;
-  /** A `#fanOut` that has paused before its message has reached all subscribers. There is at most one. */
-  #unfinishedFanOut: Steps<void> | undefined;
+  /** The unfinished calls of `#fanOut`, oldest first. Only the first may have begun. */
+  readonly #fanOuts: Steps<void>[] = [];
+  /** Whether `#drainFanOuts` is scheduled or running. */
+  #isDrainingFanOuts = false;
   /**
    * The time that `#notifyLocally` has spent on deliveries; a microtask resets it. One command can cause a thousand
    * notifications, and all of them must share one time slice.
@@ -195,23 +202,40 @@ export class Channels {
     return yield* this.#fanOutInOrder(message, yield* this.#matchingPatterns(kind, channel));
   }
 
-  /**
-   * Sends a message to the subscribers at this node, and returns their number. To keep the order, first completes the
-   * previous message without a pause.
-   */
+  /** Sends a message to the subscribers at this node, after all earlier messages. Returns their number. */
   *#fanOutInOrder(message: Message, patterns: readonly string[]): Steps<number> {
-    if (this.#unfinishedFanOut !== undefined) finish(this.#unfinishedFanOut);
+    const queue = this.#fanOuts;
+    while (queue.length >= MAX_FAN_OUTS) this.#advanceFanOuts();
     let count = 0;
     const sending = this.#fanOut(message, patterns, () => count++);
-    const firstStep = sending.next();
-    if (firstStep.done === true) return count;
-    this.#unfinishedFanOut = sending;
-    // Both a background task and the loop below advance `sending`. The task ensures that the remaining subscribers get
+    if (queue.length === 0 && sending.next().done === true) return count;
+    queue.push(sending);
+    // Both a background task and the loop below advance the queue. The task ensures that the remaining subscribers get
     // the message even if its publisher leaves, or does not read its replies.
-    this.#turns.add(() => this.#runInTimeSlices(sending));
+    if (!this.#isDrainingFanOuts) this.#turns.add(() => this.#runInTimeSlices(this.#drainFanOuts()));
+    this.#isDrainingFanOuts = true;
     yield;
-    while (sending.next().done !== true) yield;
+    while (queue.includes(sending)) {
+      this.#advanceFanOuts();
+      yield;
+    }
     return count;
+  }
+
+  /** Runs one step of the oldest fan-out. */
+  #advanceFanOuts(): void {
+    if (this.#fanOuts[0]?.next().done === true) this.#fanOuts.shift();
+  }
+
+  *#drainFanOuts(): Steps<void> {
+    try {
+      while (this.#fanOuts.length > 0) {
+        this.#advanceFanOuts();
+        yield;
+      }
+    } finally {
+      this.#isDrainingFanOuts = false;
+    }
   }
 
   /** Sends a message to the subscribers of its channel and of these patterns. */
@@ -233,7 +257,6 @@ export class Channels {
         onSent();
       }
     }
-    this.#unfinishedFanOut = undefined;
   }
 
   /** The patterns that match the name of a channel. None match a shard channel. */

@@ -158,10 +158,35 @@ describe('a message for many subscribers', () => {
     expect(received).toEqual(received.map(() => ['first', 'second']));
   });
 
-  it('lets no later message wait, so a busy publisher cannot starve another one', () => {
+  it('is still sent in steps when another message follows', () => {
+    const { channels, received } = begun();
+    const second = channels.publish('channel', 'news', Buffer.from('second'));
+    for (let isDone = false; !isDone;) {
+      const before = received.flat().length;
+      isDone = second.next().done === true;
+      expect(received.flat().length - before).toBeLessThanOrEqual(64);
+    }
+    expect(received).toEqual(received.map(() => ['first', 'second']));
+  });
+
+  it('lets no message wait for a later one, so a busy publisher cannot starve another one', () => {
     const { channels, received } = begun();
     const other = channels.publish('shard', 'other', Buffer.from('second'));
-    expect([other.next().done, received.flat().length]).toEqual([true, COUNT]);
+    while (other.next().done !== true) publishAndLeave(channels);
+    expect(received).toEqual(received.map(() => ['first']));
+  });
+
+  function publishAndLeave(channels: Channels): void {
+    const steps = channels.publish('channel', 'news', Buffer.from('later'));
+    for (let i = 0; i < 2; i++) steps.next();
+    steps.return(0);
+  }
+
+  it('keeps few messages of publishers that have left, and delivers them', async () => {
+    const { channels, received } = begun();
+    for (let i = 0; i < 39; i++) publishAndLeave(channels);
+    expect(received.at(-1)?.length).toBeGreaterThanOrEqual(40 - 16);
+    await vi.waitFor(() => expect(received.flat().length).toBe(40 * COUNT));
   });
 
   it.each([1, 2, 3])('reaches this node if it reaches others, when its publisher leaves after step %d', (count) => {
