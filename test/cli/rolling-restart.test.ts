@@ -1,6 +1,7 @@
 /** Restarts server processes one after the other, as orchestrators do. All data must survive. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
 import { freePort } from '../../src/testing/real/free-port.js';
@@ -12,36 +13,46 @@ const WRITES = 500;
 
 class Server {
   readonly url: string;
+  readonly #flags: Readonly<Record<'region' | 'listen' | 'stopTimeout', string>>;
   readonly #args: readonly string[];
   #child: ChildProcess | undefined;
-  /** The latest time at which the process is known not to have listened yet. */
-  #unreachableAt = 0;
 
   constructor(name: string, port: number, seeds: readonly number[]) {
     this.url = `http://127.0.0.1:${port}`;
     const join = seeds.flatMap((seed) => ['--join', `ws://127.0.0.1:${seed}`]);
     // Starting a process can take long on a busy machine.
-    this.#args = ['start', '--region', name, '--listen', `127.0.0.1:${port}`, ...join, '--stop-timeout', '60000'];
+    this.#flags = { region: name, listen: `127.0.0.1:${port}`, stopTimeout: '60000' };
+    const { listen, stopTimeout } = this.#flags;
+    this.#args = ['start', '--region', name, '--listen', listen, ...join, '--stop-timeout', stopTimeout];
     atTheEnd(() => void this.#child?.kill('SIGKILL'));
   }
 
   start(): void {
-    this.#unreachableAt = performance.now();
     this.#child = spawn(process.execPath, [COMMAND, ...this.#args], { stdio: 'ignore' });
   }
 
-  /** Waits for `/readyz`. Returns an upper bound for how long the server has listened, in milliseconds. */
-  async ready(): Promise<number> {
+  /** Like `start`, for a server without seeds. It waits a minute to be dialled: a busy machine can miss the usual second. */
+  startUntilDialled(): void {
+    const program = `
+      import { ServerNode } from './server-node.js';
+      import { readSettings } from './settings/settings.js';
+      import { onShutdown } from './shutdown.js';
+      import { silentLog } from '../node/log.js';
+      const settings = readSettings(${JSON.stringify(this.#flags)}, {});
+      const server = new ServerNode({ ...settings, node: { ...settings.node, returnMs: 60_000 } }, silentLog);
+      onShutdown(() => server.stop(), silentLog, () => undefined);
+      await server.start();`;
+    const args = ['--input-type=module', '--eval', program];
+    this.#child = spawn(process.execPath, args, { cwd: dirname(COMMAND), stdio: 'ignore' });
+  }
+
+  /** Waits for `/readyz`. */
+  async ready(): Promise<void> {
     const check = async (): Promise<void> => {
-      const requestedAt = performance.now();
-      const response = await fetch(`${this.url}/readyz`).catch((error: Error) => {
-        if (String(error.cause).includes('ECONNREFUSED')) this.#unreachableAt = requestedAt;
-        throw error;
-      });
+      const response = await fetch(`${this.url}/readyz`);
       if (!response.ok) throw new Error(await response.text());
     };
     await vi.waitFor(check, { interval: 100 });
-    return performance.now() - this.#unreachableAt;
   }
 
   /** Resolves with the exit status, or with the signal if the process did not handle it yet. */
@@ -109,11 +120,9 @@ describe('a rolling restart', () => {
       for (const i of ORDERS[servers.length] as readonly number[]) {
         const server = servers[i] as Server;
         expect(await server.stop()).toBe(0);
-        server.start();
-        const listenedMs = await server.ready();
-        // A server without seeds waits one second to be dialled. On a busy machine, the others can miss that second.
-        const mayBeEmpty = seeds[i]?.length === 0 && listenedMs >= 1000;
-        if (mayBeEmpty) await vi.waitUntil(async () => (await count(server)) === WRITES);
+        if (seeds[i]?.length === 0) server.startUntilDialled();
+        else server.start();
+        await server.ready();
         expect(await count(server)).toBe(WRITES);
       }
     },
