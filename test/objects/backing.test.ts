@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { link, readdir, stat } from 'node:fs/promises';
+import { link, mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -43,6 +43,20 @@ it('keeps every key within the folder of the backing store, where other users ca
   expect(await readdir(folder)).toEqual(['box']);
   for (const name of await readdir(folder, { recursive: true }))
     expect([name, (await stat(join(folder, name))).mode & 0o077]).toEqual([name, 0]);
+});
+
+it('lists no files of other programs in a folder', async () => {
+  const folder = await testFolder();
+  const store = new FolderBacking(folder);
+  const bytes = bytesOf(5);
+  await store.write('a.txt', [{ size: 5, md5: md5(bytes), read: () => inChunks(bytes) }], {
+    headers: {},
+    signal: never,
+  });
+  await mkdir(join(folder, 'trash'));
+  for (const name of ['.DS_Store', '._img%2Fa', 'trash/img%2Fa']) await writeFile(join(folder, name), 'x');
+  const page = await store.list({ prefix: '', delimiter: '/', after: '', limit: 1 });
+  expect(page).toEqual({ objects: [expect.objectContaining({ key: 'a.txt' })], prefixes: [] });
 });
 
 it('neither serves, replaces nor deletes the object of another key in a folder that ignores case', async () => {

@@ -409,6 +409,7 @@ it('the disk tier changes no files that are not its own', async () => {
   await mkdir(join(folder, 'slices', 'lost+found'), { recursive: true });
   await writeFile(join(folder, 'slices', 'lost+found', 'file'), Buffer.alloc(900));
   await writeFile(join(folder, 'foreign'), 'x');
+  await writeFile(join(folder, 'slices', '.DS_Store'), 'x');
   const disk = await DiskTier.open(join(folder, 'slices'), 1000);
   await expect(disk.write('../pwned', bytesOf(5), 'kept')).rejects.toMatchObject({ code: 'DISK_FAILED' });
   await disk.delete('../../foreign');

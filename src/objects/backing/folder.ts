@@ -212,10 +212,11 @@ export class FolderBacking implements BackingStore {
   async *#keysIn(folder: string): AsyncGenerator<string, void, undefined> {
     for await (const entry of await opendir(folder, { bufferSize: NAMES_AT_ONCE })) {
       const path = join(folder, entry.name);
-      if (entry.isDirectory()) yield* this.#keysIn(path);
-      else if (entry.isFile() && !entry.name.startsWith(UNFINISHED)) {
+      if (entry.isDirectory() && entry.name.startsWith('-')) yield* this.#keysIn(path);
+      else if (entry.isFile()) {
         const key = this.#keyAt(path);
-        if (key !== undefined) yield key;
+        // Skip unfinished files, and those of other programs such as `.DS_Store`: no key leads to them.
+        if (key !== undefined && this.#pathOf(key) === path) yield key;
       }
     }
   }

@@ -73,7 +73,9 @@ export class DiskTier {
     const tier = new DiskTier(folder, limitBytes, maxCached, syncs);
     return onDisk('open', folder, async () => {
       // Leave creating the folder to the first write: a node that refuses to start must not change its data folder.
-      if (existsSync(folder)) for (const subfolder of await readdir(folder)) await tier.#scan(subfolder);
+      const entries = existsSync(folder) ? await readdir(folder, { withFileTypes: true }) : [];
+      // A file at this level belongs to another program, as `.DS_Store` does.
+      for (const entry of entries) if (!entry.isFile()) await tier.#scan(entry.name);
       return tier;
     });
   }
