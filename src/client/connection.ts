@@ -13,6 +13,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
+import { maskedAddress } from '../base/masked-address.js';
 import { readGreeting, readNodeMessage, type Welcome } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
 import { isFulfilledWithin } from './call-options.js';
@@ -193,7 +194,7 @@ export class Connection {
   /** Adopts a socket on which a node has sent its greeting, and begins the handshake of the session. */
   #useSocket(url: string, socket: Socket): void {
     this.#dial = undefined;
-    this.#problem = `${url} has not accepted the session yet`;
+    this.#problem = `${IN_PAGE ? url : maskedAddress(url)} has not accepted the session yet`;
     this.#url = url;
     this.#state = 'greeted';
     if (this.#furthestState === 'new') this.#furthestState = 'greeted';

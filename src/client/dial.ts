@@ -20,6 +20,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
+import { maskedAddress, maskedReason } from '../base/masked-address.js';
 import { NEXT_ADDRESS_MS } from '../base/name-lookup.js';
 import { readGreeting } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
@@ -79,7 +80,8 @@ export class Dial {
   /** Describes for each address why there is no connection yet. */
   get problems(): string {
     const problemOf = (url: string): string =>
-      this.#errors.get(url)?.message ?? `${url} ${this.#opening.has(url) ? 'does not answer' : 'was not tried yet'}`;
+      this.#errors.get(url)?.message ??
+      `${IN_PAGE ? url : maskedAddress(url)} ${this.#opening.has(url) ? 'does not answer' : 'was not tried yet'}`;
     return this.#urls.map(problemOf).join('; ');
   }
 
@@ -169,7 +171,13 @@ export class Dial {
   /** Records the error of an address. Once every address has an error, stops the search and reports its failure. */
   #noteError(url: string, reason: string, code: MerganserError['code']): void {
     if (this.#isOver) return;
-    this.#errors.set(url, new MerganserError(code, `${url}: ${reason}`));
+    this.#errors.set(
+      url,
+      new MerganserError(
+        code,
+        `${IN_PAGE ? url : maskedAddress(url)}: ${IN_PAGE ? reason : maskedReason(reason, url)}`,
+      ),
+    );
     if (this.#errors.size < this.#urls.length) return;
     this.stop();
     // Leave out the `URL at IP` entries. The client gives up only if all reported errors are permanent, so a single

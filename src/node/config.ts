@@ -5,7 +5,7 @@
 import { lacksHost, withScheme, isPeerAddress } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_ADDRESSES, MAX_NAME_BYTES } from '../base/limits.js';
-import { maskedAddress } from './masked-address.js';
+import { maskedAddress } from '../base/masked-address.js';
 import type { FsyncPolicy } from './storage/fsync-policy.js';
 
 export interface ListenAddress {

@@ -36,3 +36,9 @@ it('an import does not repeat the password in the query of a Redis URL', async (
   const { err } = await run(['import', `redis://127.0.0.1:1?password=${random}`]);
   expect(err).toContain('redis://127.0.0.1:1?password=*** does not answer');
 });
+
+it.each(['key', 'password'])('an import does not repeat a password that looks like a host with ?%s=', async (name) => {
+  const { err } = await run(['import', `redis://127.0.0.99?${name}=x@host`]);
+  expect(err).toContain('redis://***');
+  expect(err).not.toContain('127.0.0.99');
+});

@@ -143,6 +143,17 @@ describe('an address that can never work', () => {
   });
 });
 
+it.each([
+  'redis://ann:hunter2@127.0.0.1',
+  'ws://ann:hunter2/x@127.0.0.1',
+  'ws://127.0.0.1?token=hunter2#eu',
+  'ws://ann:hunter2@127.0.0.1:1',
+])('the error for %s does not repeat the password', async (address) => {
+  const message = await connect(address, { connectTimeout: 20 }).then(() => '', String);
+  expect(message).toContain('***');
+  expect(message).not.toContain('hunter2');
+});
+
 describe('a server that is no node', () => {
   /** Returns the address of a server that sends this text to each connection that sent a request. */
   async function aServerThatSends(text: string): Promise<string> {

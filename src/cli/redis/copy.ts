@@ -8,7 +8,7 @@
  * other keys are still copied.
  */
 import { MerganserError } from '../../base/error.js';
-import { maskedAddress } from '../../node/masked-address.js';
+import { maskedAddress } from '../../base/masked-address.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS } from '../request.js';
 import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';

@@ -5,7 +5,7 @@ import { once as eventOf } from 'node:events';
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
-import { maskedAddress } from '../../node/masked-address.js';
+import { maskedAddress, maskedReason } from '../../base/masked-address.js';
 import type { ProgressLine } from '../progress-line.js';
 import { tokenInEnvironment, trustedAuthorities } from '../environment-credentials.js';
 import { portOf, urlOf } from '../request.js';
@@ -38,13 +38,20 @@ export interface Server {
 export function checkAddress(server: string): void {
   if (!URL.canParse(server))
     throw new MerganserError('BAD_ARGUMENT', 'the address is invalid; it looks like redis://user:password@host:6379');
-  const { pathname, searchParams } = new URL(server);
+  const { pathname, search, searchParams } = new URL(server);
   if (pathname.length > 1 || searchParams.has('db'))
     throw new MerganserError(
       'BAD_ARGUMENT',
       'the address names a database, but the command copies all of them; nothing was copied. Omit the number',
     );
-  checkKnown(Object.fromEntries(searchParams), { family: true, username: true, password: true }, 'parameter');
+  const known = { family: true, username: true, password: true } as const;
+  // Before an `@`, an unknown parameter is probably part of a password, so the error must not name it.
+  if (search.includes('@') && [...searchParams.keys()].some((name) => !Object.hasOwn(known, name)))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${maskedAddress(server)} has an unknown parameter; in a password, write ? as %3F`,
+    );
+  checkKnown(Object.fromEntries(searchParams), known, 'parameter');
 }
 
 /** One end of the copy for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
@@ -84,7 +91,8 @@ export async function connectTo({ address, options }: Server): Promise<Redis> {
         : 'an access token in MERGANSER_TOKEN; the secret of the cluster does not suffice';
       throw new MerganserError('NOT_AUTHENTICATED', `${shown} needs ${remedy}`);
     }
-    throw new MerganserError('CONNECT_FAILED', `${shown} does not answer (${reason || (error as Error).message})`);
+    const cause = maskedReason(reason || (error as Error).message, address);
+    throw new MerganserError('CONNECT_FAILED', `${shown} does not answer (${cause})`);
   }
 }
 

@@ -9,7 +9,7 @@
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
-import { maskedAddress } from '../masked-address.js';
+import { maskedAddress } from '../../base/masked-address.js';
 
 const LOCAL_HOSTS: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::1]']);
 /** A refused origin is cut to this length in the error. */

@@ -7,8 +7,8 @@
 const SECRET_PARAMETER = /([?&][\w-]*(?:pass|secret|token|key|sig)[\w-]*=)[^&]*/gi;
 /** Everything up to the last `@`. The group is the scheme, if there is one. */
 const USER_AND_PASSWORD = /^([\w+.-]+:\/\/)?.*@/s;
-/** The beginning of an address that has no sign of a password before its query. */
-const PLAIN_UNTIL_QUERY = /^(?:[\w+.-]+:\/\/)?[^:@&?]*\?/;
+/** An S3 address without credentials before its query. They would have a colon, unlike a lone password of Redis. */
+const PLAIN_UNTIL_QUERY = /^s3:\/\/[^:@&?]*\?/;
 
 /** The address with `***` in place of its user, its password and the values of secret query parameters. */
 export function maskedAddress(address: string): string {
@@ -20,4 +20,13 @@ export function maskedAddress(address: string): string {
   const hasAtInSecret = address.match(SECRET_PARAMETER)?.some((parameter) => parameter.includes('@')) === true;
   if (hasAtInSecret && !PLAIN_UNTIL_QUERY.test(address)) return `${USER_AND_PASSWORD.exec(address)?.[1] ?? ''}***`;
   return masked.replace(USER_AND_PASSWORD, '$1***@');
+}
+
+/**
+ * A network error without its host and port, if these may be part of a password. A URL parser reads `pw` as the host of
+ * `redis://pw?x@host`, which would appear in `getaddrinfo ENOTFOUND pw`.
+ */
+export function maskedReason(reason: string, address: string): string {
+  const hasAtAfterHost = /:\/\/[^/?#]*[/?#].*@/s.test(address);
+  return hasAtAfterHost ? reason.replace(/\b(E[A-Z_]{4,}) .*/s, '$1') : reason;
 }
