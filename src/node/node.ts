@@ -272,7 +272,8 @@ export class MerganserNode {
   /**
    * Streams a consistent snapshot of all data: `await writeFile('backup', node.backup())`. The node keeps working
    * meanwhile. The snapshot shows a moment near the end of the stream, not the moment of this call.
-   * Errors: OVER_BUDGET while eight other backups are being read; OUT_OF_MEMORY if the reader is too slow for writers.
+   * Errors: OVER_BUDGET while eight other backups are open, or if a ninth has replaced this one because it is read
+   * slowly; OUT_OF_MEMORY if the reader is too slow for writers.
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
     refuseOptions(options);

@@ -58,15 +58,15 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   for (const path of ['/backup', '/export', '/import']) app.use(path, sameOrigin);
   app.on('GET', ['/backup', '/export'], requireAllData);
   app.on('POST', '/import', requireAllData);
-  app.get('/backup', refuseOtherParameters({}), () =>
-    answerDownload(() => source.backup(), 'application/octet-stream'),
+  app.get('/backup', refuseOtherParameters({}), (c) =>
+    answerDownload(c, () => source.backup(), 'application/octet-stream'),
   );
   // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
   app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
     answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
   );
   app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
-    answerDownload(() => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
+    answerDownload(c, () => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
   );
   app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
     answerUpload(c, (body) =>
@@ -80,9 +80,11 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
  * Streams the result of `begin` to the client, or answers with the error of `begin`. `limitPauses` aborts the download
  * if the client stops reading for a minute.
  */
-function answerDownload(begin: () => AsyncIterable<Uint8Array>, type: string): Response {
+function answerDownload(c: Context, begin: () => AsyncIterable<Uint8Array>, type: string): Response {
   try {
-    return new Response(ReadableStream.from(limitPauses(begin(), realTimers)), { headers: { 'content-type': type } });
+    // Hono drops the body for HEAD without closing it, so that download would keep its place.
+    const body = c.req.method === 'HEAD' ? null : ReadableStream.from(limitPauses(begin(), realTimers));
+    return new Response(body, { headers: { 'content-type': type } });
   } catch (error) {
     return answerRefusal(error);
   }

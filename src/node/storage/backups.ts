@@ -43,8 +43,7 @@ export class Backups {
   }
 
   /**
-   * Streams a backup. Errors: OVER_BUDGET if too many are in progress, from this call or from the first read;
-   * OUT_OF_MEMORY from a later read.
+   * Streams a backup. Errors: those of `DownloadLimit.admit`; OUT_OF_MEMORY from a read.
    */
   write(): AsyncGenerator<Uint8Array, void, undefined> {
     return this.#limit.admit(this.#stream());

@@ -438,3 +438,8 @@ it('a node writes only a few exports at a time', async () => {
   for (const text of await Promise.all(running)) expect(text).toContain('calls');
   expect(await (await fetch(url)).text()).toContain('calls');
 });
+
+it.each(['backup', 'export'])('HEAD requests for /v1/%s do not count as downloads', async (path) => {
+  const url = `${urlOf(await aNode()).replace('ws', 'http')}/v1/${path}`;
+  for (let i = 0; i < 9; i++) expect((await fetch(url, { method: 'HEAD' })).status).toBe(200);
+});
