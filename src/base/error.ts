@@ -143,7 +143,7 @@ export const ERRORS = {
   BAD_CURSOR:
     'The log cursor is damaged or belongs to another log. Store cursors unchanged; without one, a log is read from its oldest entry.',
   LOST_WRITES:
-    'A node crashed before it had sent the last writes that the session token covers, so no node has them. Write them again, or continue without them.',
+    'A node crashed or stopped before it had sent its last writes, such as those that a session token covers, so no node has them. Write them again, or continue without them.',
 } as const;
 
 export type ErrorCode = keyof typeof ERRORS;

@@ -10,6 +10,7 @@ import { readLocalNode } from '../node/http/node-request.js';
 import type { NodeLog } from '../node/log.js';
 import type { MerganserNode } from '../node/node.js';
 import type { NodeEnd, NodeOptions } from '../node/node-options.js';
+import { exitProcess } from './exit-process.js';
 import { portOf } from './request.js';
 import type { Settings } from './settings/settings.js';
 
@@ -59,8 +60,8 @@ export class ServerNode {
   }
 
   /**
-   * Stops the node for good. Does nothing if the node has not opened its listener yet. Errors: DISK_FAILED or
-   * OBJECT_UNAVAILABLE, after all resources are released.
+   * Stops the node for good. Does nothing if the node has not opened its listener yet. Errors: DISK_FAILED,
+   * LOST_WRITES or OBJECT_UNAVAILABLE, after all resources are released.
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
@@ -95,12 +96,12 @@ export class ServerNode {
     if (this.#isStopping) return;
     if (reason === 'left') {
       this.#log.info({}, 'this node has left its cluster for good');
-      process.exit(0);
+      return exitProcess(0);
     }
     this.#log.warn({ unsynced }, `restarting empty; ${unsynced} writes that no other node has are lost`);
     this.#restart().catch((error: unknown) => {
       this.#log.error({ error: String(error) }, 'could not restart');
-      process.exit(1);
+      exitProcess(1);
     });
   }
 

@@ -9,10 +9,13 @@
  */
 import { isatty } from 'node:tty';
 import type { NodeLog } from '../node/log.js';
+import { exitProcess } from './exit-process.js';
 import { watchNpm } from './npm-process.js';
 
 /** Signals within this time count as one: Ctrl-C reaches all processes of a terminal, and npm sends it once more. */
 export const SAME_SIGNAL_MS = 500;
+/** How long a second signal waits for running calls of the file system. */
+const FORCED_EXIT_MS = 200;
 /** The signals with which an operator or a closed terminal ends a command. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
@@ -38,7 +41,7 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     const isSecondSignal = stopBeganAt !== undefined && performance.now() - stopBeganAt > SAME_SIGNAL_MS;
-    if (isSecondSignal) process.exit(1);
+    if (isSecondSignal) exitProcess(1, FORCED_EXIT_MS);
     beginStop(signal);
   };
   process.on('SIGTERM', onSignal).on('SIGINT', onSignal);
@@ -90,7 +93,7 @@ function isOnTerminal(): boolean {
  */
 function end(status: number, hadTerminal: boolean): void {
   const wasTerminalClosed = hadTerminal && !isOnTerminal();
-  if (!wasTerminalClosed) process.exit(status);
+  if (!wasTerminalClosed) return exitProcess(status);
   process.removeAllListeners('SIGHUP');
   process.kill(process.pid, 'SIGHUP');
 }

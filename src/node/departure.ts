@@ -18,11 +18,13 @@
  * folder) before the node stops (`uploadBacklog`, `finishUploads`). The first wait does not cover that, because the
  * bytes of objects are not replicated data.
  */
-import type { VersionVector } from '../crdt/version-vector.js';
+import { hasDotsBeyond } from '../crdt/chain.js';
+import { VersionVector } from '../crdt/version-vector.js';
 import type { Objects } from '../objects/objects.js';
+import { INTERNAL } from '../store/cells.js';
 import type { Engine } from '../store/engine.js';
 import type { Handover } from '../sync/membership/handover.js';
-import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
+import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../sync/membership/member-table.js';
 import type { Member } from '../sync/membership/member.js';
 import type { Replicator } from '../sync/replicator.js';
 import type { Driver } from './driver.js';
@@ -97,6 +99,31 @@ export class Departure {
       return false;
     });
     return isSafe;
+  }
+
+  /**
+   * Whether a stop would lose writes that the cluster expects to keep: changes of keys that no member has confirmed. A
+   * node without other servers, or whose members have all stopped since `requestedAt`, is meant to discard its data.
+   * Cost: visits every cell, unless the members have confirmed all writes.
+   */
+  wouldLoseWrites(requestedAt: number): boolean {
+    const { members, table } = this.#options.replicator.membership;
+    const { replica } = this.#options.store;
+    const { cells, slots } = replica;
+    const others = [...members.others()];
+    const expectsData = ({ node, stoppedAt }: Member): boolean =>
+      !endsWithApplication(table.get(node) as MemberRow) && (stoppedAt === undefined || stoppedAt <= requestedAt);
+    const confirmed = new VersionVector();
+    for (const { acknowledged } of others) confirmed.join(acknowledged);
+    if (!others.some(expectsData) || confirmed.covers(replica.vv)) return false;
+    let isFound = false;
+    cells.forEach((cell) => {
+      if (isFound || !hasDotsBeyond(slots, cells.head(cell), confirmed)) return;
+      // The node itself changes reserved keys, gauges and presences whenever a member or a client goes away.
+      const key = replica.keyCellOf(cell);
+      isFound = !cells.hasFlag(key, INTERNAL) && replica.type(key).dependsOnLiveness !== true;
+    });
+    return isFound;
   }
 
   /**

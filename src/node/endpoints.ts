@@ -364,9 +364,9 @@ export class Endpoints implements Transport {
     await this.#listener?.close();
   }
 
-  /** Removes the `maxBandwidth` limit, so that a stopping node can hand over its data in time. */
-  liftBandwidthLimit(): void {
-    this.#peerTransport?.liftBandwidthLimit();
+  /** Removes the `maxBandwidth` limit, so that a handover ends in time. Returns a function that restores it. */
+  liftBandwidthLimit(): () => void {
+    return this.#peerTransport?.liftBandwidthLimit() ?? (() => undefined);
   }
 
   async #loadTransport(): Promise<WebSocketTransport> {

@@ -38,12 +38,14 @@ import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
-import { keepAlive } from './timers.js';
+import { keepAlive, realTimers } from './timers.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 const ONLY_COPY_MS = 600_000;
+/** The disk gets at least this long to sync and close its files, even if `stopMs` is lower. */
+const CLOSE_DISK_MS = 30_000;
 /** The pause before a stopping node retries a failed handover of objects. */
 const RETRY_PAUSE_MS = 500;
 /** How long a failed handover of objects is retried. */
@@ -137,11 +139,13 @@ export class NodeExit {
   }
 
   async #close(): Promise<void> {
-    const { admin, driver, engine, waits } = this.#parts;
+    const { admin, dataFolder, departure, driver, engine, waits } = this.#parts;
     const requestedAt = driver.now();
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
     const { stopMs } = this.#options;
     const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
+    // Check before the node's own last writes, which change bounded counters but lose nothing of an application.
+    const areWritesAtRisk = dataFolder === undefined && departure.wouldLoseWrites(requestedAt);
     await this.#endWritesForClose(closedError);
     // Transfer the objects only after the last writes, because a service manager may kill the process during a long
     // transfer.
@@ -151,6 +155,11 @@ export class NodeExit {
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
     const isSaved = await this.#saveAndReplicate(requestedAt);
     admin.logDataAtRisk(isSaved);
+    if (areWritesAtRisk && !isSaved && departure.wouldLoseWrites(requestedAt)) {
+      const message =
+        'no other member has confirmed the last writes; write them again, and use --data to keep such writes';
+      this.closeFailure ??= new MerganserError('LOST_WRITES', message);
+    }
     if (this.#isTemporary) driver.changeMembership((membership, now) => membership.announceClosed(now));
     driver.sayGoodbye();
     driver.stop();
@@ -207,34 +216,54 @@ export class NodeExit {
 
   /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
   async #releaseResources(isSaved: boolean): Promise<void> {
-    const { access, endpoints, memory, objects, replicator, dataFolder } = this.#parts;
-    const isEvicted = replicator.membership.own.state === 'evicted';
+    const { access, endpoints, memory } = this.#parts;
     // Refuse new links first, because closing the folder can take seconds. A peer that reconnected meanwhile would
     // assume that this node is running again.
     endpoints.refusePeers();
-    // Close the journal and the object files in parallel. If the journal had to wait for thousands of slices, a service
-    // manager might kill the process before the last writes are on disk.
-    const [isFolderInOrder, areSlicesSynced] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
-    const hasDiskFailed = isFolderInOrder === false;
-    if (hasDiskFailed && isEvicted)
-      this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
-    else if (hasDiskFailed && !isSaved)
-      this.closeFailure = new MerganserError(
-        'DISK_FAILED',
-        'neither the disk nor another node has confirmed the last writes',
-      );
-    else if (!areSlicesSynced && !isEvicted)
-      this.closeFailure = new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
+    this.closeFailure = (await this.#closeDiskInTime(isSaved)) ?? this.closeFailure;
     memory.close();
     access.unwatch();
     await endpoints.closeAll();
   }
 
+  /** Like `#closeDisk`, with a timeout. The work continues after it, so the folder stays locked while it can change. */
+  #closeDiskInTime(isSaved: boolean): Promise<MerganserError | undefined> {
+    const { log, stopMs } = this.#options;
+    const timeoutMs = Math.max(stopMs, CLOSE_DISK_MS);
+    return new Promise((resolve, reject) => {
+      const cancel = realTimers.after(timeoutMs, () => {
+        const message = `the disk has not closed its files within ${timeoutMs} ms; check it before the next start`;
+        log.error({ code: 'DISK_FAILED' }, message);
+        resolve(new MerganserError('DISK_FAILED', message));
+      });
+      this.#closeDisk(isSaved).finally(cancel).then(resolve, reject);
+    });
+  }
+
+  /** Closes all files, and returns the error for `closeFailure` if there is one. */
+  async #closeDisk(isSaved: boolean): Promise<MerganserError | undefined> {
+    const { dataFolder, objects, replicator } = this.#parts;
+    const isEvicted = replicator.membership.own.state === 'evicted';
+    // Close the journal and the object files in parallel. If the journal had to wait for thousands of slices, a service
+    // manager might kill the process before the last writes are on disk.
+    const [isFolderInOrder, areSlicesSynced] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
+    const hasDiskFailed = isFolderInOrder === false;
+    if (hasDiskFailed && isEvicted)
+      return new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
+    if (hasDiskFailed && !isSaved)
+      return new MerganserError('DISK_FAILED', 'neither the disk nor another node has confirmed the last writes');
+    if (!areSlicesSynced && !isEvicted)
+      return new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
+    return undefined;
+  }
+
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   async drain(timeoutMs: number): Promise<void> {
     this.checkOpen();
-    if (this.#draining === undefined) this.#requireServingPeer();
-    this.#draining ??= this.#drain(timeoutMs);
+    if (this.#draining !== undefined) return this.#draining;
+    this.#requireServingPeer();
+    const restoreLimit = this.#parts.endpoints.liftBandwidthLimit();
+    this.#draining = this.#drain(timeoutMs).finally(restoreLimit);
     return this.#draining;
   }
 

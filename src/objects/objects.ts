@@ -59,6 +59,10 @@ import { type HandoverOptions, type OwnSlice, SliceHandover } from './slice-hand
 import { endSlowUploads } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
+import { within } from './within.js';
+
+/** A handover waits at least this long for the disk to tell which slices it has. */
+const MIN_DISK_WAIT_MS = 5_000;
 
 /** The most failed uploads that are listed, because all uploads fail while a store is down. */
 const MAX_LISTED_FAILURES = 1000;
@@ -343,13 +347,15 @@ export class Objects implements ObjectStore {
   async copyToOthers(options: HandoverOptions): Promise<number> {
     const countsIfAlone = options.countsIfAlone ?? options.isForGood ?? false;
     if (this.#cluster.others().length === 0 && !countsIfAlone) return 0;
-    await Promise.allSettled(this.#peerSliceWrites);
-    await this.#slices.findReturned();
+    const indexed = Promise.allSettled(this.#peerSliceWrites).then(() => this.#slices.findReturned());
+    const isDiskSilent = (await within(Math.max(options.timeoutMs, MIN_DISK_WAIT_MS), indexed)) === 'timeout';
     const own: OwnSlice[] = [];
     await this.#records.eachBlob((blob, isBacked) => {
       if (!isBacked) for (const name of sliceNamesOf(blob)) if (this.#slices.has(name)) own.push([blob, name]);
     });
-    return new SliceHandover({ cluster: this.#cluster, copies: this.#copies, slices: this.#slices }, options).run(own);
+    const handover = new SliceHandover({ cluster: this.#cluster, copies: this.#copies, slices: this.#slices }, options);
+    // If the disk has not answered, `own` may lack slices, so the handover cannot count as complete.
+    return Math.max(await handover.run(own), isDiskSilent ? 1 : 0);
   }
 
   /** Like `copyToOthers`, for a node that ends. It takes no slices from other nodes any more. */

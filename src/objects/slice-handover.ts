@@ -154,7 +154,8 @@ export class SliceHandover {
   async #send([blob, name]: OwnSlice): Promise<void> {
     const { cluster, slices } = this.#deps;
     for (const node of this.#receiversOf(blob)) {
-      const bytes = await slices.read(name);
+      const bytes = await within(this.#options.timeoutMs, slices.read(name));
+      if (bytes === 'timeout') return;
       if (bytes === undefined) {
         // This node no longer has the slice, so there is nothing to hand over.
         this.#confirmed++;

@@ -3,7 +3,9 @@ import { ServerNode } from '../../src/cli/server-node.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { type NodeLog, silentLog } from '../../src/node/log.js';
+import { realTimers } from '../../src/node/timers.js';
 import { Folder } from '../../src/node/storage/disk.js';
+import { SliceSyncs } from '../../src/objects/slices/slice-syncs.js';
 import { aNode, urlOf } from '../node/nodes.js';
 import { testFolder } from '../objects/an-object-store.js';
 
@@ -17,7 +19,7 @@ function breakDisk(...methods: ('create' | 'rename')[]): () => void {
   return repair;
 }
 
-async function aServer(data: string, log = silentLog): Promise<[ServerNode, MerganserNode]> {
+async function aServer(data?: string, log = silentLog): Promise<[ServerNode, MerganserNode]> {
   const server = new ServerNode(readSettings({ node: 'a', listen: '127.0.0.1:0', stopTimeout: '1ms', data }, {}), log);
   onTestFinished(() => server.stop().catch(() => undefined));
   const node = await server.start();
@@ -25,7 +27,62 @@ async function aServer(data: string, log = silentLog): Promise<[ServerNode, Merg
   return [server, node];
 }
 
+describe('a server without a disk', () => {
+  /** Returns a server whose only other member has received all writes, and has then stopped. */
+  async function lastServer(): Promise<[ServerNode, MerganserNode]> {
+    const [server, a] = await aServer();
+    a.bootstrap();
+    const b = await aNode({ node: 'b', region: 'eu', join: [urlOf(a)] });
+    a.store.set('orders').add('first');
+    await a.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
+    await a.acquire((store) => store.bounded('stock', { min: 0 }).decrement(1));
+    await a.durable(1);
+    await b.close();
+    return [server, a];
+  }
+
+  it.each<[string, (node: MerganserNode) => unknown]>([
+    ['an increment', ({ store }) => store.increment('calls')],
+    ['an element', ({ store }) => store.set('orders').add('second')],
+    ['a removal', ({ store }) => store.set('orders').delete('first')],
+  ])('fails its stop if no member has %s', async (_, write) => {
+    const [server, node] = await lastServer();
+    write(node);
+    await expect(server.stop()).rejects.toMatchObject({ code: 'LOST_WRITES' });
+  });
+
+  it('stops without an error as the last node of its cluster, although it has changed a gauge', async () => {
+    const [server, node] = await lastServer();
+    node.store.gauge('load').set(1);
+    await expect(server.stop()).resolves.toBeUndefined();
+  });
+
+  it('stops without an error if it never had members', async () => {
+    const [server, node] = await aServer();
+    node.store.increment('calls');
+    await expect(server.stop()).resolves.toBeUndefined();
+  });
+});
+
 describe('a server whose disk has failed', () => {
+  it.each(['folder', 'objects'])('ends its stop if the disk never closes the %s', async (part) => {
+    const [server, node] = await aServer(await testFolder());
+    const url = urlOf(node).replace('ws', 'http');
+    const close = vi.spyOn(part === 'folder' ? Folder.prototype : SliceSyncs.prototype, 'close');
+    close.mockReturnValue(new Promise<never>(() => undefined));
+    const after = vi.spyOn(realTimers, 'after');
+    onTestFinished(async () => {
+      const [owner] = close.mock.contexts as (Folder | SliceSyncs)[];
+      for (const spy of [close, after]) spy.mockRestore();
+      await owner?.close();
+    });
+    const stopping = server.stop();
+    await vi.waitFor(() => expect(close).toHaveBeenCalled());
+    for (const [ms, task] of after.mock.calls) if (ms === 30_000) task();
+    await expect(stopping).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await expect(fetch(`${url}/livez`)).rejects.toThrow('fetch failed');
+  });
+
   it.each([false, true])('fails its stop unless a member has its writes (member: %s)', async (hasMember) => {
     const data = await testFolder();
     breakDisk('create');

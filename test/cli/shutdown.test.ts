@@ -103,6 +103,19 @@ describe('a server', { timeout: 120_000 }, () => {
     expect(await isAlive(url)).toBe(true);
   });
 
+  it('ends although a call of the file system never returns', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'merganser-'));
+    atTheEnd(() => rm(folder, { recursive: true }));
+    execFileSync('mkfifo', [join(folder, 'silent')]);
+    const port = await freePort(new Set());
+    const fault = `data:text/javascript,import { open } from 'node:fs/promises'; open('silent')`;
+    const start = ['--import', fault, COMMAND, 'start', '--listen', `127.0.0.1:${port}`];
+    const { child } = await started(spawn(process.execPath, start, { cwd: folder }), port);
+    // A second signal shortens the wait.
+    await vi.waitUntil(() => !child.kill('SIGTERM'));
+    expect(child.signalCode).toBe('SIGKILL');
+  });
+
   it('serves clients while its terminal is paused', async () => {
     const port = await freePort(new Set());
     const command = `"${process.execPath}" "${COMMAND}" start --listen 127.0.0.1:${port}`;

@@ -1,5 +1,5 @@
 /** Tests when the handover of slices ends, and which slices it counts as safe. */
-import { beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { ALONE, type Cluster, Copies, type OtherNode } from '../../src/objects/copies.js';
 import { type HandoverOptions, NAMES_AT_ONCE, type OwnSlice, SliceHandover } from '../../src/objects/slice-handover.js';
 import { Slices } from '../../src/objects/slices/slices.js';
@@ -51,4 +51,17 @@ it.each([
   ['has restarted', [{ name: 'b', incarnation: 2, isNear: true }]],
 ])('slices are not safe at a node that %s during the handover', async (_name, after) => {
   expect(await handOver((request) => request === BATCHES && (others = after))).toBe(OWN.length);
+});
+
+it('a handover ends if the disk never returns a slice', async () => {
+  const read = vi.spyOn(Slices.prototype, 'read').mockImplementation(() => {
+    takeLong();
+    return new Promise(() => undefined);
+  });
+  onTestFinished(() => read.mockRestore());
+  const cluster = { ...ALONE, others: () => others, hasAddress: () => true, keep: () => Promise.resolve([]) };
+  const copies = new Copies(cluster, 2, () => Promise.resolve());
+  const slices = new Slices({ disk: undefined, memoryBytes: 0, maxCached: 0 });
+  expect(await new SliceHandover({ cluster, copies, slices }, { timeoutMs: 1 }).run(OWN)).toBe(OWN.length);
+  expect(read).toHaveBeenCalled();
 });

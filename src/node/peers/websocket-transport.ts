@@ -66,7 +66,9 @@ export class WebSocketTransport implements Transport {
   readonly #events: TransportEvents;
   readonly #timers: Timers;
   readonly #log: NodeLog;
-  #maxBandwidth: number | undefined;
+  readonly #maxBandwidth: number | undefined;
+  /** The number of calls of `liftBandwidthLimit` that are still in effect. */
+  #lifts = 0;
   readonly #connections = new Map<number, Connection>();
   /** Limits how many received messages are processed in one turn of the event loop. */
   readonly #pace = new MessagePace();
@@ -122,9 +124,9 @@ export class WebSocketTransport implements Transport {
     this.#open(socket, /* target */ undefined, from, certifiedNodes);
   }
 
-  /** Ends the bandwidth limit, for all present and later links. */
-  liftBandwidthLimit(): void {
-    this.#maxBandwidth = undefined;
+  /** Suspends the bandwidth limit for all present and later links, until the returned function is called. */
+  liftBandwidthLimit(): () => void {
+    this.#lifts++;
     for (const [link, connection] of this.#connections) {
       const { throttle, isThrottled, isFull } = connection;
       throttle?.stop();
@@ -132,6 +134,10 @@ export class WebSocketTransport implements Transport {
       connection.isThrottled = false;
       if (isThrottled && !isFull) this.#events.writable(link, true);
     }
+    return () => {
+      this.#lifts--;
+      for (const [link, connection] of this.#connections) this.#limitBandwidth(link, connection);
+    };
   }
 
   send(link: number, bytes: Uint8Array): void {
@@ -199,8 +205,7 @@ export class WebSocketTransport implements Transport {
       isReasonLogged: false,
       hasDeliveredData: false,
     };
-    if (this.#maxBandwidth !== undefined)
-      connection.throttle = this.#createThrottle(link, connection, this.#maxBandwidth);
+    this.#limitBandwidth(link, connection);
     this.#connections.set(link, connection);
     this.#listen(link, connection);
     const isDialled = target !== undefined;
@@ -235,9 +240,10 @@ export class WebSocketTransport implements Transport {
     if (this.#connections.get(link) === connection && !connection.isThrottled) this.#events.writable(link, true);
   }
 
-  #createThrottle(link: number, connection: Connection, rate: number): Throttle {
+  #limitBandwidth(link: number, connection: Connection): void {
+    if (this.#maxBandwidth === undefined || this.#lifts > 0) return;
     const clock = (): number => performance.now();
-    return new Throttle(rate, this.#timers, clock, (maySend) => {
+    connection.throttle = new Throttle(this.#maxBandwidth, this.#timers, clock, (maySend) => {
       connection.isThrottled = !maySend;
       if (!connection.isFull) this.#events.writable(link, maySend);
     });

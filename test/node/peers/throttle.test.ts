@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Throttle } from '../../../src/node/peers/throttle.js';
 import type { Timers } from '../../../src/node/timers.js';
 import { aFolder, aNode, urlOf } from '../nodes.js';
+import type { Objects } from '../../../src/objects/objects.js';
 import { engineOf } from '../../../src/store/engine.js';
 
 /** Time that the test advances. */
@@ -141,6 +142,28 @@ describe('a node with a bandwidth limit', () => {
       expect(eu.store.register('last').get()).toBe('write');
     },
   );
+
+  it.each(['succeeds', 'fails'])('lifts the limit only during a drain that %s', async (outcome) => {
+    const us = await aNode({ region: 'us', maxBandwidth: 10_000 });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    await vi.waitUntil(() => us.members().every(({ state }) => state === 'alive'));
+    us.store.register('large').set(randomBytes(900_000));
+    await vi.waitFor(() => expect(eu.store.size).toBe(1));
+    us.store.register('last').set('write');
+    if (outcome === 'fails') vi.spyOn(us.objects as Objects, 'copyToOthers').mockResolvedValueOnce(1);
+    expect(
+      await us.drain().then(
+        () => 'succeeds',
+        () => 'fails',
+      ),
+    ).toBe(outcome);
+    expect(eu.store.register('last').get()).toBe('write');
+    const spend = vi.spyOn(Throttle.prototype, 'spend');
+    onTestFinished(() => spend.mockRestore());
+    eu.store.increment('calls');
+    await eu.durable(1);
+    expect(spend).toHaveBeenCalled();
+  });
 
   it('refuses a limit that is too low for heartbeats', async () => {
     await expect(aNode({ maxBandwidth: 100 })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
