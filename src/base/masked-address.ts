@@ -23,7 +23,7 @@ export function maskedAddress(address: string): string {
 }
 
 /**
- * A network error without its host and port, if these may be part of a password. A URL parser reads `pw` as the host of
+ * A network error without its host and port, if these may be part of a password. A URL parser reads "pw" as the host of
  * `redis://pw?x@host`, which would appear in `getaddrinfo ENOTFOUND pw`.
  */
 export function maskedReason(reason: string, address: string): string {
