@@ -58,6 +58,8 @@ export interface ReplicatorOptions {
   readonly isAlone?: () => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
   readonly hasSecret?: boolean;
+  /** Whether the links also carry the channels of partitions (partitions/channels.ts). */
+  readonly hasChannels?: boolean;
   readonly memory?: MemoryPort;
   readonly disk?: DiskPort;
   /** Without it, messages are neither sent nor accepted in compressed form. */
@@ -140,6 +142,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   isFirst: () => true,
   isAlone: () => false,
   hasSecret: false,
+  hasChannels: false,
   memory: UNLIMITED_MEMORY,
   disk: NO_DISK,
   compression: undefined,

@@ -41,6 +41,7 @@ import { readTable } from './membership/table-message.js';
 import { Link } from './link.js';
 import type { Output } from './events.js';
 import { DEFAULTS, type ReplicatorOptions } from './options.js';
+import { type ChannelItem, readItems } from './partitions/channel-message.js';
 import { type PeerStatus, peerStatus } from './peer-status.js';
 import { ActorReuse } from './replication/actor-reuse.js';
 import { Barriers } from './replication/barrier.js';
@@ -95,6 +96,8 @@ export class Replicator {
   readonly #ghostCollection: GhostCollection;
   /** The time of the previous `tick`, to detect stalls. */
   #tickedAt: number | undefined;
+  /** The content of the CHANNELS message that `receive` is processing. */
+  #channelItems: readonly ChannelItem[] | undefined;
 
   constructor(store: Engine, options: ReplicatorOptions) {
     const { replica } = store;
@@ -170,17 +173,29 @@ export class Replicator {
     this.#admission.open(link);
   }
 
-  /** A message arrived. Invalid input closes the link and throws nothing. */
-  receive(id: number, bytes: Uint8Array, now: number): void {
+  /**
+   * A message arrived. Invalid input closes the link and throws nothing. If the message is for the partitions of this
+   * node, returns its content.
+   */
+  receive(id: number, bytes: Uint8Array, now: number): readonly ChannelItem[] | undefined {
     const link = this.#links.get(id);
-    if (link === undefined) return;
+    if (link === undefined) return undefined;
     this.#heartbeats.noteReceived(link, now);
     // `#links.receive` counts the traffic and decompresses the message.
     const isValid = this.#tryPeerInput(link, now, () => this.#dispatch(link, this.#links.receive(link, bytes), now));
-    if (!isValid) return;
+    if (!isValid) return undefined;
     this.#applyFrames(now);
     // The message is a sign of life of the member, unless the link has just been closed or replaced.
     if (link.isCurrent) this.membership.members.noteMessage(link.admittedMember, now);
+    const items = this.#channelItems;
+    this.#channelItems = undefined;
+    return items;
+  }
+
+  /** Sends a CHANNELS message. Does nothing if the link has ended. */
+  sendChannels(id: number, message: Uint8Array): void {
+    const link = this.#links.get(id);
+    if (link !== undefined) this.#links.send(link, message);
   }
 
   /** A link was closed by the peer or the network. */
@@ -275,6 +290,12 @@ export class Replicator {
 
   // Queries.
 
+  /** Describes an open link to an admitted peer. */
+  linkState(id: number): { readonly peer: string; readonly isWritable: boolean; readonly rttMs: number } | undefined {
+    const link = this.#links.get(id);
+    return link?.member && { peer: link.member.node, isWritable: link.writable, rttMs: this.#heartbeats.rttMs(link) };
+  }
+
   /** The memory use that this node reports to its peers. While one member is full, all members refuse writes. */
   get memory(): MemoryReport {
     const { share, isFull } = this.#options.memory;
@@ -357,6 +378,10 @@ export class Replicator {
     if (member === undefined) {
       const peerVector = this.#admission.receive(link, kind, r, now);
       if (peerVector !== undefined) this.#startReplication(link, peerVector, now);
+      return;
+    }
+    if (kind === wire.CHANNELS && this.#options.hasChannels) {
+      this.#channelItems = readItems(r);
       return;
     }
     switch (kind) {

@@ -10,7 +10,7 @@
  * The sender writes BEGIN, CHUNK and COMMIT. The receiver writes RESUME for two purposes: during a transfer it
  * acknowledges chunks, and on a new link it offers to continue an interrupted transfer.
  *
- *   partition           reserved for sharding, and always 0
+ *   partition           always 0 (wire/message.ts)
  *   epoch, seq          identify the frame: `seq` counts the frames of an epoch, and a NACK starts a new epoch
  *   actor definitions   introduce the numbers by which the sender refers to actors (writers) on this link
  *

@@ -46,8 +46,10 @@ export const BARRIER = 14;
 export const DEFLATED = 15;
 /** The signature that proves the sender's key, and the sender's row of the member table (handshake.ts). */
 export const PROOF = 17;
+/** The messages of partitions (partitions/channel-message.ts). Only clusters with partitions use it. */
+export const CHANNELS = 18;
 
-/** The partition number in every frame. The field is reserved for sharding a region's data, and is always 0. */
+/** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;
 
 /** Reads the partition number. Errors: MALFORMED_MESSAGE unless it is PARTITION. */
