@@ -52,7 +52,7 @@ export const ERRORS = {
     'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it. A client that uses a type which its own node lacks ends with this error.',
   UNSUPPORTED_VERSION:
     'The two sides speak different versions of the protocol. Upgrade the side with the lower version. Adjacent releases interoperate.',
-  WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster and --join on both sides.',
+  WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster, --partitions and --join on both sides.',
   NOT_A_MEMBER:
     'Another node answers at the address of a member: an unknown one, probably of another cluster that was given the address, or a member that does not advertise this address. The two do not link there. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',
   CLOCK_SKEW:
@@ -74,6 +74,12 @@ export const ERRORS = {
   SELF_LINK: 'A node was configured to join itself. Remove its own address from --join.',
   PEER_SILENT: 'The peer has not sent anything for longer than the limit. The node dials it again by itself.',
   PEER_LEFT: 'The peer closed the link because it is stopping. The node dials it again until it returns.',
+  CROSS_PARTITION:
+    'The keys of a transaction or command are in different partitions, so nothing was changed. Give them a common hash tag, as in {user:7}:name and {user:7}:calls.',
+  PARTITION_UNAVAILABLE:
+    'No reachable node serves the partition of the key; other partitions are not affected. Start a node that the message names. If the partition is lost, `merganser partitions reset` creates it again, empty.',
+  WRONG_NODE:
+    'This node has no copy of the partition of the key. Use the SDK or HTTP, which reach every partition through any node.',
   NOT_READY: 'The node is still joining its cluster. The client tries again by itself.',
   SHUTTING_DOWN: 'The node is stopping. The client reconnects by itself, to this node or another one.',
   SESSION_TAKEN:

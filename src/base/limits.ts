@@ -210,6 +210,8 @@ export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;
  * node treats them as members until it receives the orders of their eviction.
  */
 export const MAX_MEMBERS: number = 1024;
+/** The partitions of a cluster (node/config.ts). The first node holds all of them. */
+export const MAX_PARTITIONS = 1024;
 /**
  * Extra room in the member table for nodes that have left, whose rows cannot be dropped while a member is away.
  * Every new link, also a reconnection, first carries the whole table: about 2 MB with this many rows.
@@ -240,7 +242,16 @@ export const MAX_TIMER_MS: number = 2 ** 31 - 1;
  */
 export const MAX_NODE_MS: Readonly<
   Record<
-    'dropAfterMs' | 'flushMs' | 'graceMs' | 'retentionMs' | 'joinMs' | 'stopMs' | 'returnMs' | 'settleMs' | 'slowMs',
+    | 'dropAfterMs'
+    | 'flushMs'
+    | 'graceMs'
+    | 'retentionMs'
+    | 'joinMs'
+    | 'stopMs'
+    | 'returnMs'
+    | 'settleMs'
+    | 'slowMs'
+    | 'repairAfterMs',
     number
   >
 > = {
@@ -253,4 +264,5 @@ export const MAX_NODE_MS: Readonly<
   returnMs: 60_000,
   settleMs: 600_000,
   slowMs: 3_600_000,
+  repairAfterMs: 2_592_000_000,
 };

@@ -4,7 +4,7 @@
  */
 import { lacksHost, withScheme, isPeerAddress } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
-import { MAX_ADDRESSES, MAX_NAME_BYTES } from '../base/limits.js';
+import { MAX_ADDRESSES, MAX_NAME_BYTES, MAX_PARTITIONS } from '../base/limits.js';
 import { maskedAddress } from '../base/masked-address.js';
 import type { FsyncPolicy } from './storage/fsync-policy.js';
 
@@ -29,6 +29,10 @@ export const DEFAULT_JOIN_MS = 5_000;
 
 /** The number of nodes in each region that have the bytes of an object. */
 export const DEFAULT_COPIES = 2;
+/** How long a node may be down before others take its partitions. Longer than a restart, so that one moves nothing. */
+export const DEFAULT_REPAIR_AFTER_MS = 60_000;
+/** The bytes per second with which a node sends partitions to their new holders: 40 % of a gigabit network. */
+export const DEFAULT_MOVE_RATE = 50_000_000;
 /** Client commands that take at least this many milliseconds appear in the slow log. */
 export const DEFAULT_SLOW_MS = 10;
 
@@ -49,6 +53,32 @@ export function checkName(name: string): string {
     );
   }
   return name;
+}
+
+/** Errors: BAD_CONFIG. */
+export function checkPartitions(count: number): number {
+  if (Number.isInteger(count) && count >= 1 && count <= MAX_PARTITIONS) return count;
+  throw new MerganserError('BAD_CONFIG', `the number of partitions must be a whole number from 1 to ${MAX_PARTITIONS}`);
+}
+
+/** Errors: BAD_CONFIG. */
+export function checkWeight(weight: number): number {
+  if (weight >= 0.001 && weight <= 1e6) return weight;
+  throw new MerganserError('BAD_CONFIG', 'the weight must be a number from 0.001 to 1000000');
+}
+
+/**
+ * The name of the cluster in handshakes and data folders. It includes the number of partitions, so that a node refuses
+ * peers and folders that divide the keys in another way.
+ */
+export function qualifiedCluster({ cluster, partitions }: { cluster: string; partitions: number }): string {
+  if (partitions === 1) return cluster;
+  const name = `${cluster} with --partitions ${partitions}`;
+  if (name.length <= MAX_NAME_BYTES) return name;
+  throw new MerganserError(
+    'BAD_CONFIG',
+    `shorten the name of the cluster by ${name.length - MAX_NAME_BYTES} characters`,
+  );
 }
 
 /**

@@ -84,7 +84,7 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     const saved = folder && (await MemberFile.read(folder));
     const name = options.node ?? saved?.node ?? generateName(options.region, listening);
     const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort(options);
-    const node = new MerganserNode(options, {
+    const resources = {
       name,
       isTemporary: !hasStableName,
       previousIncarnation: saved === undefined ? 0 : incarnationIn(saved, name),
@@ -92,7 +92,12 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
       folder,
       credentials,
       storage: await openObjectStorage(options),
-    });
+    };
+    const node = new MerganserNode(options, resources);
+    if (options.partitions > 1) {
+      const { PartitionedNode } = await import('./partitions/partitioned-node.js');
+      node.parts.partitions = await PartitionedNode.open(node.parts, options, resources);
+    }
     await node.start(listener, evicted);
     return node;
   } catch (error) {

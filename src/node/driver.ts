@@ -29,6 +29,7 @@ import type { RequestedComparison } from '../sync/scrub/scrub.js';
 import type { Output } from '../sync/events.js';
 import type { Member } from '../sync/membership/member.js';
 import type { Membership } from '../sync/membership/membership.js';
+import type { ChannelItem } from '../sync/partitions/channel-message.js';
 import type { Replicator } from '../sync/replicator.js';
 import { CleanupPace } from './cleanup-pace.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
@@ -58,6 +59,10 @@ export interface DriverOptions {
   readonly onError: (error: unknown) => void;
   /** The last part of each step, after the store has notified its watchers. */
   readonly finishStep: () => void;
+  /** Receives the messages for the node's partitions. */
+  readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
+  /** Called when a link has begun or ceased to accept data. */
+  readonly onWritable?: () => void;
 }
 
 /** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
@@ -109,6 +114,10 @@ export class Driver implements TransportEvents {
     this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
     // A timer must not keep the process alive; open sockets do.
     this.#idleTimer.unref();
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
   /** Ends all activity. */
@@ -196,8 +205,9 @@ export class Driver implements TransportEvents {
   }
 
   received(link: number, bytes: Uint8Array): void {
-    this.#options.replicator.receive(link, bytes, this.now());
+    const items = this.#options.replicator.receive(link, bytes, this.now());
     this.#carryOutOutputs();
+    if (items !== undefined) return this.#options.onChannels?.(link, items);
     this.wake();
     this.notifySoon();
   }
@@ -210,6 +220,7 @@ export class Driver implements TransportEvents {
 
   writable(link: number, isWritable: boolean): void {
     this.#options.replicator.writable(link, isWritable);
+    this.#options.onWritable?.();
     if (isWritable) this.wake();
   }
 
@@ -284,6 +295,12 @@ export class Driver implements TransportEvents {
     this.#carryOutOutputs();
     this.wake();
     return result;
+  }
+
+  /** Sends a message of the node's partitions. */
+  sendChannels(link: number, message: Uint8Array): void {
+    this.#options.replicator.sendChannels(link, message);
+    this.#carryOutOutputs();
   }
 
   /** Announces to every peer that this node stops now. */

@@ -19,6 +19,7 @@ import type { AccessControl } from './access/access-control.js';
 import { limitStranger } from './access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
+import type { TurnQueue } from './clients/turn-queue.js';
 import { peerAddress } from './config.js';
 import type { Driver } from './driver.js';
 import type { InternalErrors } from './internal-errors.js';
@@ -66,11 +67,12 @@ export interface EndpointsHost {
   /** A separate budget for uploads and downloads of objects. */
   readonly transferMemory: ConnectionMemory;
   readonly access: AccessControl;
+  readonly turns: TurnQueue;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
 
-/** The operations of the node that clients and HTTP requests use. Passed to `serve`, as only a listener needs them. */
+/** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
 export interface EndpointsSource
   extends Omit<HttpSource, 'metrics' | 'slowCommands'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
@@ -78,7 +80,8 @@ export interface EndpointsSource
 
 export class Endpoints implements Transport {
   readonly #host: EndpointsHost;
-  // `serve` sets the next four fields. They stay undefined in a node without a listener.
+  // `open` and `serve` set the next five fields. They stay undefined in a node that serves no clients.
+  handlers: ListenerHandlers | undefined;
   #listener: Listener | undefined;
   /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
@@ -127,8 +130,18 @@ export class Endpoints implements Transport {
     return this.#peerTransport?.refusals.diallingMember;
   }
 
+  get gateway(): Gateway | undefined {
+    return this.#gateway;
+  }
+
   /** Starts serving clients, peers and HTTP on the listener. */
-  async serve(listener: Listener, source: EndpointsSource): Promise<void> {
+  serve(listener: Listener, handlers: ListenerHandlers): void {
+    this.#listener = listener;
+    listener.serve(handlers);
+  }
+
+  /** Creates the handlers for a listener. The copy of a partition has no listener: its node calls them. */
+  async open(source: EndpointsSource): Promise<ListenerHandlers> {
     const { Gateway } = await import('./clients/gateway.js');
     const { DataRequests } = await import('./http/data/requests.js');
     const { RedisClients } = await import('./redis/redis-clients.js');
@@ -138,11 +151,10 @@ export class Endpoints implements Transport {
     const gateway = new Gateway(this.#gatewayOptions(waits));
     const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
     const redis = new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
-    this.#listener = listener;
     this.#gateway = gateway;
     this.#httpData = data;
     this.#redis = redis;
-    listener.serve({
+    this.handlers = {
       ...source,
       ...this.#webSocketHandlers(gateway),
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
@@ -160,7 +172,8 @@ export class Endpoints implements Transport {
       memberDialled: (from) => transport.refusals.noteDiallingMember(from),
       peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
       peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
-    });
+    };
+    return this.handlers;
   }
 
   #gatewayOptions(waits: NodeWaits): GatewayOptions {
@@ -182,6 +195,7 @@ export class Endpoints implements Transport {
       connectionMemory,
       access,
       slowMs,
+      turns: this.#host.turns,
     };
   }
 

@@ -43,7 +43,7 @@ import { keepAlive, realTimers } from './timers.js';
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
-const ONLY_COPY_MS = 600_000;
+export const ONLY_COPY_MS = 600_000;
 /** The disk gets at least this long to sync and close its files, even if `stopMs` is lower. */
 const CLOSE_DISK_MS = 30_000;
 /** The pause before a stopping node retries a failed handover of objects. */
@@ -90,7 +90,7 @@ export class NodeExit {
   /** Why a `leave` has failed after the node had sent its clients away. */
   #lateLeaveFailure: string | undefined;
   /** Set by `close` if writes or objects may have been lost, or if an evicted node's data is still in its folder. */
-  closeFailure: MerganserError | undefined;
+  closeFailure: Error | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -119,7 +119,8 @@ export class NodeExit {
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
-    const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;
+    const waitReason =
+      this.#parts.partitions?.stoppingReason ?? this.#parts.departure.waitReason ?? this.#objectProgress;
     if (waitReason !== undefined) return waitReason;
     if (this.#lateLeaveFailure !== undefined) return this.#lateLeaveFailure;
     if (this.#isDrained) return this.#hasServingPeer ? DRAINED : DRAINED_AND_ALONE;
@@ -143,6 +144,7 @@ export class NodeExit {
     const requestedAt = driver.now();
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
     const { stopMs } = this.#options;
+    if (this.#parts.partitions !== undefined) this.closeFailure = await this.#parts.partitions.close();
     const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
     // Check before the node's own last writes, which change bounded counters but lose nothing of an application.
     const areWritesAtRisk = dataFolder === undefined && departure.wouldLoseWrites(requestedAt);
@@ -183,7 +185,7 @@ export class NodeExit {
     await Promise.resolve();
     this.#flushChanges();
     await this.#saveAndReplicate(requestedAt);
-    await this.#redirectClients();
+    await this.redirectClients();
     const isMember = !hasLeftOrWasEvicted(replicator.membership.own);
     // A node whose disk has the pending uploads continues them after its next start.
     const areObjectsAtRisk = isMember && !(await this.#saveToDisk());
@@ -222,7 +224,7 @@ export class NodeExit {
     endpoints.refusePeers();
     this.closeFailure = (await this.#closeDiskInTime(isSaved)) ?? this.closeFailure;
     memory.close();
-    access.unwatch();
+    if (this.#parts.host === undefined) access.unwatch();
     await endpoints.closeAll();
   }
 
@@ -273,6 +275,7 @@ export class NodeExit {
     // Sleeps for the full time: two nodes that are drained at the same moment must learn of each other.
     await waits.waitUntil(() => false, DRAIN_NOTICE_MS);
     try {
+      await this.#parts.partitions?.drain(timeoutMs);
       const requestedAt = driver.now();
       const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs });
       if (!isHandedOver) {
@@ -293,7 +296,7 @@ export class NodeExit {
       this.#correctAnnouncement();
       throw error;
     }
-    await this.#redirectClients();
+    await this.redirectClients();
     this.#isDrained = true;
   }
 
@@ -332,11 +335,13 @@ export class NodeExit {
    * number of slices that no other node has confirmed, which is 0 without `force`
    */
   async leave(timeoutMs: number, force: boolean, onLeft?: (undeliveredSlices: number) => void): Promise<void> {
-    const { admin, driver, endpoints, objects, replicator, waits } = this.#parts;
+    const { admin, driver, endpoints, objects, partitions, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
     this.#activeLeaves++;
     this.#lateLeaveFailure = undefined;
+    if (partitions !== undefined)
+      await partitions.leave(timeoutMs, force).catch((error: Error) => this.#failLeave(error.message));
     // First pass: hand over as much as possible while still serving clients, so that a failure does not affect them.
     await this.#runLeavePass(timeoutMs, force, 'copyToOthers');
     // A bucket has no successor if it has pending uploads that no remaining node could take over.
@@ -348,7 +353,7 @@ export class NodeExit {
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
     endpoints.liftBandwidthLimit();
-    await this.#redirectClients();
+    await this.redirectClients();
     await this.#finishUploads(driver.now() + timeoutMs);
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
     this.#endWritesForLeave();
@@ -465,7 +470,8 @@ export class NodeExit {
    */
   #correctAnnouncement(): void {
     if (this.#activeLeaves > 0) return;
-    const { driver } = this.#parts;
+    const { driver, partitions } = this.#parts;
+    partitions?.stay(/* isDrained */ this.hasBegun);
     if (this.#draining !== undefined)
       driver.changeMembership((membership, now) => membership.announceOnlyStopping(now));
     else if (!this.hasBegun) driver.changeMembership((membership, now) => membership.announceStaying(now));
@@ -611,9 +617,10 @@ export class NodeExit {
    * clients, which connect to other nodes. A client repeats its unanswered writes there, so the other nodes must know
    * which of these writes were executed.
    */
-  async #redirectClients(): Promise<void> {
+  async redirectClients(): Promise<void> {
     const { endpoints, engine, replicator, waits } = this.#parts;
     this.#refusesClients = true;
+    if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
     this.#flushChanges();

@@ -10,7 +10,11 @@ import {
   checkBandwidth,
   checkMemory,
   checkName,
+  checkPartitions,
   checkPrefix,
+  checkWeight,
+  DEFAULT_MOVE_RATE,
+  DEFAULT_REPAIR_AFTER_MS,
   DEFAULT_CLUSTER,
   DEFAULT_DROP_AFTER_MS,
   DEFAULT_FLUSH_MS,
@@ -100,8 +104,24 @@ export interface NodeOptions {
   readonly objectsSecretKey?: string;
   /** Custom backing stores by URL scheme, for use in `objects`. */
   readonly backingStores?: BackingStores;
-  /** The number of nodes in each region that have the bytes of an object; 2 by default. The same at all nodes. */
+  /**
+   * The number of nodes in each region that hold a partition, and the bytes of an object; 2 by default. The same at all
+   * nodes.
+   */
   readonly copies?: number;
+  /**
+   * The number of partitions into which the cluster divides its keys, so that the nodes of a region share them. The same
+   * at all nodes, and chosen once. With the default of 1, every node holds all keys. More than 1 needs `listen`.
+   */
+  readonly partitions?: number;
+  /** The node's share of the partitions, relative to the others of its region. Its memory limit in GB by default. */
+  readonly weight?: number;
+  /** Nodes with the same value fail together, so they never hold the same partition. The node's name by default. */
+  readonly machine?: string;
+  /** How long a node may be down before the others of its region take its partitions, in milliseconds. */
+  readonly repairAfterMs?: number;
+  /** Limit for sending partitions to their new holders, in bytes per second; at least 10,000. */
+  readonly moveRate?: number;
   /** The memory limit for objects, in bytes; an eighth of `maxMemory` by default. */
   readonly objectsMemory?: number;
   /** The disk space limit for objects, in bytes; unlimited by default. Applies only with `data`. */
@@ -217,6 +237,11 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   objectsSecretKey: SECRET_TEXT,
   backingStores: FUNCTIONS,
   copies: COUNT,
+  partitions: COUNT,
+  weight: NUMBER,
+  machine: TEXT,
+  repairAfterMs: MILLISECONDS,
+  moveRate: NUMBER,
   objectsMemory: BYTES,
   objectsDisk: BYTES,
   ttl: TTLS,
@@ -264,6 +289,9 @@ type Defaulted =
   | 'settleMs'
   | 'slowMs'
   | 'copies'
+  | 'partitions'
+  | 'repairAfterMs'
+  | 'moveRate'
   | 'stopMs'
   | 'log';
 
@@ -282,6 +310,9 @@ const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
   settleMs: 2000,
   slowMs: DEFAULT_SLOW_MS,
   copies: DEFAULT_COPIES,
+  partitions: 1,
+  repairAfterMs: DEFAULT_REPAIR_AFTER_MS,
+  moveRate: DEFAULT_MOVE_RATE,
   stopMs: 0,
   log: silentLog,
 };
@@ -319,7 +350,17 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   for (const port of ['redisPort', 's3Port'] as const)
     if (defined[port] !== undefined && defined.listen === undefined)
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
+  checkPartitioning(resolved);
   return resolved;
+}
+
+/** Errors: BAD_CONFIG. */
+function checkPartitioning({ partitions, weight, machine, moveRate, listen }: ResolvedOptions): void {
+  checkBandwidth(moveRate);
+  if (weight !== undefined) checkWeight(weight);
+  if (machine !== undefined) checkName(machine);
+  if (checkPartitions(partitions) > 1 && listen === undefined)
+    throw new MerganserError('BAD_CONFIG', 'partitions needs `listen`, because other nodes send requests to this one');
 }
 
 /** Parses the option `listen`. Errors: BAD_CONFIG. */

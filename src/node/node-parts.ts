@@ -31,7 +31,8 @@ import type { Credentials } from './access/credentials.js';
 import { Tokens } from './access/tokens.js';
 import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
-import { checkName, type ListenAddress } from './config.js';
+import { TurnQueue } from './clients/turn-queue.js';
+import { checkName, type ListenAddress, qualifiedCluster } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
@@ -46,6 +47,7 @@ import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
 import { RELEASE } from './package-folder.js';
 import type { OpenedStorage } from './object-storage.js';
+import type { CopyHost, PartitionsPort } from './partitions/ports.js';
 import { Deflation } from './peers/deflate.js';
 import { advertisedAddresses } from './peers/advertised-addresses.js';
 import { MemberDialler } from './peers/member-dialler.js';
@@ -75,7 +77,12 @@ export interface NodeResources {
   readonly credentials: Credentials;
   /** The object storage: where the bytes of objects are. The data of keys is in `folder`. */
   readonly storage: OpenedStorage;
+  /** Set if these are the parts of a partition's copy (partitions/copy.ts): what it shares with its node. */
+  readonly host?: CopyHost;
 }
+
+/** Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. */
+const COPY_SCRUB_MS = 600_000;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -110,6 +117,12 @@ export class NodeParts {
   readonly history: History;
   /** Checks the credentials and permissions of clients. */
   readonly access: AccessControl;
+  /** The work of clients that was postponed to later turns of the event loop. */
+  readonly turns: TurnQueue;
+  /** Set for the copy of a partition. */
+  readonly host: CopyHost | undefined;
+  /** Set by `createNode` for a node with partitions. */
+  partitions: PartitionsPort | undefined;
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
@@ -126,28 +139,25 @@ export class NodeParts {
   readonly #listening: ListenAddress | undefined;
 
   constructor(options: ResolvedOptions, resources: NodeResources) {
-    const { listening, folder, credentials, storage } = resources;
+    const { listening, folder, credentials, storage, host } = resources;
     const { log, dropAfterMs, maxMemory } = options;
     this.#options = options;
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
-    this.internalErrors = new InternalErrors(log);
+    this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
+    this.turns = host?.turns ?? new TurnQueue();
+    this.host = host;
 
     // The data, in memory and on disk.
     const engine = makeEngine(options, resources);
     this.engine = engine;
-    this.memory = new MemoryControl(engine, {
-      maxBytes: maxMemory,
-      folder: folder?.path,
-      log,
-      fullMember: () => this.replicator.fullMember,
-    });
+    this.memory = this.#makeMemoryControl(folder);
     // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
     const budget = (): number =>
       connectionBudget(maxMemory, this.memory.releasableBytes + this.engine.replica.snapshotCopies.bytes);
     const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
-    this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
-    this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);
+    this.connectionMemory = host?.connectionMemory ?? new ConnectionMemory(budget, log, clientLimit);
+    this.transferMemory = host?.transferMemory ?? new ConnectionMemory(() => transferBudget(maxMemory), log);
     this.dataFolder = folder && this.#makeStoredData(folder);
     // Access tokens expire by `likelyTime`: the wall clock, unless it has jumped and another node contradicts it.
     const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
@@ -156,7 +166,7 @@ export class NodeParts {
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
-    this.access = new AccessControl({ credentials, tokens, timers: realTimers, log });
+    this.access = host?.access ?? new AccessControl({ credentials, tokens, timers: realTimers, log });
     this.objects = createObjects(this, options, storage);
     this.endpoints = new Endpoints({
       store: engine,
@@ -168,6 +178,7 @@ export class NodeParts {
       connectionMemory: this.connectionMemory,
       transferMemory: this.transferMemory,
       access: this.access,
+      turns: this.turns,
       readyForMs: () => this.readiness.readyForMs,
     });
 
@@ -235,17 +246,19 @@ export class NodeParts {
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, credentials, storage }: NodeResources): Replicator {
-    const { cluster, region, compress } = this.#options;
+  #makeReplicator({ isTemporary, listening, credentials, storage, host }: NodeResources): Replicator {
+    const { partitions, region, compress } = this.#options;
     return new Replicator(this.engine, {
       identity: newIdentity(),
-      cluster,
+      cluster: qualifiedCluster(this.#options),
       region,
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
       buckets: storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
-      isFirst: () => this.isBootstrapped,
+      isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
+      hasChannels: partitions > 1 && host === undefined,
+      ...(host && { scrubMs: COPY_SCRUB_MS }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: Date.now,
@@ -255,17 +268,27 @@ export class NodeParts {
     });
   }
 
+  #makeMemoryControl(folder: Folder | undefined): MemoryControl {
+    return new MemoryControl(this.engine, {
+      maxBytes: this.#options.maxMemory,
+      folder: folder?.path,
+      log: this.#options.log,
+      fullMember: () => this.replicator.fullMember,
+      host: this.host?.memory,
+    });
+  }
+
   #makeStoredData(folder: Folder): StoredData {
-    const { cluster, fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
+    const { fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
     return new StoredData({
       folder,
       store: this.engine,
-      cluster,
+      cluster: qualifiedCluster(this.#options),
       fsync,
       log,
       onSynced: () => this.driver.notifySoon(),
       isAlone: () => this.isAlone,
-      hasSeeds: join.length > 0,
+      hasSeeds: join.length > 0 || this.host?.hasOtherHolders === true,
       acceptDamage,
       checkMemory: () => this.memory.checkWhileLoading(),
       ghostBytes: ghostBudget(maxMemory),
@@ -307,7 +330,7 @@ export class NodeParts {
       journal: this.dataFolder?.journal,
       memberFile: this.dataFolder?.members,
       flushMs,
-      transport: {
+      transport: this.host?.transport ?? {
         send: (link, bytes) => this.endpoints.send(link, bytes),
         close: (link, code, message) => this.endpoints.close(link, code, message),
       },
@@ -315,10 +338,15 @@ export class NodeParts {
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
-      relayEviction: (order) => this.internalErrors.reportRejection(this.endpoints.relayEviction(order)),
+      relayEviction: (order) => {
+        // Each copy of a partition derives its evictions by itself.
+        if (this.host === undefined) this.internalErrors.reportRejection(this.endpoints.relayEviction(order));
+      },
       fetchEvictions: (link) => this.internalErrors.reportRejection(this.endpoints.fetchEvictions(link)),
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
+      onChannels: (link, items) => this.partitions?.received(link, items),
+      onWritable: () => this.partitions?.writableChanged(),
     });
   }
 
@@ -340,7 +368,8 @@ export class NodeParts {
       peers: () => this.peers(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
-      hasOwnData: () => this.hasOwnData,
+      hasOwnData: this.host?.isComplete ?? (() => this.hasOwnData),
+      copyBlocker: this.host?.blocker,
       // The members that have reported writes which this node lacks, to this run or before a restart.
       membersAhead: () => [
         ...membership.members.membersAhead(this.engine.replica.vv),
@@ -348,7 +377,7 @@ export class NodeParts {
       ],
       predatesData: (member) => this.#predatesData(member),
       // A joining node is *searching* while it may still find a member with data.
-      searching: () => membership.searching,
+      searching: () => (this.host === undefined ? membership.searching : []),
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.recentLinkRefusal,
@@ -384,9 +413,10 @@ export class NodeParts {
   /** Called when the node becomes ready. Announces that to the members, and resumes the uploads of the previous run. */
   #beginServing(): void {
     const { membership } = this.replicator;
-    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
     this.#awaitedMembers.forget();
     this.driver.changeMembership((_, now) => membership.announceServing(now));
+    if (this.host !== undefined) return;
+    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
     const areAllMembersUp = runningMembers(this).length === [...membership.members.others()].length;
     // Defer these tasks to a later turn, because this method runs inside a step of the driver.
     realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
@@ -400,10 +430,12 @@ export class NodeParts {
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
+    this.partitions?.step();
     this.waits.check();
     // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
+    if (this.host !== undefined) return;
     if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
     this.memberDialler.check(now);
   }

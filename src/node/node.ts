@@ -61,7 +61,6 @@ const HAND_OVER_MS = 30_000;
 const DISK_MS = 240_000;
 
 export class MerganserNode {
-  readonly store: Store;
   /** Objects of any size, in buckets. */
   readonly objects: ObjectStore;
   readonly name: string;
@@ -83,11 +82,36 @@ export class MerganserNode {
     this.#log = options.log;
     this.#parts = new NodeParts(options, resources);
     this.#exit = new NodeExit(resources.name, options, this.#parts, resources.isTemporary);
-    this.store = this.#parts.engine.publicStore;
     this.objects = this.#parts.objects;
     this.name = resources.name;
     this.region = options.region;
     this.cluster = options.cluster;
+  }
+
+  /** All keys, with synchronous calls. Errors: CROSS_PARTITION with the option `partitions`; use `storeOf` then. */
+  get store(): Store {
+    if (this.#parts.partitions === undefined) return this.#parts.engine.publicStore;
+    const remedy = 'use node.storeOf(key) for the keys at this node, or connect(node.url) for all keys';
+    throw new MerganserError('CROSS_PARTITION', `a node with partitions has no store with all keys: ${remedy}`);
+  }
+
+  /**
+   * The store of the partition of `key`; without partitions, `store`. Ask again for each use, because partitions move.
+   * Errors: BAD_KEY, WRONG_NODE, PARTITION_UNAVAILABLE.
+   */
+  storeOf(key: string, options?: NoOptions): Store {
+    refuseOptions(options);
+    return this.#parts.partitions?.storeOf(key) ?? this.store;
+  }
+
+  /** @internal */
+  get parts(): NodeParts {
+    return this.#parts;
+  }
+
+  /** @internal */
+  get exit(): NodeExit {
+    return this.#exit;
   }
 
   /**
@@ -96,16 +120,20 @@ export class MerganserNode {
    * @internal
    */
   async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
-    const { endpoints, driver, replicator } = this.#parts;
+    const { endpoints, driver, host, partitions, replicator } = this.#parts;
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
-    if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
+    if (listener !== undefined || host !== undefined) {
+      const handlers = await endpoints.open(this.#httpSource());
+      if (listener !== undefined) endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
+    }
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
-    this.#startBackgroundWork();
+    if (host === undefined) this.#startBackgroundWork();
+    else this.#parts.readiness.begin();
     // A node that is alone becomes ready in its first step.
     driver.step();
   }
@@ -121,7 +149,9 @@ export class MerganserNode {
   /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
   async ready(options?: NoOptions): Promise<void> {
     refuseOptions(options);
-    return keepAlive(this.#parts.readiness.waitUntilReady());
+    const { partitions, readiness } = this.#parts;
+    await keepAlive(readiness.waitUntilReady());
+    if (partitions !== undefined) await keepAlive(partitions.ready());
   }
 
   /**
@@ -129,8 +159,7 @@ export class MerganserNode {
    * and is not stopping.
    */
   get isReady(): boolean {
-    // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
-    return this.#isServing && this.#parts.readiness.lateTransfer === undefined;
+    return this.#isServing && this.joiningReason === undefined;
   }
 
   /**
@@ -154,7 +183,9 @@ export class MerganserNode {
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */
   get joiningReason(): string | undefined {
     if (this.#exit.isClosing) return undefined;
-    if (this.#parts.readiness.isReady) return this.#parts.readiness.lateTransfer;
+    const { partitions, readiness } = this.#parts;
+    // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
+    if (readiness.isReady) return readiness.lateTransfer ?? partitions?.joiningReason;
     const { storage } = this;
     if (storage?.read !== undefined && storage.read < 1)
       return `reading ${storage.folder} (${Math.floor(100 * storage.read)} %)`;

@@ -87,6 +87,8 @@ export interface ReadinessOptions extends PeerProgress {
   readonly members: () => readonly JoiningMember[];
   /** Whether this node has all data that a linked member had when this function was first called for that member. */
   readonly hasCaughtUpWith: (node: string) => boolean;
+  /** For the copy of a partition, which has no seeds: why it must wait. Replaces waits 3 and 4. */
+  readonly copyBlocker?: (() => string | undefined) | undefined;
   /** Whether this node has started with own data. */
   readonly hasOwnData: () => boolean;
   /** Other joining nodes that may still find a member with data. */
@@ -297,6 +299,7 @@ export class Readiness {
       if (blocker !== undefined) return blocker;
     }
     if (this.#isSupplied) return undefined;
+    if (this.#options.copyBlocker !== undefined) return this.#options.copyBlocker();
     // Wait 3: a link to a serving member, refusals, and members that were lost with their data.
     const serving = this.#servingMembers();
     if (serving.length > 0) return `waiting for a link to ${serving.join(', ')}, which has the data`;

@@ -254,6 +254,7 @@ export function partProblems(parts: NodeParts): string[] {
     ...joinerProblems(parts.replicator.membership),
     ...parts.reachabilityProblems(),
     ...engine.problems(),
+    ...(parts.partitions?.problems() ?? []),
     ...internalErrors.problems(),
     ...access.credentials.problems(),
     ...access.expiring.problems(),

@@ -209,6 +209,11 @@ export class Engine extends Store {
     return this.#access.guard.withReplicationMemoryLimit(work);
   }
 
+  /** Runs writes that are never refused for lack of memory. */
+  withoutMemoryCheck<T>(work: () => T): T {
+    return this.#access.guard.withoutMemoryCheck(work);
+  }
+
   /**
    * Refuses every write with this error from now on. Reads and merges continue. Unless it is temporary, the fence can
    * never be removed or replaced.

@@ -61,6 +61,8 @@ export interface GatewayOptions {
   readonly access: AccessControl;
   /** Commands that take at least this many milliseconds appear in the slow log. */
   readonly slowMs: number;
+  /** The queue that this gateway shares with the others of its node, which has one for each partition. */
+  readonly turns?: TurnQueue;
 }
 
 /**
@@ -83,7 +85,7 @@ export class Gateway implements ConnectionGateway {
   /** Backpressure for reads with large answers. */
   readonly readPace: ReadPace;
   /** The work of clients that was postponed to later turns of the event loop. */
-  readonly turns: TurnQueue = new TurnQueue();
+  readonly turns: TurnQueue;
   /** The Yjs docs that are edited over /doc/KEY. Their connections are called editors. */
   readonly rooms: Rooms;
   readonly sessions: ClientSessions;
@@ -98,6 +100,7 @@ export class Gateway implements ConnectionGateway {
   });
   /** Cancels the timer for the next `#probeAndRefresh`. */
   #stopProbing: () => void;
+  readonly #stopCounting: readonly (() => void)[];
   #isStopping = false;
   /** True between `refuseClients` and `resume`, while all peers refuse this node. */
   #isRefusedByPeers = false;
@@ -113,6 +116,7 @@ export class Gateway implements ConnectionGateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options;
+    this.turns = options.turns ?? new TurnQueue();
     this.store = options.store;
     this.identity = options.identity;
     this.log = options.log;
@@ -126,27 +130,28 @@ export class Gateway implements ConnectionGateway {
     this.rooms = new Rooms({ ...options, isReady: () => this.refusal === undefined }, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);
-    this.#countSharedMemory();
+    this.#stopCounting = this.#countSharedMemory();
     this.#stopProbing = options.timers.after(PROBE_MS, () => this.#probeAndRefresh());
   }
 
   /** Counts the memory that belongs to no single connection towards the budget for connections. */
-  #countSharedMemory(): void {
+  #countSharedMemory(): (() => void)[] {
     const { sessions, store } = this;
     const { connectionMemory } = this.#options;
-    connectionMemory.add({
+    const stopDocuments = connectionMemory.add({
       purpose: 'documents',
       name: 'documents of SDK clients',
       isCache: true,
       usedBytes: () => store.docCopies.usedBytes(),
       release: () => store.docCopies.release(),
     });
-    connectionMemory.add({
+    const stopSessions = connectionMemory.add({
       purpose: 'clients',
       name: 'sessions without a connection',
       usedBytes: () => sessions.usedBytes(),
       release: () => sessions.release(),
     });
+    return [stopDocuments, stopSessions];
   }
 
   get counts(): NodeStatus['clients'] {
@@ -195,6 +200,11 @@ export class Gateway implements ConnectionGateway {
 
   checkSuspension(): void {
     this.#suspension.check();
+  }
+
+  /** Whether `refusal` is undefined. Creates no error. */
+  get isServing(): boolean {
+    return !this.#isStopping && !this.#isRefusedByPeers && this.#options.isReady();
   }
 
   /** The reason why no client can be served now; undefined if the node serves clients. */
@@ -328,6 +338,7 @@ export class Gateway implements ConnectionGateway {
   stop(): void {
     this.#isStopping = true;
     this.#stopProbing();
+    for (const stop of this.#stopCounting) stop();
     this.#suspension.stop();
     this.sessions.stop();
     const error = new MerganserError('SHUTTING_DOWN', 'the node is stopping');

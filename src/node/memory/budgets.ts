@@ -139,6 +139,7 @@ export function connectionLimit(maxMemory: number, isEncrypted: boolean): Connec
   return limits.reduce((lowest, limit) => (limit.count < lowest.count ? limit : lowest));
 }
 
-function processLimit(maxMemory: number): number {
+/** The memory that the process may use: `maxMemory`, or less if the machine or container has less. */
+export function processLimit(maxMemory: number): number {
   return Math.min(maxMemory, systemMemory().limitBytes);
 }

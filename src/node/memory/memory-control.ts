@@ -32,12 +32,16 @@ export interface MemoryControlOptions {
   readonly log: NodeLog;
   /** Returns another node that is short of memory, if there is one. This node then refuses writes too. */
   readonly fullMember: () => FullMember | undefined;
+  /** For the copy of a partition: the control of its node. */
+  readonly host?: MemoryControl | undefined;
 }
 
 export class MemoryControl {
   /** Measures the memory in use, and decides whether writes are refused. */
   readonly limit: MemoryLimit;
   readonly #engine: Engine;
+  /** The stores that share the memory of the node: its own, and its copies of partitions. */
+  readonly #engines: Set<Engine>;
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
   readonly #eviction: CacheEviction;
@@ -46,28 +50,32 @@ export class MemoryControl {
   /** The time before which `#releaseCopiesIfDue` does nothing. */
   #nextReleaseAt = 0;
 
-  constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
+  constructor(engine: Engine, { maxBytes, folder, log, fullMember, host }: MemoryControlOptions) {
     this.#engine = engine;
+    this.#engines = (host ? host.#engines : new Set<Engine>()).add(engine);
     this.#log = log;
     // `ProcessMemory` corrects the statistics of V8 by three amounts: free room that the store will reuse, memory that
     // V8 does not count, and memory that snapshots have only borrowed.
     const storeMemory = {
-      reusable: () => engine.reusableBytes,
-      uncounted: () => engine.replica.cells.recordBytes,
-      borrowed: () => engine.replica.snapshotCopies.bytes,
+      reusable: () => this.#sum((one) => one.reusableBytes),
+      uncounted: () => this.#sum((one) => one.replica.cells.recordBytes),
+      borrowed: () => this.#sum((one) => one.replica.snapshotCopies.bytes),
     };
-    this.limit = new MemoryLimit({
-      source: new ProcessMemory(storeMemory, maxBytes),
-      now: () => performance.now(),
-      fullMember,
-      onChange: (refusal) => {
-        // `admitWrites` is a setter. Assigning it again resets the number of writes that may skip `#admit`,
-        // so the next write checks the memory.
-        engine.admitWrites = this.#admit;
-        if (refusal === undefined) log.info({ node: engine.replica.node }, 'writes are accepted again');
-        else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
+    this.limit = new MemoryLimit(
+      {
+        source: new ProcessMemory(storeMemory, maxBytes),
+        now: () => performance.now(),
+        fullMember,
+        onChange: (refusal) => {
+          // `admitWrites` is a setter. Assigning it again resets the number of writes that may skip `#admit`,
+          // so the next write checks the memory.
+          engine.admitWrites = this.#admit;
+          if (refusal === undefined) log.info({ node: engine.replica.node }, 'writes are accepted again');
+          else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
+        },
       },
-    });
+      host?.limit,
+    );
     // `missingBytes(n)` is how much must be freed before `n` more bytes fit. Only `checkWhileLoading` needs this.
     this.#hadRoomAtStart = folder === undefined || this.limit.missingBytes(0) === 0;
     const hasDisk = folder !== undefined;
@@ -129,6 +137,13 @@ export class MemoryControl {
 
   close(): void {
     this.#spill?.close();
+    this.#engines.delete(this.#engine);
+  }
+
+  #sum(bytesOf: (engine: Engine) => number): number {
+    let sum = 0;
+    for (const engine of this.#engines) sum += bytesOf(engine);
+    return sum;
   }
 
   /**

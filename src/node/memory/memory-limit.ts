@@ -67,12 +67,13 @@ export class MemoryLimit {
   /** Whether writes were refused at the last `check`, because this node or another one was full. */
   #isRefusing = false;
 
-  constructor(options: MemoryLimitOptions) {
+  /** @param shared another limit of the same process, whose measurements this one uses */
+  constructor(options: MemoryLimitOptions, shared?: MemoryLimit) {
     const { source, now } = options;
     this.#options = options;
-    this.#source = source;
-    this.#gauge = new MemoryGauge(source, now);
-    this.#commands = new CommandMemory(source, this.#gauge, now);
+    this.#source = shared ? shared.#source : source;
+    this.#gauge = shared ? shared.#gauge : new MemoryGauge(source, now);
+    this.#commands = shared ? shared.#commands : new CommandMemory(source, this.#gauge, now);
   }
 
   /** The last measurement of the heap or of the process, whichever is closer to its limit. */

@@ -13,6 +13,9 @@ import { FolderLock, LOCK_NAME } from './folder-lock.js';
 export const PRIVATE_FILE = 0o600;
 export const PRIVATE_FOLDER = 0o700;
 
+/** The folder within a data folder that has the node's copies of partitions. */
+export const PARTITIONS_FOLDER = 'partitions';
+
 export interface Disk {
   /**
    * The number of times that the folder was created again, because an operator had deleted or moved it. Each time, all

@@ -7,7 +7,7 @@
  * completes the work before it reads anything.
  */
 import { MerganserError } from '../../base/error.js';
-import type { Disk } from './disk.js';
+import { type Disk, PARTITIONS_FOLDER } from './disk.js';
 import { numberOf } from './journal-file.js';
 import { MemberFile } from './member-file.js';
 import { ignoreErrors } from './open-journal.js';
@@ -21,6 +21,7 @@ export async function setAside(disk: Disk): Promise<void> {
   for (const name of await disk.names()) {
     const isJournal = numberOf(name) !== undefined;
     if (isJournal) await disk.rename(name, name.replace('.journal', '.evicted'));
+    else if (name === PARTITIONS_FOLDER) await disk.rename(name, `${name}-${Date.now()}.evicted`);
   }
   await MemberFile.remove(disk);
   // Make these changes durable before removing the mark.

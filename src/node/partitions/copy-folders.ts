@@ -1,0 +1,52 @@
+/**
+ * The data folders of a node's copies: `partitions/7` in the node's data folder has the journal of partition 7.
+ *
+ * The empty file `complete` marks a folder that has received all data of its partition. It is created after the data is
+ * on disk, and removed before the data is. So a crash during a move never leaves a partial copy that looks complete.
+ */
+import { existsSync } from 'node:fs';
+import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { syncFolder } from '../../objects/sync-folder.js';
+import { PARTITIONS_FOLDER, PRIVATE_FILE } from '../storage/disk.js';
+
+const COMPLETE = 'complete';
+/** A folder gets this ending before its files are deleted. */
+const DROPPED = '.dropped';
+
+export class CopyFolders {
+  readonly #root: string;
+
+  constructor(dataFolder: string) {
+    this.#root = join(dataFolder, PARTITIONS_FOLDER);
+  }
+
+  pathOf(partition: number): string {
+    return join(this.#root, `${partition}`);
+  }
+
+  /** Lists the partitions that have a folder, and deletes the remains of dropped ones. */
+  async list(count: number): Promise<{ partition: number; isComplete: boolean }[]> {
+    const names = existsSync(this.#root) ? await readdir(this.#root) : [];
+    for (const name of names) if (name.endsWith(DROPPED)) await rm(join(this.#root, name), { recursive: true });
+    return Array.from({ length: count }, (_, partition) => partition)
+      .filter((partition) => names.includes(`${partition}`))
+      .map((partition) => ({ partition, isComplete: existsSync(join(this.pathOf(partition), COMPLETE)) }));
+  }
+
+  async mark(partition: number, isComplete: boolean): Promise<void> {
+    const path = join(this.pathOf(partition), COMPLETE);
+    if (existsSync(path) === isComplete) return;
+    await (isComplete ? writeFile(path, '', { mode: PRIVATE_FILE }) : rm(path));
+    await syncFolder(this.pathOf(partition));
+  }
+
+  async remove(partition: number): Promise<void> {
+    const path = this.pathOf(partition);
+    await rm(path + DROPPED, { recursive: true, force: true });
+    if (!existsSync(path)) return;
+    await rename(path, path + DROPPED);
+    await syncFolder(this.#root);
+    await rm(path + DROPPED, { recursive: true });
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * One run of this node's copy of a partition. A copy is a node without sockets: it has its own store, replicator,
+ * journal and client sessions, and forms a small cluster with the other copies of its partition. Everything that holds
+ * for a cluster therefore holds for each partition, and a move needs no protocol of its own: the new copy joins that
+ * cluster, and the previous one leaves it.
+ *
+ * Invariant: a copy serves only if it is *complete*. That is, a serving copy has sent it all data, in this run or in an
+ * earlier one whose data it has read; or the partition is new.
+ */
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
+import type { PartitionMap } from '../../sync/partitions/partition-map.js';
+import type { Gateway } from '../clients/gateway.js';
+import type { ListenerHandlers } from '../http/listener.js';
+import type { NodeLog } from '../log.js';
+import { MerganserNode } from '../node.js';
+import type { ResolvedOptions } from '../node-options.js';
+import type { NodeParts, NodeResources } from '../node-parts.js';
+import { openObjectStorage } from '../object-storage.js';
+import { writeBackup } from '../storage/backup.js';
+import { restoreBackup } from '../storage/backup-reader.js';
+import { StreamedFile } from '../storage/streamed-file.js';
+import { Folder } from '../storage/disk.js';
+import { incarnationIn, MemberFile } from '../storage/member-file.js';
+import type { CopyFolders } from './copy-folders.js';
+import { CopyTransport } from './copy-transport.js';
+import { type PeerChannels, SAVE_MS } from './peer-channels.js';
+import type { CopyHost } from './ports.js';
+import type { Reports } from './reports.js';
+
+/** What all copies of a node have in common. */
+export interface CopyContext {
+  /** The parts, options and resources of the node itself. */
+  readonly host: NodeParts;
+  readonly options: ResolvedOptions;
+  readonly resources: NodeResources;
+  /** Undefined without a data folder. */
+  readonly folders: CopyFolders | undefined;
+  readonly peers: PeerChannels;
+  readonly reports: Reports;
+  readonly map: () => PartitionMap;
+  readonly logOf: (partition: number) => NodeLog;
+}
+
+export class Copy {
+  readonly partition: number;
+  readonly node: MerganserNode;
+  readonly transport: CopyTransport;
+  isComplete: boolean;
+  readonly #context: CopyContext;
+  /** When the copy had read its data; undefined before. */
+  #loadedAt: number | undefined;
+  #knowsAllCopies = false;
+
+  private constructor(context: CopyContext, partition: number, isComplete: boolean, resources: NodeResources) {
+    this.#context = context;
+    this.partition = partition;
+    this.isComplete = isComplete;
+    this.transport = new CopyTransport(context.peers, () => this.parts);
+    this.node = new MerganserNode(optionsOfCopy(context, partition), { ...resources, host: this.#asHost() });
+  }
+
+  /**
+   * Opens a copy, and reads its data folder. Errors: BAD_DATA_FOLDER, BAD_CONFIG, OUT_OF_MEMORY.
+   * @param previous a closed run of the copy, whose data in memory this one takes over
+   */
+  static async open(context: CopyContext, partition: number, isComplete: boolean, previous?: Copy): Promise<Copy> {
+    const { folders, options, resources, host } = context;
+    const folder = folders && (await Folder.open(folders.pathOf(partition)));
+    let copy: Copy | undefined;
+    try {
+      const saved = folder && (await MemberFile.read(folder));
+      const earlier = saved === undefined ? 0 : incarnationIn(saved, resources.name);
+      const previousIncarnation = Math.max(earlier, host.engine.replica.incarnation);
+      const storage = await openObjectStorage(optionsOfCopy(context, partition));
+      copy = new Copy(context, partition, isComplete, { ...resources, previousIncarnation, folder, storage });
+      await copy.node.start(undefined, previous?.node);
+      if (previous !== undefined) await copy.#takeDataOf(previous);
+      else if (copy.node.storage?.damage !== undefined && !options.acceptDamage) {
+        copy.isComplete = false;
+        await folders?.mark(partition, false);
+      }
+      copy.#loadedAt = performance.now();
+      copy.parts.driver.wake();
+      return copy;
+    } catch (error) {
+      copy?.parts.driver.stop();
+      copy?.parts.memory.close();
+      await folder?.close();
+      throw error;
+    }
+  }
+
+  get parts(): NodeParts {
+    return this.node.parts;
+  }
+
+  /** Serves clients and operators, as the handlers of a node's listener do. */
+  get handlers(): ListenerHandlers {
+    return this.parts.endpoints.handlers as ListenerHandlers;
+  }
+
+  get gateway(): Gateway {
+    return this.parts.endpoints.gateway as Gateway;
+  }
+
+  /** Resolves with true once this copy has the writes of a session token, on its disk if it has one. */
+  async save(token: string): Promise<boolean> {
+    try {
+      await this.node.waitFor(token, { timeoutMs: SAVE_MS });
+    } catch {
+      return false;
+    }
+    return this.parts.dataFolder?.journal.save() ?? true;
+  }
+
+  /**
+   * Evicts the other copies that have ended without leaving: their node was evicted, or has restarted without them.
+   * Tombstones and rights of bounded counters would otherwise be kept for them for ever. Every copy decides this by
+   * itself, from the same facts.
+   */
+  evictEndedCopies(): void {
+    const { host, reports } = this.#context;
+    const { driver, replicator } = this.parts;
+    for (const member of replicator.membership.members.others()) {
+      if (!member.down) continue;
+      const row = host.replicator.membership.table.get(member.node);
+      const report = reports.of(member.node);
+      const hasNodeEnded = row === undefined ? host.replicator.membership.own.complete : hasLeftOrWasEvicted(row);
+      const hasLostCopy =
+        report !== undefined && report.at > member.incarnation && report.states[this.partition] === undefined;
+      if (hasNodeEnded || hasLostCopy) driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
+    }
+  }
+
+  async #takeDataOf(previous: Copy): Promise<void> {
+    const backup = writeBackup(previous.parts.engine.replica, this.node.cluster, undefined, false);
+    await restoreBackup(this.parts.engine, new StreamedFile(backup), undefined);
+  }
+
+  #asHost(): CopyHost {
+    const { host, map, resources } = this.#context;
+    const { access, memory, connectionMemory, transferMemory, internalErrors, turns } = host;
+    const holders = map().holders(this.partition);
+    return {
+      access,
+      memory,
+      connectionMemory,
+      transferMemory,
+      internalErrors,
+      turns,
+      transport: this.transport,
+      hasOtherHolders: holders.some(({ node }) => node !== resources.name),
+      isComplete: () => this.isComplete,
+      blocker: () => this.#blocker(),
+      knowsAllCopies: () => (this.#knowsAllCopies ||= this.#hasMetAllCopies()),
+    };
+  }
+
+  #blocker(): string | undefined {
+    if (this.#loadedAt === undefined) return 'reading its data';
+    if (!this.isComplete) return 'waiting for a copy that has the data';
+    // Other holders may have later writes. One that does not serve yet gets only `joinMs`, as it may never do so.
+    const { host, map, options } = this.#context;
+    const isPatient = performance.now() - this.#loadedAt < options.joinMs;
+    const holders = isPatient ? map().holders(this.partition) : map().servers(this.partition);
+    const awaited = holders.find(
+      ({ node }) =>
+        host.replicator.membership.members.get(node)?.linkId !== undefined && !this.parts.driver.hasCaughtUpWith(node),
+    );
+    return awaited && `waiting for the writes of ${awaited.node}`;
+  }
+
+  /** Whether the node knows all members, and each of them is known to this copy or reports that it has no copy. */
+  #hasMetAllCopies(): boolean {
+    const { host, reports } = this.#context;
+    const { own, members } = host.replicator.membership;
+    if (!own.complete || !this.parts.readiness.isReady) return false;
+    const { table, savedMembers } = this.parts.replicator.membership;
+    return [...members.others()].every(({ node }) => {
+      const states = reports.of(node)?.states;
+      const isKnown = table.get(node) !== undefined || savedMembers.unmet.some((row) => row.node === node);
+      return isKnown || (states !== undefined && states[this.partition] === undefined);
+    });
+  }
+}
+
+/** The node dials its peers, compresses its links, keeps the objects and waits for others at a stop. A copy does not. */
+function optionsOfCopy({ options, logOf }: CopyContext, partition: number): ResolvedOptions {
+  const { join: _join, ended: _ended, data: _data, objects: _objects, s3Port: _s3Port, ...shared } = options;
+  return { ...shared, log: logOf(partition), compress: false, returnMs: 0, stopMs: 0 };
+}

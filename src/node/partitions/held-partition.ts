@@ -1,0 +1,155 @@
+/**
+ * A partition that this node holds, from the decision to fetch it until its data is deleted:
+ *
+ *   copying or loading ──► serving ──► dropping ──► deleted
+ *
+ * To drop the partition, its copy leaves the other copies, which refuses all further writes. The data is deleted only
+ * after a serving copy has confirmed that it has every write, on its disk if it has one. Without that confirmation, a
+ * new copy is opened with the same data, and serves again.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { MerganserError } from '../../base/error.js';
+import type { CopyState } from '../../sync/partitions/partition-map.js';
+import { Copy, type CopyContext } from './copy.js';
+
+/** How long a copy that is dropped waits until another one has acknowledged its writes. */
+const LEAVE_MS = 5_000;
+/** The pause after a failure of the disk, or of a drop. */
+const RETRY_MS = 2_000;
+
+export class HeldPartition {
+  readonly partition: number;
+  /** Undefined once the partition is deleted. */
+  state: CopyState | undefined;
+  /** Undefined while the copy is being opened, and after it was closed. */
+  copy: Copy | undefined;
+  /** Why the copy cannot be opened or saved. */
+  problem: string | undefined;
+  readonly #context: CopyContext;
+  readonly #changed: () => void;
+  readonly #closing = new AbortController();
+  /** The running transition. It never rejects. */
+  #work: Promise<void>;
+
+  /**
+   * @param isComplete whether the partition is new, or its data folder is complete
+   * @param changed is called after each change of `state` or `copy`
+   */
+  constructor(context: CopyContext, partition: number, isComplete: boolean, changed: () => void) {
+    this.#context = context;
+    this.#changed = changed;
+    this.partition = partition;
+    this.state = isComplete ? 'loading' : 'copying';
+    this.#work = this.#open(isComplete);
+  }
+
+  /** The copy, if it accepts clients now. */
+  get servingCopy(): Copy | undefined {
+    const mayServe = this.state === 'serving' || this.state === 'dropping';
+    return mayServe && this.copy?.gateway.isServing === true ? this.copy : undefined;
+  }
+
+  /** Lets an incomplete copy serve the data that it has, because an operator has given up the rest. */
+  acceptAsComplete(): void {
+    if (this.copy === undefined || this.state !== 'copying') return;
+    this.copy.isComplete = true;
+    this.#enter('loading');
+  }
+
+  /** Begins to drop a partition in the state `serving`. */
+  drop(): void {
+    this.#enter('dropping');
+    this.#work = this.#drop(this.copy as Copy);
+  }
+
+  /** Closes the copy, and keeps its data folder. Returns an error if writes may be lost. */
+  async close(): Promise<Error | undefined> {
+    this.#closing.abort();
+    // A copy that waits for data becomes ready only by chance, so that wait is ended.
+    this.copy?.parts.readiness.stop();
+    await this.#work;
+    const { copy } = this;
+    if (copy !== undefined) await this.#closeCopy(copy);
+    return copy?.node.closeFailure;
+  }
+
+  async #open(isComplete: boolean, previous?: Copy): Promise<void> {
+    await this.#retry(async () => {
+      this.copy = await Copy.open(this.#context, this.partition, isComplete, previous);
+    });
+    const { copy } = this;
+    if (copy === undefined) return;
+    this.#enter(copy.isComplete ? 'loading' : 'copying');
+    await this.#retry(async () => {
+      await copy.node.ready();
+      const { dataFolder } = copy.parts;
+      if ((await dataFolder?.journal.save()) === false)
+        throw new Error(`its disk does not accept the data: ${dataFolder?.status.problem}`);
+      await this.#context.folders?.mark(this.partition, true);
+      copy.isComplete = true;
+      this.#enter('serving');
+    });
+  }
+
+  async #drop(copy: Copy): Promise<void> {
+    const { folders, map, options, peers } = this.#context;
+    const { partition } = this;
+    let token: string | undefined;
+    try {
+      await copy.node.exit.leave(LEAVE_MS, /* force */ false, () => {
+        token = copy.parts.engine.token();
+      });
+    } catch (error) {
+      options.log.warn({ partition, cause: String(error) }, 'cannot drop a partition yet');
+      if (copy.gateway.isServing) {
+        await this.#pause();
+        return this.#enter('serving');
+      }
+    }
+    await this.#closeCopy(copy);
+    const keepers = map().keepers(partition);
+    const near = keepers.filter(({ region }) => region === options.region);
+    const asked = (near.length > 0 ? near : keepers).map(({ node }) => node);
+    if (token === undefined || !(await peers.requestSave(asked, partition, token))) {
+      this.#enter('loading');
+      return this.#open(/* isComplete */ true, copy);
+    }
+    await this.#retry(async () => folders?.remove(partition));
+    options.log.debug({ partition, keepers: asked }, 'dropped a partition');
+    this.#enter(undefined);
+  }
+
+  async #closeCopy(copy: Copy): Promise<void> {
+    await copy.node.close();
+    this.copy = undefined;
+    copy.transport.closeAll();
+  }
+
+  /** Repeats `work` until it succeeds, or the node stops. */
+  async #retry(work: () => Promise<void>): Promise<void> {
+    while (!this.#closing.signal.aborted) {
+      try {
+        await work();
+        this.problem = undefined;
+        return;
+      } catch (error) {
+        if (this.#closing.signal.aborted) return;
+        const code = error instanceof MerganserError ? error.code : 'DISK_FAILED';
+        const { message } = error as Error;
+        const problem = `${code}: the copy of partition ${this.partition} cannot be used: ${message}`;
+        if (problem !== this.problem) this.#context.options.log.error({ code }, problem);
+        this.problem = problem;
+        await this.#pause();
+      }
+    }
+  }
+
+  async #pause(): Promise<void> {
+    await pause(RETRY_MS, undefined, { signal: this.#closing.signal, ref: false }).catch(() => undefined);
+  }
+
+  #enter(state: CopyState | undefined): void {
+    this.state = state;
+    this.#changed();
+  }
+}

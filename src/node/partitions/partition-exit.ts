@@ -1,0 +1,130 @@
+/**
+ * Hands over the partitions of a node that stops, is drained or leaves. This happens before the node's own exit
+ * (node-exit.ts), while it still serves.
+ *
+ *   leave                    other nodes take all partitions
+ *   drain, or stop without   other nodes take the partitions that no other node serves. The rest stays assigned to this
+ *   a working disk           node, which is expected back
+ *   stop with a disk         nothing moves
+ */
+import { MerganserError } from '../../base/error.js';
+import { isDownFor } from '../../sync/membership/member.js';
+import { ONLY_COPY_MS } from '../node-exit.js';
+import type { Partitions } from './partitions.js';
+
+export class PartitionExit {
+  /** What the node waits for. */
+  reason: string | undefined;
+  readonly #partitions: Partitions;
+  #isClosing = false;
+
+  constructor(partitions: Partitions) {
+    this.#partitions = partitions;
+  }
+
+  /** @param timeoutMs how long the handover may go without progress */
+  async leave(timeoutMs: number, force: boolean): Promise<void> {
+    const partitions = this.#partitions;
+    if (partitions.isPaused && !force)
+      throw new MerganserError('BAD_ARGUMENT', 'moves are paused: run merganser partitions resume, and leave again');
+    partitions.announce('leaving');
+    const countLeft = (): number => [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
+    const left = await this.#waitWhileProgressing(countLeft, timeoutMs);
+    if (left > 0 && !force) throw new MerganserError('TIMEOUT', describeRest(left));
+  }
+
+  async drain(timeoutMs: number): Promise<void> {
+    this.#partitions.announce('stopping');
+    const left = await this.#waitWhileProgressing(this.#trackSoleCopies(), timeoutMs);
+    if (left > 0)
+      throw new MerganserError('TIMEOUT', `${this.#partitions.self} continues to serve, because ${describeRest(left)}`);
+  }
+
+  stay(isDrained: boolean): void {
+    if (!this.#isClosing) this.#partitions.announce(isDrained ? 'stopping' : undefined);
+  }
+
+  async close(): Promise<Error | undefined> {
+    const partitions = this.#partitions;
+    const { host, peers } = partitions;
+    this.#isClosing = true;
+    const copies = partitions.copies();
+    const hasDisk = host.dataFolder !== undefined && copies.every(({ node }) => node.storage?.problem === undefined);
+    partitions.announce(hasDisk ? 'restarting' : 'stopping');
+    peers.liftMoveLimit();
+    host.endpoints.liftBandwidthLimit();
+    // `close` may be called inside a transaction, which must end first.
+    await Promise.resolve();
+    const left = hasDisk || host.engine.isFenced ? 0 : await this.#rescue();
+    const failure = await partitions.closeCopies();
+    // An operator who stops all nodes of a cluster without disks means to discard its data.
+    if (left === 0 || this.#others().every(({ isStopping }) => isStopping)) return failure;
+    const message = `no other node has taken ${describeCount(left)} that only ${partitions.self} served`;
+    partitions.options.log.error({ code: 'PARTITION_UNAVAILABLE' }, message);
+    return new MerganserError('PARTITION_UNAVAILABLE', message);
+  }
+
+  /** Waits until other nodes serve all partitions of this one, or none can be expected to. Returns the number left. */
+  async #rescue(): Promise<number> {
+    const { host, options } = this.#partitions;
+    const countLeft = this.#trackSoleCopies();
+    const began = host.driver.now();
+    const isWorthWaiting = (): boolean => {
+      const others = this.#others();
+      if (others.some(({ isLinked, isStopping }) => isLinked && !isStopping)) return true;
+      // A member may be restarting, as in departure.ts.
+      return others.length > 0 && host.driver.now() - began < options.stopMs;
+    };
+    const isOver = (): boolean => !isWorthWaiting() || host.driver.now() - began > ONLY_COPY_MS;
+    return this.#waitWhileProgressing(countLeft, Math.max(options.stopMs, options.joinMs), isOver);
+  }
+
+  /** The members that run, or may return. */
+  #others(): { isLinked: boolean; isStopping: boolean }[] {
+    const { host, map, options } = this.#partitions;
+    return [...host.replicator.membership.members.others()]
+      .filter((member) => !isDownFor(member, options.dropAfterMs, host.driver.now()))
+      .map(({ node, linkId, stoppedAt }) => {
+        const known = map.nodes.get(node);
+        const isStopping = stoppedAt !== undefined || (known?.isUp === true && known.ending !== undefined);
+        return { isLinked: linkId !== undefined, isStopping };
+      });
+  }
+
+  /** Returns a function that counts the partitions whose present writes no staying node serves yet. */
+  #trackSoleCopies(): () => number {
+    const partitions = this.#partitions;
+    const written = new Map(partitions.copies().map((copy) => [copy, copy.parts.engine.replica.vv.clone()]));
+    return () =>
+      [...partitions.held.values()].filter(({ partition, state, copy }) => {
+        if (state === 'copying') return false;
+        if (copy === undefined) return true;
+        const { members } = copy.parts.replicator.membership;
+        const vv = written.get(copy) ?? copy.parts.engine.replica.vv;
+        return !partitions.map.keepers(partition).some(({ node }) => members.get(node)?.acknowledged.covers(vv));
+      }).length;
+  }
+
+  /** Waits until `countLeft` returns 0, or no move has advanced for `stallMs`. Returns its last result. */
+  async #waitWhileProgressing(countLeft: () => number, stallMs: number, isOver = () => false): Promise<number> {
+    const { host, peers } = this.#partitions;
+    let [left, fewest, moved, progressAt] = [0, Number.POSITIVE_INFINITY, peers.movedBytes, host.driver.now()];
+    await host.waits.waitUntil(() => {
+      left = countLeft();
+      if (left < fewest || peers.movedBytes > moved) progressAt = host.driver.now();
+      [fewest, moved] = [Math.min(left, fewest), peers.movedBytes];
+      this.reason = `handing over ${describeCount(left)}`;
+      return left === 0 || isOver() || host.driver.now() - progressAt > stallMs;
+    });
+    this.reason = undefined;
+    return left;
+  }
+}
+
+function describeRest(count: number): string {
+  return `no other node has taken ${describeCount(count)}: see merganser partitions, and repeat the command`;
+}
+
+function describeCount(count: number): string {
+  return count === 1 ? '1 partition' : `${count} partitions`;
+}

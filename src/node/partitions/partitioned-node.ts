@@ -1,0 +1,113 @@
+/** Connects a node with its partitions: implements the calls that the parts of the node make (ports.ts). */
+import { MerganserError } from '../../base/error.js';
+import { checkKey } from '../../base/key.js';
+import type { Store } from '../../store/store.js';
+import type { ChannelItem } from '../../sync/partitions/channel-message.js';
+import type { ListenerHandlers } from '../http/listener.js';
+import type { MerganserNode } from '../node.js';
+import type { ResolvedOptions } from '../node-options.js';
+import type { NodeParts, NodeResources } from '../node-parts.js';
+import { PartitionExit } from './partition-exit.js';
+import { Partitions } from './partitions.js';
+import type { PartitionsPort } from './ports.js';
+
+export class PartitionedNode implements PartitionsPort {
+  readonly partitions: Partitions;
+  readonly #exit: PartitionExit;
+  #hasShare = false;
+
+  private constructor(partitions: Partitions) {
+    this.partitions = partitions;
+    this.#exit = new PartitionExit(partitions);
+  }
+
+  static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources): Promise<PartitionedNode> {
+    const partitions = new Partitions(host, options, resources);
+    await partitions.findCopies();
+    return new PartitionedNode(partitions);
+  }
+
+  /** The node already routes requests while it waits, but an orchestrator must not stop the next node yet. */
+  get joiningReason(): string | undefined {
+    if (this.#hasShare) return undefined;
+    const { held, map, moves, self } = this.partitions;
+    if (moves === undefined) return 'opening its partitions';
+    const problem = [...held.values()].find((one) => one.problem !== undefined)?.problem;
+    if (problem !== undefined) return problem;
+    // A partition counts as loading until this node has published that it serves. One that another node is still
+    // loading is awaited too, because this node can neither fetch it nor route to it yet.
+    const isLoading = (one: number): boolean =>
+      held.get(one)?.state === 'loading' ||
+      map.nodes.get(self)?.states[one] === 'loading' ||
+      (map.servers(one).length === 0 && map.holders(one).some(({ isUp }) => isUp));
+    const loading = map.partitions.filter(isLoading).length;
+    if (loading > 0) return `loading partitions: ${loading} left`;
+    if (moves.incoming > 0) return `fetching its share of the partitions: ${moves.incoming} left`;
+    this.#hasShare = true;
+    return undefined;
+  }
+
+  get stoppingReason(): string | undefined {
+    return this.#exit.reason;
+  }
+
+  async ready(): Promise<void> {
+    await this.partitions.host.waits.waitUntil(() => this.joiningReason === undefined);
+  }
+
+  route(handlers: ListenerHandlers): ListenerHandlers {
+    return {
+      ...handlers,
+    };
+  }
+
+  storeOf(key: string): Store {
+    const partition = this.partitions.of(checkKey(key));
+    const copy = this.partitions.local(partition);
+    if (copy !== undefined) return copy.node.store;
+    const [other] = this.partitions.remote(partition);
+    if (other === undefined) throw this.partitions.unavailable(partition);
+    throw new MerganserError('WRONG_NODE', `the key is in partition ${partition}, which ${other.node} serves`);
+  }
+
+  step(): void {
+    this.partitions.host.internalErrors.run(() => this.partitions.step());
+  }
+
+  received(link: number, items: readonly ChannelItem[]): void {
+    this.partitions.peers.receive(link, items);
+  }
+
+  writableChanged(): void {
+    this.partitions.writableChanged();
+  }
+
+  problems(): string[] {
+    return [...this.partitions.held.values()].flatMap(({ problem }) => problem ?? []);
+  }
+
+  drain(timeoutMs: number): Promise<void> {
+    return this.#exit.drain(timeoutMs);
+  }
+
+  leave(timeoutMs: number, force: boolean): Promise<void> {
+    return this.#exit.leave(timeoutMs, force);
+  }
+
+  stay(isDrained: boolean): void {
+    this.#exit.stay(isDrained);
+  }
+
+  async redirectClients(): Promise<void> {
+    await Promise.all(this.partitions.copies().map(({ node }) => node.exit.redirectClients()));
+  }
+
+  close(): Promise<Error | undefined> {
+    return this.#exit.close();
+  }
+}
+
+/** The partitions of a node that has the option `partitions`, for tests and benchmarks. */
+export function partitionsOf(node: MerganserNode): Partitions {
+  return (node.parts.partitions as PartitionedNode).partitions;
+}

@@ -1,0 +1,64 @@
+/**
+ * The two interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
+ * partitions uses neither.
+ */
+import type { Store } from '../../store/store.js';
+import type { ChannelItem } from '../../sync/partitions/channel-message.js';
+import type { AccessControl } from '../access/access-control.js';
+import type { TurnQueue } from '../clients/turn-queue.js';
+import type { ListenerHandlers } from '../http/listener.js';
+import type { InternalErrors } from '../internal-errors.js';
+import type { ConnectionMemory } from '../memory/connection-memory.js';
+import type { MemoryControl } from '../memory/memory-control.js';
+import type { Transport } from '../peers/transport.js';
+
+/** What a node calls on its partitions. */
+export interface PartitionsPort {
+  /** Why the starting node does not have its share yet; undefined from the moment that it has. */
+  readonly joiningReason: string | undefined;
+  /** What a stopping or leaving node waits for. */
+  readonly stoppingReason: string | undefined;
+  /** Resolves once `joiningReason` is undefined. Errors: SHUTTING_DOWN. */
+  ready(): Promise<void>;
+  /** Returns handlers that send each request for data to its partition, and all others to `handlers`. */
+  route(handlers: ListenerHandlers): ListenerHandlers;
+  /** The store of this node's copy of the key's partition. Errors: WRONG_NODE. */
+  storeOf(key: string): Store;
+  /** Called at the end of each step of the node's driver. */
+  step(): void;
+  /** Messages of partitions have arrived on a link. */
+  received(link: number, items: readonly ChannelItem[]): void;
+  /** A link has begun or ceased to accept data. */
+  writableChanged(): void;
+  problems(): string[];
+  /** Hands over the partitions that only this node serves. Errors: TIMEOUT. */
+  drain(timeoutMs: number): Promise<void>;
+  /** Hands over all partitions. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
+  leave(timeoutMs: number, force: boolean): Promise<void>;
+  /** Takes the node's share again, after a drain or leave has failed. */
+  stay(isDrained: boolean): void;
+  /** Sends the clients of all copies to other nodes, once these have their writes. */
+  redirectClients(): Promise<void>;
+  /** Closes all copies once their data is safe. Returns an error if writes may be lost. */
+  close(): Promise<Error | undefined>;
+}
+
+/** What the copy of a partition gets from its node. */
+export interface CopyHost {
+  readonly access: AccessControl;
+  readonly memory: MemoryControl;
+  readonly connectionMemory: ConnectionMemory;
+  readonly transferMemory: ConnectionMemory;
+  readonly internalErrors: InternalErrors;
+  readonly turns: TurnQueue;
+  /** The channels to the other copies. */
+  readonly transport: Transport;
+  /** Whether other nodes hold the partition, so that they can replace a damaged data folder. */
+  readonly hasOtherHolders: boolean;
+  /** Whether the copy has had all data of its partition, though it may lack recent writes. */
+  isComplete(this: void): boolean;
+  /** Why the copy must not serve yet, unless a serving copy has sent it all data. */
+  blocker(this: void): string | undefined;
+  /** Whether the copy's member table names all copies of the partition (sync/membership/completeness.ts). */
+  knowsAllCopies(this: void): boolean;
+}

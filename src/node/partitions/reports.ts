@@ -1,0 +1,111 @@
+/**
+ * What the nodes tell each other about partitions. The reports are reserved keys of the *cluster store*, the small store
+ * that every node holds, so they replicate and survive restarts as all data does.
+ *
+ *   partitions/node/NAME   the weight of a node and the states of its copies. Only that node writes it
+ *   partitions/created     all partitions have existed. From then on, a partition without a holder is lost, not new
+ *   partitions/paused      an operator has paused the moves
+ */
+import { isPlainObject } from '../../base/argument.js';
+import type { Engine } from '../../store/engine.js';
+import { COPY_STATES, type CopyState, type Ending, ENDINGS } from '../../sync/partitions/partition-map.js';
+import { nextIncarnation } from '../incarnation.js';
+
+const PREFIX = 'partitions/';
+const NODE_PREFIX = `${PREFIX}node/`;
+/** The states are stored as a text with the first letter of each. This character stands for no copy. */
+const NO_COPY = '-';
+
+export interface NodeReport {
+  /** The run of the node that wrote the report. */
+  readonly incarnation: number;
+  readonly machine: string;
+  readonly weight: number;
+  readonly states: readonly (CopyState | undefined)[];
+  readonly ending: Ending | undefined;
+}
+
+export interface DatedReport extends NodeReport {
+  /** When the report was written. Copies that the node opens later have a higher incarnation than this. */
+  readonly at: number;
+}
+
+export class Reports {
+  /** Increases with each change of a report or a switch. */
+  version = 0;
+  readonly #store: Engine;
+  readonly #count: number;
+  /** The parsed reports, by the name of their key. */
+  readonly #parsed = new Map<string, DatedReport | undefined>();
+
+  /** @param count the number of partitions */
+  constructor(store: Engine, count: number) {
+    this.#store = store;
+    this.#count = count;
+    store.watchReservedNames(PREFIX.slice(0, 3), (name) => {
+      this.version++;
+      this.#parsed.delete(name);
+    });
+  }
+
+  /** The newest valid report of a node. There are several after a restart that has not seen the previous one. */
+  of(node: string): DatedReport | undefined {
+    const name = NODE_PREFIX + node;
+    if (!this.#parsed.has(name)) {
+      const values = this.#store.reservedRegister(name).values();
+      const reports = values.flatMap((value) => parseReport(value, this.#count) ?? []);
+      this.#parsed.set(name, reports.sort((a, b) => b.incarnation - a.incarnation || b.at - a.at)[0]);
+    }
+    return this.#parsed.get(name);
+  }
+
+  /** Writes the report of this node, unless the stored one says the same. */
+  publish(report: NodeReport): void {
+    const { node } = this.#store.replica;
+    const stored = this.of(node);
+    const value = encodeReport(report);
+    if (stored !== undefined && JSON.stringify(encodeReport(stored)) === JSON.stringify(value)) return;
+    this.#write(NODE_PREFIX + node, { ...value, at: nextIncarnation(report.incarnation) });
+  }
+
+  /** Removes the report of a node that has left or was evicted. */
+  remove(node: string): void {
+    this.#store.reservedRegister(NODE_PREFIX + node).delete();
+  }
+
+  isOn(name: 'created' | 'paused'): boolean {
+    return this.#store.reservedRegister(PREFIX + name).get() === true;
+  }
+
+  turn(name: 'created' | 'paused', isOn: boolean): void {
+    this.#write(PREFIX + name, isOn);
+  }
+
+  /** Also writes while memory is full, because moving partitions away is the remedy for that. */
+  #write(name: string, value: unknown): void {
+    this.#store.withoutMemoryCheck(() => this.#store.reservedRegister(name).set(value));
+    this.#parsed.delete(name);
+    this.version++;
+  }
+}
+
+function encodeReport({ incarnation, machine, weight, states, ending }: NodeReport): object {
+  const letters = states.map((state) => state?.[0] ?? NO_COPY).join('');
+  return { incarnation, machine, weight, states: letters, ending: ending ?? null };
+}
+
+function parseReport(value: unknown, count: number): DatedReport | undefined {
+  if (!isPlainObject(value)) return undefined;
+  const { incarnation, at, machine, weight, states, ending } = value;
+  if (typeof incarnation !== 'number' || typeof at !== 'number' || typeof machine !== 'string') return undefined;
+  if (typeof weight !== 'number' || !Number.isFinite(weight) || weight <= 0) return undefined;
+  if (typeof states !== 'string' || states.length !== count) return undefined;
+  return {
+    incarnation,
+    at,
+    machine,
+    weight,
+    states: states.split('').map((letter) => COPY_STATES.find((state) => state.startsWith(letter))),
+    ending: ENDINGS.find((one) => one === ending),
+  };
+}
