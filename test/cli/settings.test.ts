@@ -25,6 +25,8 @@ describe('a setting', () => {
     expect(readSettings({}, {})).toEqual({
       node: {
         region: 'local',
+        moveRate: 50_000_000,
+        repairAfterMs: 60_000,
         cluster: 'merganser',
         listen: { host: '127.0.0.1', port: 7400 },
         dropAfterMs: 3_600_000,
