@@ -19,6 +19,7 @@ import type { AccessControl } from './access/access-control.js';
 import { limitStranger } from './access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
+import type { ClientTally } from './clients/tally.js';
 import type { TurnQueue } from './clients/turn-queue.js';
 import { peerAddress } from './config.js';
 import type { Driver } from './driver.js';
@@ -68,6 +69,7 @@ export interface EndpointsHost {
   readonly transferMemory: ConnectionMemory;
   readonly access: AccessControl;
   readonly turns: TurnQueue;
+  readonly tally: ClientTally;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
@@ -195,6 +197,7 @@ export class Endpoints implements Transport {
       connectionMemory,
       access,
       slowMs,
+      tally: this.#host.tally,
       turns: this.#host.turns,
     };
   }
@@ -398,7 +401,7 @@ function metricsLoader(gateway: Gateway, source: EndpointsSource): () => Promise
   return async () => {
     const { Metrics } = await import('./http/metrics.js');
     metrics ??= new Metrics(() => ({ status: source.status(), methods: gateway.calls }));
-    gateway.durations = metrics.requests;
+    gateway.tally.durations = metrics.requests;
     return metrics;
   };
 }

@@ -47,6 +47,8 @@ export type { ObjectsStatus, QueueStatus } from '../objects/status.js';
 export type { ReadableName } from '../store/cell-path.js';
 export type { ExactDigest } from '../store/exact-digest.js';
 export type { NodeState } from '../sync/membership/member-table.js';
+export type { PartitionHolder, PartitionMove, PartitionsStatus } from '../sync/partitions/overview.js';
+export type { CopyState, Ending } from '../sync/partitions/partition-map.js';
 export type { Arriving, PeerStatus } from '../sync/peer-status.js';
 export type { Agreement } from '../sync/scrub/agreement.js';
 export type { MemoryReport } from '../sync/wire/heartbeat-message.js';

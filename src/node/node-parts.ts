@@ -31,6 +31,7 @@ import type { Credentials } from './access/credentials.js';
 import { Tokens } from './access/tokens.js';
 import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
+import { ClientTally } from './clients/tally.js';
 import { TurnQueue } from './clients/turn-queue.js';
 import { checkName, type ListenAddress, qualifiedCluster } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
@@ -119,6 +120,7 @@ export class NodeParts {
   readonly access: AccessControl;
   /** The work of clients that was postponed to later turns of the event loop. */
   readonly turns: TurnQueue;
+  readonly tally: ClientTally;
   /** Set for the copy of a partition. */
   readonly host: CopyHost | undefined;
   /** Set by `createNode` for a node with partitions. */
@@ -146,6 +148,7 @@ export class NodeParts {
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
     this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
     this.turns = host?.turns ?? new TurnQueue();
+    this.tally = host?.tally ?? new ClientTally();
     this.host = host;
 
     // The data, in memory and on disk.
@@ -179,6 +182,7 @@ export class NodeParts {
       transferMemory: this.transferMemory,
       access: this.access,
       turns: this.turns,
+      tally: this.tally,
       readyForMs: () => this.readiness.readyForMs,
     });
 
@@ -318,7 +322,8 @@ export class NodeParts {
   #makeHistory(): History {
     const { node } = this.engine.replica;
     const { region } = this.#options;
-    const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: this.peers() });
+    const peers = () => this.partitions?.admin.peers(this.peers()) ?? this.peers();
+    const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: peers() });
     return new History(realTimers, Date.now, measure);
   }
 

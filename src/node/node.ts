@@ -46,6 +46,7 @@ import type { ResolvedOptions } from './node-options.js';
 import { NodeParts, type NodeResources } from './node-parts.js';
 import type { NodeStatus, StorageStatus } from './status.js';
 import { runObjectStorage } from './object-storage.js';
+import type { PartitionAdminPort } from './partitions/ports.js';
 import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
@@ -330,11 +331,29 @@ export class MerganserNode {
 
   /**
    * Removes a member that will not return. The other nodes then stop keeping tombstones for it. Errors: NOT_FOUND,
-   * BAD_ARGUMENT, MEMBER_ALIVE.
+   * BAD_ARGUMENT; without `force`, MEMBER_ALIVE, or PARTITION_UNAVAILABLE if it has the only copy of a partition.
    */
   evict(node: string, options: { readonly force?: boolean } = NO_OPTIONS): MemberStatus {
     const { force } = checkKnown(options, { force: true });
-    return auditCall(this.#log, 'evict', () => this.#parts.admin.evict(node, force === true), node);
+    return auditCall(this.#log, 'evict', () => this.#evict(node, force === true), node);
+  }
+
+  /** Pauses the moves of partitions in all regions. Moves that have begun are completed. Errors: BAD_ARGUMENT, NOT_READY. */
+  pausePartitions(options?: NoOptions): void {
+    refuseOptions(options);
+    auditCall(this.#log, 'partitions pause', () => this.#partitionAdmin().pause(true));
+  }
+
+  /** Lets partitions move again. Errors: BAD_ARGUMENT, NOT_READY. */
+  resumePartitions(options?: NoOptions): void {
+    refuseOptions(options);
+    auditCall(this.#log, 'partitions resume', () => this.#partitionAdmin().pause(false));
+  }
+
+  /** Gives up the data of lost partitions, so that they serve again. Returns their numbers. Errors: BAD_ARGUMENT, NOT_READY. */
+  resetPartitions(options?: NoOptions): number[] {
+    refuseOptions(options);
+    return auditCall(this.#log, 'partitions reset', () => this.#partitionAdmin().reset());
   }
 
   /**
@@ -374,7 +393,7 @@ export class MerganserNode {
   status(options?: NoOptions): NodeStatus {
     refuseOptions(options);
     const { engine, endpoints, memory, connectionMemory, admin } = this.#parts;
-    return nodeStatus(engine, {
+    const source = {
       node: this.name,
       region: this.region,
       cluster: this.cluster,
@@ -396,7 +415,8 @@ export class MerganserNode {
       seeds: endpoints.seeds(),
       members: admin.members(),
       problems: partProblems(this.#parts),
-    });
+    };
+    return this.#parts.partitions?.admin.nodeStatus(source) ?? nodeStatus(engine, source);
   }
 
   /**
@@ -463,7 +483,7 @@ export class MerganserNode {
 
   /** The data and functions behind the HTTP endpoints. */
   #httpSource(): EndpointsSource {
-    const { admin, backups, driver, engine, internalErrors, waits } = this.#parts;
+    const { backups, driver, engine, internalErrors, waits } = this.#parts;
     const exportLimit = new DownloadLimit('exports');
     return {
       node: engine.replica.node,
@@ -479,7 +499,8 @@ export class MerganserNode {
       restore: (backup, options) => this.#restore(backup, options),
       exportKeys: (prefix) => exportLimit.admit(exportKeys(engine, prefix)),
       importKeys: (lines, options) => this.#importKeys(lines, options),
-      evict: (node, force) => admin.evict(node, force),
+      evict: (node, force) => this.#evict(node, force),
+      partitionAdmin: () => this.#partitionAdmin(),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
       evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
@@ -521,6 +542,17 @@ export class MerganserNode {
     const reason = journal.status.problem ?? `it has not confirmed everything within ${DISK_MS / 1000} s`;
     const state = `${this.name} has merged the data, but has it in memory only until its disk accepts it`;
     throw new MerganserError('DISK_FAILED', `${state}: ${reason}`);
+  }
+
+  #evict(node: string, force: boolean): MemberStatus {
+    if (!force) this.#parts.partitions?.admin.checkEviction(node);
+    return this.#parts.admin.evict(node, force);
+  }
+
+  #partitionAdmin(): PartitionAdminPort {
+    this.#exit.checkOpen();
+    if (this.#parts.partitions !== undefined) return this.#parts.partitions.admin;
+    throw new MerganserError('BAD_ARGUMENT', 'the cluster has no partitions, so each node holds all keys');
   }
 
   #bootstrap(): void {

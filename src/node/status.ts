@@ -1,6 +1,7 @@
 /** The status of a node, as `/status`, `merganser status --json` and `node.status()` return it. */
 import type { ObjectsStatus } from '../objects/status.js';
 import type { ExactDigest } from '../store/exact-digest.js';
+import type { PartitionsStatus } from '../sync/partitions/overview.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 import type { MemberStatus } from './cluster.js';
 import type { MemoryUse } from './memory/process-memory.js';
@@ -206,6 +207,8 @@ export interface NodeStatus {
     readonly slowCommands: number;
   };
   readonly objects: ObjectsStatus;
+  /** Only with the option `partitions`. The other fields then describe all copies at this node together. */
+  readonly partitions?: PartitionsStatus;
   readonly peers: readonly DialledPeer[];
   readonly seeds: readonly SeedStatus[];
   /** All nodes in the member table, including those that left or were evicted. */

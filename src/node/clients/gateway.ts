@@ -39,6 +39,7 @@ import type { NodeStatus } from '../status.js';
 import type { Timers } from '../timers.js';
 import type { NodeWaits } from './replication-waits.js';
 import { SlowLog } from './slow-log.js';
+import { ClientTally } from './tally.js';
 import { SuspensionDetector } from './suspension.js';
 import { Topics } from './topics.js';
 import { TURN_MS, TurnQueue } from './turn-queue.js';
@@ -61,6 +62,7 @@ export interface GatewayOptions {
   readonly access: AccessControl;
   /** Commands that take at least this many milliseconds appear in the slow log. */
   readonly slowMs: number;
+  readonly tally?: ClientTally;
   /** The queue that this gateway shares with the others of its node, which has one for each partition. */
   readonly turns?: TurnQueue;
 }
@@ -106,13 +108,9 @@ export class Gateway implements ConnectionGateway {
   #isRefusedByPeers = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
-  /** Number of writes that clients sent, and their size in bytes. */
-  #writes = 0;
-  #writeBytes = 0;
   /** How often each method was called, by its code. */
-  readonly #calls = new Float64Array(CODES);
-  /** The histogram of message durations, in seconds. Set when metrics are first requested. */
-  durations: { observe(seconds: number): void } | undefined;
+  readonly #calls: Float64Array;
+  readonly tally: ClientTally;
 
   constructor(options: GatewayOptions) {
     this.#options = options;
@@ -124,7 +122,9 @@ export class Gateway implements ConnectionGateway {
     this.access = options.access;
     this.waits = options.waits;
     this.readPace = options.connectionMemory.readPace;
-    this.slowLog = new SlowLog(options.slowMs);
+    this.tally = options.tally ?? new ClientTally();
+    this.slowLog = this.tally.slowLog ??= new SlowLog(options.slowMs);
+    this.#calls = this.tally.calls ??= new Float64Array(CODES);
     this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options, this.turns);
     this.rooms = new Rooms({ ...options, isReady: () => this.refusal === undefined }, this.turns);
@@ -161,8 +161,8 @@ export class Gateway implements ConnectionGateway {
       topics: this.topics.size,
       editors: this.rooms.editors,
       documents: this.rooms.docs,
-      writes: this.#writes,
-      writeBytes: this.#writeBytes,
+      writes: this.tally.writes,
+      writeBytes: this.tally.writeBytes,
       faults: this.internalErrors.count,
       slowCommands: this.slowLog.count,
     };
@@ -277,8 +277,8 @@ export class Gateway implements ConnectionGateway {
 
   countWrite(code: number, bytes: number): void {
     this.#calls[code]! += 1;
-    this.#writes++;
-    this.#writeBytes += bytes;
+    this.tally.writes++;
+    this.tally.writeBytes += bytes;
   }
 
   countRead(code: number): void {
@@ -291,6 +291,10 @@ export class Gateway implements ConnectionGateway {
       const method = count > 0 ? methodWithCode(code) : undefined;
       return method === undefined ? [] : [{ ...method, count }];
     });
+  }
+
+  get durations(): ClientTally['durations'] {
+    return this.tally.durations;
   }
 
   requestPush(connection: ClientConnection): void {

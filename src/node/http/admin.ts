@@ -1,7 +1,7 @@
 /**
  * The administration interface over HTTP, below /v1/admin: confirm that the cluster is new, evict a member, drain this
  * node, leave the cluster, compare data with the peers, list slow commands, list and discard failed uploads of objects,
- * and manage access tokens and invitations.
+ * and manage partitions, access tokens and invitations.
  *
  * The listener passes on only the requests of administrators. At a node without a secret, every sender is an
  * administrator, so `sameOrigin` keeps foreign web pages from sending requests through an operator's browser (CSRF).
@@ -24,6 +24,7 @@ import { invitationApp, type InvitationSource } from './invitation-routes.js';
 import { omitFromAudit } from './audit.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 import { isOwnPage } from './origins.js';
+import { partitionApp, type PartitionOrders } from './partition-routes.js';
 import { problem } from './problem.js';
 import { tokenApp } from './token-routes.js';
 
@@ -47,6 +48,8 @@ export interface AdminSource extends InvitationSource {
   leave(force: boolean): Promise<number>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
+  /** Errors: BAD_ARGUMENT if the cluster has no partitions. */
+  partitionAdmin(): PartitionOrders;
   slowCommands(): SlowCommands;
   readonly objects: Objects;
 }
@@ -131,6 +134,7 @@ export function adminApp(source: AdminSource): Hono {
       return c.json({ bucket, key });
     });
   });
+  app.route('/partitions', partitionApp(source));
   app.route('/tokens', tokenApp(source));
   app.route('/invitations', invitationApp(source));
   return app;

@@ -132,7 +132,11 @@ export class MemoryControl {
 
   /** Problems for the operator. */
   problems(): string[] {
-    return [...this.limit.problems(this.releasableBytes), ...(this.#spill?.problems() ?? [])];
+    return [...this.limit.problems(this.releasableBytes), ...this.spillProblems()];
+  }
+
+  spillProblems(): string[] {
+    return this.#spill?.problems() ?? [];
   }
 
   close(): void {

@@ -148,6 +148,7 @@ export class Copy {
       transferMemory,
       internalErrors,
       turns,
+      tally: host.tally,
       transport: this.transport,
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,

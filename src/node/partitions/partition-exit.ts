@@ -16,9 +16,12 @@ export class PartitionExit {
   /** What the node waits for. */
   reason: string | undefined;
   readonly #partitions: Partitions;
+  readonly #progress: () => number;
   #isClosing = false;
 
-  constructor(partitions: Partitions) {
+  /** @param progress returns the completed share of the moves in the region */
+  constructor(partitions: Partitions, progress: () => number) {
+    this.#progress = progress;
     this.#partitions = partitions;
   }
 
@@ -109,11 +112,14 @@ export class PartitionExit {
   async #waitWhileProgressing(countLeft: () => number, stallMs: number, isOver = () => false): Promise<number> {
     const { host, peers } = this.#partitions;
     let [left, fewest, moved, progressAt] = [0, Number.POSITIVE_INFINITY, peers.movedBytes, host.driver.now()];
+    let furthest = 0;
     await host.waits.waitUntil(() => {
       left = countLeft();
+      // The new holders may fetch from other nodes, or other partitions first, while this node sends nothing.
+      if (this.#progress() > furthest) [furthest, progressAt] = [this.#progress(), host.driver.now()];
       if (left < fewest || peers.movedBytes > moved) progressAt = host.driver.now();
       [fewest, moved] = [Math.min(left, fewest), peers.movedBytes];
-      this.reason = `handing over ${describeCount(left)}`;
+      this.reason = `handing over ${describeCount(left)}${furthest > 0 ? ` (${Math.floor(100 * furthest)} % done)` : ''}`;
       return left === 0 || isOver() || host.driver.now() - progressAt > stallMs;
     });
     this.reason = undefined;

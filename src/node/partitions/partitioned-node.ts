@@ -10,15 +10,18 @@ import type { NodeParts, NodeResources } from '../node-parts.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
+import { PartitionAdmin } from './status/partition-admin.js';
 
 export class PartitionedNode implements PartitionsPort {
+  readonly admin: PartitionAdmin;
   readonly partitions: Partitions;
   readonly #exit: PartitionExit;
   #hasShare = false;
 
   private constructor(partitions: Partitions) {
     this.partitions = partitions;
-    this.#exit = new PartitionExit(partitions);
+    this.admin = new PartitionAdmin(partitions);
+    this.#exit = new PartitionExit(partitions, () => this.admin.progress);
   }
 
   static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources): Promise<PartitionedNode> {
@@ -71,7 +74,10 @@ export class PartitionedNode implements PartitionsPort {
   }
 
   step(): void {
-    this.partitions.host.internalErrors.run(() => this.partitions.step());
+    this.partitions.host.internalErrors.run(() => {
+      this.partitions.step();
+      this.admin.step();
+    });
   }
 
   received(link: number, items: readonly ChannelItem[]): void {

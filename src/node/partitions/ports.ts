@@ -1,19 +1,34 @@
 /**
- * The two interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
- * partitions uses neither.
+ * The interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
+ * partitions uses none.
  */
 import type { Store } from '../../store/store.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { AccessControl } from '../access/access-control.js';
+import type { ClientTally } from '../clients/tally.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { ListenerHandlers } from '../http/listener.js';
+import type { PartitionOrders } from '../http/partition-routes.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import type { MemoryControl } from '../memory/memory-control.js';
 import type { Transport } from '../peers/transport.js';
+import type { DialledPeer, NodeStatus } from '../status.js';
+import type { StatusSource } from '../status-report.js';
+
+/** What operators see of the partitions, and do with them. */
+export interface PartitionAdminPort extends PartitionOrders {
+  /** The status of the node together with its copies. */
+  nodeStatus(source: StatusSource): NodeStatus;
+  /** Adds the lag and the agreement of the copies to the node's peers. */
+  peers(peers: readonly DialledPeer[]): DialledPeer[];
+  /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */
+  checkEviction(node: string): void;
+}
 
 /** What a node calls on its partitions. */
 export interface PartitionsPort {
+  readonly admin: PartitionAdminPort;
   /** Why the starting node does not have its share yet; undefined from the moment that it has. */
   readonly joiningReason: string | undefined;
   /** What a stopping or leaving node waits for. */
@@ -51,6 +66,7 @@ export interface CopyHost {
   readonly transferMemory: ConnectionMemory;
   readonly internalErrors: InternalErrors;
   readonly turns: TurnQueue;
+  readonly tally: ClientTally;
   /** The channels to the other copies. */
   readonly transport: Transport;
   /** Whether other nodes hold the partition, so that they can replace a damaged data folder. */
