@@ -93,7 +93,7 @@ function hasBackingStore(parts: Parts, node: string, bucket: string): boolean {
 }
 
 /** The addresses of another node. If this node has dialled the present link, that address comes first. */
-function addressesOf(parts: Parts, name: string): readonly string[] {
+export function addressesOf(parts: Parts, name: string): readonly string[] {
   const { membership } = parts.replicator;
   const addresses = membership.table.get(name)?.addresses ?? [];
   const link = membership.members.get(name)?.linkId;

@@ -325,6 +325,9 @@ export class AccessControl {
   #authenticateRequest(request: IncomingMessage): Identity {
     const { secret } = this;
     if (secret === undefined) return EVERYONE;
+    // With partitions, both the node and a copy identify a request, but a proof is accepted only once.
+    const known = this.#requesters.get(request);
+    if (known?.isValid() === true) return known;
     const { authorization } = request.headers;
     if (!isAdministratorProof(authorization)) return this.identify(bearerOf(authorization));
     const fingerprint = this.#proofs.accept(secret, request);

@@ -36,8 +36,8 @@ export interface ProvenRequest {
   readonly channel?: string;
   /** The port to which the request is sent; undefined: every node may accept the request. */
   readonly port?: string | undefined;
-  /** The proof covers the body only if it is a string. A stream is still unknown when the header is built. */
-  readonly body?: string | AsyncIterable<Uint8Array> | undefined;
+  /** The proof covers the body only if it is a string or bytes. A stream is still unknown when the header is built. */
+  readonly body?: string | Uint8Array | AsyncIterable<Uint8Array> | undefined;
 }
 
 /**
@@ -46,7 +46,7 @@ export interface ProvenRequest {
  */
 export function administratorHeader(secret: ClusterSecret, request: ProvenRequest): string {
   const { method = 'GET', target, channel = '', port = NOT_COVERED, body } = request;
-  const digest = typeof body === 'string' ? digestOf(body) : NOT_COVERED;
+  const digest = typeof body === 'string' || body instanceof Uint8Array ? digestOf(body) : NOT_COVERED;
   const sent = [String(Date.now()), randomBytes(16).toString('base64url'), port, digest];
   const covered = [method, target, channel, ...sent];
   const proofs = secret.fingerprints.flatMap((fingerprint) => [

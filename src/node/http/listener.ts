@@ -351,7 +351,7 @@ function destroyResponse(this: ServerResponse): void {
 }
 
 /** Adapts a Hono application to a request listener of Node.js. */
-function responder(app: Hono): RequestListener {
+export function responder(app: Hono): RequestListener {
   const answer = getRequestListener(app.fetch, {
     overrideGlobalObjects: false,
     // Used for requests without a host, such as the health checks of HAProxy, which use HTTP/1.0.

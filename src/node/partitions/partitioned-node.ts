@@ -7,6 +7,7 @@ import type { ListenerHandlers } from '../http/listener.js';
 import type { MerganserNode } from '../node.js';
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts, NodeResources } from '../node-parts.js';
+import { answerCopyRequest } from './copy-requests.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
@@ -61,6 +62,10 @@ export class PartitionedNode implements PartitionsPort {
   route(handlers: ListenerHandlers): ListenerHandlers {
     return {
       ...handlers,
+      data: (request, response, refusal) => {
+        if (refusal !== undefined || !answerCopyRequest(this.partitions, handlers, request, response))
+          handlers.data(request, response, refusal);
+      },
     };
   }
 

@@ -27,6 +27,7 @@ import type { Copy, CopyContext } from './copy.js';
 import { CopyFolders } from './copy-folders.js';
 import { copyLogs } from './copy-log.js';
 import { HeldPartition } from './held-partition.js';
+import { NodeRequests } from './node-requests.js';
 import { PeerChannels } from './peer-channels.js';
 import { Reports } from './reports.js';
 
@@ -43,6 +44,7 @@ export class Partitions {
   readonly options: ResolvedOptions;
   readonly peers: PeerChannels;
   readonly reports: Reports;
+  readonly requests: NodeRequests;
   /** The partitions of which this node has a copy, in any state. */
   readonly held: Map<number, HeldPartition> = new Map();
   /** Called after `map` was replaced. */
@@ -70,6 +72,8 @@ export class Partitions {
     this.map = new PartitionMap({ count, copies, region }, []);
     this.#weight = options.weight ?? Math.round(processLimit(options.maxMemory) / 1e7) / 100;
     this.reports = new Reports(host.engine, count);
+    this.requests = new NodeRequests(host);
+    this.onChange.add(() => this.requests.keepOnly((node) => this.map.nodes.get(node)?.isUp === true));
     const users = {
       endOf: (partition: number) => {
         const copy = this.held.get(partition)?.copy;
@@ -161,6 +165,7 @@ export class Partitions {
     this.#isClosing = true;
     const failures = await Promise.all([...this.held.values()].map((held) => held.close()));
     this.peers.flush();
+    this.requests.keepOnly(() => false);
     return failures.find((failure) => failure !== undefined);
   }
 

@@ -1,0 +1,64 @@
+/**
+ * Answers the requests of node-requests.ts: greetings, and `/v1/partitions/NUMBER/PATH`, which the copy of that
+ * partition answers as a node would answer `/PATH`. Only administrators, and nodes on behalf of their clients, may
+ * address a copy.
+ */
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { MerganserError } from '../../base/error.js';
+import { isDataUrl } from '../http/data/address.js';
+import { type ListenerHandlers, responder } from '../http/listener.js';
+import { sendProblem } from '../http/problem.js';
+import { refuseCredentials } from '../http/refuse-credentials.js';
+import { httpApp } from '../http/routes.js';
+import type { Copy } from './copy.js';
+import { GREETING_HEADER, GREETING_PATH, greetingProofs } from './node-connection.js';
+import type { Partitions } from './partitions.js';
+
+/** The status for a request to a copy that this node lacks. */
+export const MISDIRECTED = 421;
+const COPY_PATH = /^\/v1\/partitions\/(\d+)(\/.*)$/s;
+
+/** The connections of other nodes. */
+const greeted = new WeakSet<Socket>();
+const operatorEndpoints = new WeakMap<Copy, RequestListener>();
+
+/** Returns false, and does nothing, if the request is of another kind. @param handlers those of the node itself */
+export function answerCopyRequest(
+  partitions: Partitions,
+  handlers: ListenerHandlers,
+  request: IncomingMessage,
+  response: ServerResponse,
+): boolean {
+  const { url = '', socket, headers } = request;
+  const [, partition, path = ''] = COPY_PATH.exec(url) ?? [];
+  if (partition === undefined && url !== GREETING_PATH) return false;
+  const { access } = handlers;
+  try {
+    const permissions = access.identifyRequest(request);
+    if (!isDataUrl(path) || !greeted.has(socket)) permissions.checkAdmin();
+  } catch (error) {
+    refuseCredentials(request, response, error as MerganserError, handlers, handlers.unavailable());
+    return true;
+  }
+  if (partition === undefined) {
+    greeted.add(socket);
+    const proofs = greetingProofs(access, partitions.self, socket, headers.authorization);
+    response.writeHead(204, { [GREETING_HEADER]: proofs.join(' ') }).end();
+    return true;
+  }
+  const copy = partitions.local(Number(partition));
+  request.url = path;
+  if (copy === undefined)
+    sendProblem(response, 'WRONG_NODE', MISDIRECTED, `${partitions.self} does not serve partition ${partition}`);
+  else if (isDataUrl(path)) copy.handlers.data(request, response, undefined);
+  else {
+    response.once(
+      'close',
+      access.followRequest(request, 'HTTP request', () => socket.destroy()),
+    );
+    if (!operatorEndpoints.has(copy)) operatorEndpoints.set(copy, responder(httpApp(copy.handlers)));
+    operatorEndpoints.get(copy)?.(request, response);
+  }
+  return true;
+}
