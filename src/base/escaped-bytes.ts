@@ -36,6 +36,18 @@ export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
   }
 }
 
+/** The original bytes of an escaped name in UTF-8. */
+export function unescaped(name: Uint8Array): Uint8Array {
+  if (!name.includes(ESCAPE_LEAD)) return name;
+  const bytes: number[] = [];
+  for (let i = 0; i < name.length;) {
+    const escaped = escapedAt(name, i);
+    if (escaped !== NO_BYTE) bytes.push(escaped ?? (name[i] as number));
+    i += escaped === undefined ? 1 : ESCAPE_BYTES;
+  }
+  return Uint8Array.from(bytes);
+}
+
 /**
  * Decodes the escape that begins at this position of a name in UTF-8. Returns its byte; undefined if none begins there.
  */

@@ -5,6 +5,7 @@
  *
  * Source: the Redis Cluster specification, "Key distribution model". The checksum is CRC-16/XMODEM.
  */
+import { unescaped } from './escaped-bytes.js';
 import { utf8 } from './text.js';
 
 export const HASH_SLOTS = 16_384;
@@ -28,6 +29,11 @@ export function hashSlotOfBytes(bytes: Uint8Array, start = 0, end: number = byte
   return (hasTag ? crc16(bytes, opening + 1, closing) : crc16(bytes, start, end)) % HASH_SLOTS;
 }
 
+/** The hash slot of a key of the store. A binary key has that of the bytes which its Redis client has sent. */
+export function hashSlotOfKey(key: string): number {
+  return hashSlotOfBytes(unescaped(utf8(key)));
+}
+
 function crc16(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0;
   for (let i = start; i < end; i++) crc = ((crc << 8) & 0xffff) ^ CRC_OF_BYTE[(crc >> 8) ^ bytes[i]!]!;
@@ -41,7 +47,7 @@ export function partitionOfHashSlot(hashSlot: number, count: number): number {
 
 /** The partition of a key, from 0 to `count` − 1. */
 export function partitionOfKey(key: string, count: number): number {
-  return partitionOfHashSlot(hashSlotOfBytes(utf8(key)), count);
+  return partitionOfHashSlot(hashSlotOfKey(key), count);
 }
 
 /** The first and the last hash slot of a partition. */

@@ -70,6 +70,8 @@ export interface EndpointsHost {
   readonly access: AccessControl;
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
+  /** Whether these are the endpoints of a partition's copy. */
+  readonly isCopy: boolean;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
@@ -88,7 +90,8 @@ export class Endpoints implements Transport {
   /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
   #httpData: DataRequests | undefined;
-  #redis: RedisClients | undefined;
+  /** The Redis clients. Those of a partition's copy belong to its node, which sets this field while they use it. */
+  redis: Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> | undefined;
   /** The links to peers; undefined until `#loadTransport` is first called. */
   #peerTransport: WebSocketTransport | undefined;
   readonly #evictionFetches = new OrderRequests();
@@ -147,15 +150,15 @@ export class Endpoints implements Transport {
     const { Gateway } = await import('./clients/gateway.js');
     const { DataRequests } = await import('./http/data/requests.js');
     const { RedisClients } = await import('./redis/redis-clients.js');
-    const { objects, log, connectionMemory } = this.#host;
+    const { objects, log, connectionMemory, isCopy } = this.#host;
     const { waits, waitForCopies, fresh } = source;
     const transport = await this.#loadTransport();
     const gateway = new Gateway(this.#gatewayOptions(waits));
     const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
-    const redis = new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
+    const redis = isCopy ? undefined : new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
     this.#gateway = gateway;
     this.#httpData = data;
-    this.#redis = redis;
+    this.redis = redis;
     this.handlers = {
       ...source,
       ...this.#webSocketHandlers(gateway),
@@ -168,7 +171,7 @@ export class Endpoints implements Transport {
       handshake: (socket) => connectionMemory.countHandshake(socket),
       // Clients of other protocols.
       s3: this.#s3Handler(objects, gateway),
-      redis: (socket) => redis.accept(socket),
+      redis: (socket) => redis?.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
       // Connections from other nodes.
       memberDialled: (from) => transport.refusals.noteDiallingMember(from),
@@ -341,21 +344,21 @@ export class Endpoints implements Transport {
 
   /** Whether a write of a client has begun, and must be completed before the node stops. */
   get isWriting(): boolean {
-    return this.#gateway?.longWrites.isAnyHalfDone === true || this.#redis?.isWriting === true;
+    return this.#gateway?.longWrites.isAnyHalfDone === true || this.redis?.isWriting === true;
   }
 
   /** Disconnects all clients, which then connect elsewhere. */
   disconnectClients(): void {
     this.#gateway?.stop();
     this.#httpData?.stop();
-    this.#redis?.stop();
+    this.redis?.stop();
   }
 
   /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
   suspendClients(): void {
     this.#gateway?.refuseClients();
     this.#httpData?.endStreams();
-    this.#redis?.stop();
+    this.redis?.stop();
   }
 
   resumeClients(): void {
@@ -377,7 +380,7 @@ export class Endpoints implements Transport {
   async closeAll(): Promise<void> {
     this.#listener?.retire();
     await Promise.all([this.disconnectPeers(), this.#gateway?.waitForClients(CLOSE_TIMEOUT_MS)]);
-    this.#redis?.destroy();
+    this.redis?.destroy();
     await this.#listener?.close();
   }
 

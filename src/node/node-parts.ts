@@ -183,6 +183,7 @@ export class NodeParts {
       access: this.access,
       turns: this.turns,
       tally: this.tally,
+      isCopy: resources.host !== undefined,
       readyForMs: () => this.readiness.readyForMs,
     });
 

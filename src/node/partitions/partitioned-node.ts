@@ -8,6 +8,7 @@ import type { MerganserNode } from '../node.js';
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts, NodeResources } from '../node-parts.js';
 import { answerCopyRequest } from './copy-requests.js';
+import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
@@ -60,6 +61,7 @@ export class PartitionedNode implements PartitionsPort {
   }
 
   route(handlers: ListenerHandlers): ListenerHandlers {
+    serveRedisCluster(this.partitions);
     return {
       ...handlers,
       data: (request, response, refusal) => {

@@ -5,6 +5,7 @@
 import { markOf } from '../../base/databases.js';
 import type { KeyWatch } from '../../store/key-watches.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
+import type { Gateway } from '../clients/gateway.js';
 import type { Shares } from '../clients/shares.js';
 import { unpooled } from '../unpooled.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -47,6 +48,8 @@ export interface ClientConnection {
   /** Whether the client can still receive replies. */
   readonly isReachable: boolean;
   readonly state: ConnectionState;
+  /** Whether a command that runs in steps has begun and not ended. */
+  readonly hasLongCommand: boolean;
   /** Sends a message that answers no request, such as one of a subscription. It arrives between two replies. */
   push(write: (reply: ReplyWriter) => void): void;
   /**
@@ -106,8 +109,10 @@ export class Client {
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';
 
-  /** The client's contributions to gauges and presences. They are removed when the connection ends. */
-  readonly shares: Shares;
+  /** The client's contributions to gauges and presences, for each store. They end with the connection. */
+  readonly #shares = new Map<Gateway, Shares>();
+  /** Set during WAIT. Called when a partition that the client has used leaves this node. */
+  onUsedCopyEnd: (() => void) | undefined;
 
   // The transaction.
 
@@ -163,10 +168,28 @@ export class Client {
    */
   hasWokenWaiters = false;
 
-  constructor(id: number, connection: ClientConnection, shares: Shares) {
+  constructor(id: number, connection: ClientConnection) {
     this.id = id;
     this.connection = connection;
-    this.shares = shares;
+  }
+
+  sharesAt(gateway: Gateway): Shares {
+    const shares = this.#shares.get(gateway) ?? gateway.sessions.newShares();
+    this.#shares.set(gateway, shares);
+    return shares;
+  }
+
+  /** Returns whether the client had shares in the store of this gateway. */
+  dropSharesAt(gateway: Gateway): boolean {
+    const shares = this.#shares.get(gateway);
+    this.#shares.delete(gateway);
+    if (shares === undefined || shares.size === 0) return false;
+    shares.drop();
+    return true;
+  }
+
+  dropShares(): void {
+    for (const gateway of this.#shares.keys()) this.dropSharesAt(gateway);
   }
 
   /** Whether the client has subscriptions. With RESP 2, it can then use only the commands for subscribers. */
@@ -186,7 +209,8 @@ export class Client {
 
   /** Memory for the transaction, watched keys, subscriptions, streams and shares, in bytes. */
   usedBytes(): number {
-    let bytes = this.queuedBytes + this.streamReaders.size * READER_BYTES + this.shares.size * SHARE_BYTES;
+    let bytes = this.queuedBytes + this.streamReaders.size * READER_BYTES;
+    for (const { size } of this.#shares.values()) bytes += size * SHARE_BYTES;
     for (const key of this.watched.keys()) bytes += key.length + WATCH_BYTES;
     return bytes + this.subscriptionBytes;
   }

@@ -22,11 +22,11 @@ export function showMonitors({ server, client }: Context, command: Command, requ
  * which keys have changed. Undefined if there are no such clients, or if the command only reads.
  */
 export function observeChanges(
-  { server }: Context,
+  { keyspace }: Context,
   { name, command }: NamedCommand,
   request: Request,
 ): (() => void) | undefined {
-  const { keyEvents, waiting } = server;
+  const { keyEvents, waiting } = keyspace;
   if (!keyEvents.isEnabled && waiting.count === 0) return undefined;
   if (command.keys === undefined || !changesData(command)) return undefined;
   const positions = keyPositionsIn(request, command.keys);

@@ -4,6 +4,7 @@
 import { type Command, type Commands, subcommandOf } from './command.js';
 import { BITMAPS } from './commands/bitmaps.js';
 import { CLIENTS } from './commands/clients.js';
+import { CLUSTER } from './commands/cluster.js';
 import { COMMON_TEXT } from './commands/common-text.js';
 import { CONNECTION } from './commands/connection.js';
 import { DATABASE_COMMANDS } from './commands/databases.js';
@@ -50,7 +51,7 @@ export const FAMILIES: Readonly<Record<string, Commands>> = {
   scripts: { ...SCRIPTS, ...FUNCTIONS },
   messages: PUBSUB,
   connection: { ...CONNECTION, ...CLIENTS },
-  server: { ...SERVER, ...MEMORY },
+  server: { ...SERVER, ...MEMORY, ...CLUSTER },
 };
 
 export interface NamedCommand {

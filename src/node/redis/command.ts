@@ -33,6 +33,8 @@ import type { Steps } from '../../base/steps.js';
 import type { Effect } from '../../protocol/methods.js';
 import type { Engine } from '../../store/engine.js';
 import type { Client } from './client.js';
+import type { ClientRoute } from './cluster/ports.js';
+import type { Keyspace } from './keyspace.js';
 import { RedisError, SYNTAX } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
@@ -42,9 +44,13 @@ import type { Wait } from './waiting-clients.js';
 
 /** Everything that a command can use. Each connection has one context. */
 export interface Context {
-  readonly store: Engine;
+  /** The keyspace of the running command. Only `route` changes it, together with `store` and `strings`. */
+  keyspace: Keyspace;
+  store: Engine;
   /** Reads and writes the keys that Redis clients see as strings. */
-  readonly strings: Strings;
+  strings: Strings;
+  /** Undefined without partitions. */
+  route: Route | undefined;
   readonly reply: ReplyWriter;
   readonly client: Client;
   readonly server: Server;
@@ -52,6 +58,20 @@ export interface Context {
   readonly commands: ReadonlyMap<string, Command>;
   /** Executes another request within the current command, for EXEC and scripts. That request writes its own reply. */
   call(this: void, request: Request): Steps<void> | Blocked | undefined;
+}
+
+/** Selects the partition for each command of a connection (cluster/connection-route.ts). */
+export interface Route extends ClientRoute {
+  /** Set if `enter` has returned false. The connection clears it, and executes the request again later. */
+  mustRepeat: boolean;
+  /**
+   * Points the context at the keyspace of a request. Returns false while its partition is being handed over.
+   * Errors: MOVED, CROSSSLOT, TRYAGAIN, CLUSTERDOWN.
+   */
+  enter(command: Command, request: Request): boolean;
+  /** Called when no command is running or blocked. */
+  release(): void;
+  close(): void;
 }
 
 /** Which arguments are keys. Example: `MSET k1 v1 k2 v2` has `{ first: 1, last: -1, step: 2 }`. */

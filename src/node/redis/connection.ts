@@ -37,7 +37,7 @@ import { TurnShare } from '../clients/turn-share.js';
 import { LONG_ANSWER_BYTES } from '../memory/read-pace.js';
 import { answerWhileBusy } from './busy-replies.js';
 import { Client, type ClientConnection, type ConnectionState } from './client.js';
-import { type Blocked, changesData, type Context } from './command.js';
+import { type Blocked, changesData, type Context, type Route } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
 import { attempt, commandOf, execute } from './execution.js';
@@ -48,7 +48,6 @@ import type { ReplyWriter } from './reply-writer.js';
 import { mustWaitForHold } from './request-keys.js';
 import { RequestReader } from './request-reader.js';
 import type { Server } from './server.js';
-import type { Strings } from './strings.js';
 import { waitBytes } from './waiting-clients.js';
 
 /** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
@@ -83,11 +82,14 @@ const PROBE_AFTER_MS = 60_000;
 const NO_TOKEN = '';
 /** A publisher polls at this interval while the outbox, which holds the messages for other nodes, is full. */
 const FULL_OUTBOX_MS = 2;
+/** A request is repeated at this interval while its partition is being handed over. */
+const HANDOVER_MS = 1;
 
 /** The objects that all connections share. */
 export interface ConnectionHost {
   readonly server: Server;
-  readonly strings: Strings;
+  /** Undefined without partitions. */
+  readonly newRoute: ((context: Context) => Route) | undefined;
   readonly replies: ReplyWriter;
   /**
    * A second writer for pushed messages (such as those of PUBLISH), because `replies` may hold an incomplete reply to
@@ -151,23 +153,26 @@ export class RedisConnection implements ClientConnection {
   #cancelDestroyTimer: (() => void) | undefined;
 
   constructor(host: ConnectionHost, socket: Socket, id: number) {
-    const { server, strings, replies: reply } = host;
+    const { server, replies: reply } = host;
     this.#host = host;
     this.#turnShare = new TurnShare(server.gateway.turns);
     this.#socket = socket;
     this.#output = new Output(host.outputs, (bytes) => this.#write(bytes));
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = `${socket.localAddress}:${socket.localPort}`;
-    this.client = new Client(id, this, server.gateway.sessions.newShares());
+    this.client = new Client(id, this);
     this.#context = {
-      store: server.gateway.store,
-      strings,
+      keyspace: server.keyspace,
+      store: server.keyspace.store,
+      strings: server.keyspace.strings,
+      route: undefined,
       reply,
       client: this.client,
       server,
       commands: COMMANDS,
       call: (request) => execute(this.#context, request),
     };
+    this.#context.route = host.newRoute?.(this.#context);
     if (server.gateway.access.isOpen) this.authenticate(NO_TOKEN);
     else this.#destroyAfter(AUTHENTICATION_MS);
     socket.setNoDelay(true);
@@ -195,6 +200,10 @@ export class RedisConnection implements ClientConnection {
   get isWriting(): boolean {
     // EXEC and SWAPDB set `mustFinishCommand`.
     return this.client.mustFinishCommand || this.#stepsChangeData;
+  }
+
+  get hasLongCommand(): boolean {
+    return this.#steps !== undefined;
   }
 
   get state(): ConnectionState {
@@ -269,7 +278,7 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.monitors.remove(this.client);
     const { watched } = this.client;
     for (const [key, watch] of watched) watched.set(key, { ...watch, hasChanged: () => true });
-    this.client.shares.drop();
+    this.client.dropShares();
     this.client.permissions = NO_PERMISSIONS;
     this.client.credential = '';
   }
@@ -480,6 +489,7 @@ export class RedisConnection implements ClientConnection {
     }
     this.#turnShare.endWork();
     this.#isWorking = false;
+    if (this.#steps === undefined && this.#blocked === undefined) this.#context.route?.release();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
     this.#sendReplies();
@@ -518,6 +528,7 @@ export class RedisConnection implements ClientConnection {
     server.commandCount++;
     // Undefined if the command is complete; otherwise its steps, or `Blocked`.
     const rest = execute(this.#context, this.#reader.request);
+    if (this.#context.route?.mustRepeat === true) return this.#repeatLater(this.#context.route, modeBefore);
     const isSilent = isReplySuppressed(client, modeBefore);
     if (isSilent) replies.truncate(sizeBefore);
     if (rest !== undefined) {
@@ -532,6 +543,16 @@ export class RedisConnection implements ClientConnection {
     this.#sendOwnMessages();
     this.#serveBlockedClients();
     return true;
+  }
+
+  /** Postpones a request that was not executed, because its partition is being handed over. */
+  #repeatLater(route: Route, replyMode: Client['replyMode']): false {
+    route.mustRepeat = false;
+    this.client.replyMode = replyMode;
+    this.#host.server.commandCount--;
+    this.#isPostponed = true;
+    this.#pauseForMs(HANDOVER_MS);
+    return false;
   }
 
   /** Pauses a publisher while too many messages await delivery at other nodes. Returns whether it has paused. */
@@ -561,11 +582,12 @@ export class RedisConnection implements ClientConnection {
 
   /** Serves other clients that are blocked on a key which this client has just changed. */
   #serveBlockedClients(): void {
-    const { replies, server } = this.#host;
-    if (!server.waiting.isAnyReady) return;
+    const { waiting } = this.#context.keyspace;
+    if (!waiting.isAnyReady) return;
+    const { replies } = this.#host;
     // Empty the shared writer, because the woken clients write their replies into it.
     this.#output.sendSoon(replies.take());
-    server.waiting.serve();
+    waiting.serve();
     // The other clients have set the shared writer to their own RESP version.
     replies.respVersion = this.client.respVersion;
   }
@@ -602,6 +624,7 @@ export class RedisConnection implements ClientConnection {
   #block(command: Blocked, isSilent: boolean): void {
     const { server, replies } = this.#host;
     const { access, turns } = server.gateway;
+    const { keyspace } = this.#context;
     /**
      * Retries the command, and sends its reply if it succeeds. Returns whether this call has ended the wait.
      * @param giveUp if given, the command is not retried; this callback writes a timeout or error reply instead
@@ -609,6 +632,8 @@ export class RedisConnection implements ClientConnection {
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#blocked?.unblock !== unblock || this.#socket.destroyed) return false;
+      // A copy that is being handed over must not pop. The client is about to be redirected.
+      if (giveUp === undefined && keyspace !== server.keyspace && !keyspace.gateway.isServing) return false;
       if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;
@@ -631,7 +656,7 @@ export class RedisConnection implements ClientConnection {
     };
     const { timeoutMs, replyTimeout } = command;
     // 1. A change of one of its keys. This comes first, because it can throw.
-    const stopWaiting = server.waiting.add(command.wait, () => {
+    const stopWaiting = keyspace.waiting.add(command.wait, () => {
       // Other clients are being served now, so this client's next requests follow in a later turn.
       if (tryReply()) turns.add(() => this.#workIfReady());
     });
@@ -735,7 +760,7 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
     this.client.streamReaders.end();
-    this.client.shares.drop();
+    this.client.dropShares();
     // Abort an unfinished command. It cleans up in its `finally` blocks.
     this.#steps?.return(undefined);
     this.#steps = undefined;
@@ -744,6 +769,7 @@ export class RedisConnection implements ClientConnection {
     // subscriptions can keep this object from being garbage collected for a while.
     this.client.endTransaction();
     this.#reader = new RequestReader();
+    this.#context.route?.close();
   }
 }
 

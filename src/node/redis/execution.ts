@@ -52,6 +52,7 @@ export function execute(context: Context, request: Request, isAfterRemoval = fal
     checkClientState(context, named);
     client.lastCommand = named.name;
     const { command } = named;
+    if (context.route !== undefined && !isAfterRemoval && !context.route.enter(command, request)) return undefined;
     if (!isAfterRemoval) showMonitors(context, command, request);
     // Try the command's fast path, which returns false if it cannot handle this request.
     if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {

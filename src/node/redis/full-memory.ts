@@ -22,6 +22,7 @@ import { MerganserError } from '../../base/error.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { changesData, type Command, type Context, subcommandOf } from './command.js';
+import { sumOver } from './keyspace.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 
@@ -122,8 +123,9 @@ export function checkMaxMemory(context: Context, request?: Request): void {
   if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
 }
 
-function isAboveMaxMemory({ store, server: { settings } }: Context): boolean {
-  return settings.maxMemory > 0 && store.usedBytes > settings.maxMemory;
+function isAboveMaxMemory({ server }: Context): boolean {
+  const { maxMemory } = server.settings;
+  return maxMemory > 0 && sumOver(server.keyspaces, ({ store }) => store.usedBytes) > maxMemory;
 }
 
 /** The error reply with which the store refuses writes for lack of memory, if it does. */

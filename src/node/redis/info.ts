@@ -1,18 +1,20 @@
 /**
  * The text of INFO: sections of lines with a name and a value, which clients and exporters read.
  *
- * A node presents itself as a standalone Redis master. Fields for features of Redis that it lacks, such as RDB files,
+ * A node presents itself as a Redis master. Fields for features of Redis that it lacks, such as RDB files,
  * have fixed values.
  */
+import { DATABASES } from '../../base/databases.js';
+import { sumOver } from './keyspace.js';
 import type { Server } from './server.js';
 
 type Section = Readonly<Record<string, string | number>>;
 
 const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) => Section>> = {
-  Server: ({ gateway, startedAt }, redisVersion) => ({
+  Server: ({ gateway, startedAt, mode }, redisVersion) => ({
     redis_version: redisVersion,
     server_name: 'merganser',
-    redis_mode: 'standalone',
+    redis_mode: mode,
     os: `${process.platform} ${process.arch}`,
     arch_bits: 64,
     process_id: process.pid,
@@ -20,15 +22,15 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
     uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
   }),
-  Clients: ({ clients, waiting }) => ({
+  Clients: ({ clients, keyspaces }) => ({
     connected_clients: clients.size,
-    blocked_clients: waiting.count,
-    total_blocking_keys: waiting.keyCount,
+    blocked_clients: sumOver(keyspaces, ({ waiting }) => waiting.count),
+    total_blocking_keys: sumOver(keyspaces, ({ waiting }) => waiting.keyCount),
     // The keys that would unblock a client by being deleted.
-    total_blocking_keys_on_nokey: waiting.neededKeyCount,
+    total_blocking_keys_on_nokey: sumOver(keyspaces, ({ waiting }) => waiting.neededKeyCount),
   }),
-  Memory: ({ gateway, scripts, settings }) => ({
-    used_memory: gateway.store.bytes,
+  Memory: ({ keyspaces, scripts, settings }) => ({
+    used_memory: sumOver(keyspaces, ({ store }) => store.bytes),
     used_memory_rss: process.memoryUsage.rss(),
     number_of_cached_scripts: scripts.size,
     maxmemory: settings.maxMemory,
@@ -40,11 +42,11 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,
   }),
-  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, gateway }) => ({
+  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces }) => ({
     total_connections_received: connectionCount,
     total_commands_processed: commandCount,
     instantaneous_ops_per_sec: commandRate.perSecond(commandCount, performance.now()),
-    expired_keys: gateway.store.replica.expiryIndex.expired,
+    expired_keys: sumOver(keyspaces, ({ store }) => store.replica.expiryIndex.expired),
     total_error_replies: errorCounts.total,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
@@ -55,13 +57,15 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
   },
   Errorstats: ({ errorCounts }) =>
     Object.fromEntries([...errorCounts.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`])),
-  Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace({ gateway: { store } }): Section {
-    const { keyCounts, expiryIndex } = store.replica;
+  Cluster: ({ cluster }) => ({ cluster_enabled: cluster === undefined ? 0 : 1 }),
+  Keyspace({ cluster, keyspace }): Section {
+    const listed = cluster === undefined ? [keyspace] : [...cluster.mastered().values()];
+    const expiring = sumOver(listed, ({ store }) => store.replica.expiryIndex.count);
     // The store counts the keys with an expiry only for all databases together, so database 0 reports them.
     const section: Record<string, string> = {};
-    for (const [database, keys] of keyCounts.ofDatabase.entries()) {
-      const expires = database === 0 ? Math.min(keys, expiryIndex.count) : 0;
+    for (let database = 0; database < DATABASES; database++) {
+      const keys = sumOver(listed, ({ store }) => store.replica.keyCounts.ofDatabase[database] as number);
+      const expires = database === 0 ? Math.min(keys, expiring) : 0;
       if (keys !== 0) section[`db${database}`] = `keys=${keys},expires=${expires},avg_ttl=0`;
     }
     return section;

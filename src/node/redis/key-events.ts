@@ -54,20 +54,41 @@ const GENERIC_EVENTS: ReadonlySet<string> = new Set([
   'move_to',
 ]);
 
+interface CopyEvents {
+  readonly ofNode: KeyEvents;
+  /** Whether this copy reports expired keys to all nodes. Nodes without a copy cannot detect them. */
+  readonly reportsExpiry: () => boolean;
+}
+
 export class KeyEvents {
   readonly #store: Engine;
   readonly #channels: Channels;
   /** The letters of the setting, with `A` replaced by its classes. */
-  #letters: string;
+  #letters = '';
   /** Names of keys that have just expired. */
   #expired: string[] = [];
+  /** Set for the copy of a partition. */
+  readonly #copy: CopyEvents | undefined;
+  /** The events of the node's copies, which follow its setting. */
+  readonly #ofCopies = new Set<KeyEvents>();
 
-  constructor(store: Engine, channels: Channels) {
+  constructor(store: Engine, channels: Channels, copy?: CopyEvents) {
     this.#store = store;
     this.#channels = channels;
-    this.#letters = this.setting;
-    store.watchReserved('register', SETTING, () => this.#applySetting());
+    this.#copy = copy;
+    if (copy === undefined) store.watchReserved('register', SETTING, () => this.#applySetting());
     this.#applySetting();
+  }
+
+  /** The events of the copy of a partition. The caller must `close` them. */
+  forCopy(store: Engine, reportsExpiry: () => boolean): KeyEvents {
+    const events = new KeyEvents(store, this.#channels, { ofNode: this, reportsExpiry });
+    this.#ofCopies.add(events);
+    return events;
+  }
+
+  close(): void {
+    if (this.#copy !== undefined) this.#copy.ofNode.#ofCopies.delete(this);
   }
 
   get setting(): string {
@@ -89,8 +110,9 @@ export class KeyEvents {
 
   /** Puts the stored setting into effect. Called at the start, and whenever any node changes the setting. */
   #applySetting(): void {
-    this.#letters = this.setting.replace('A', ALL_CLASSES);
+    this.#letters = (this.#copy?.ofNode ?? this).setting.replace('A', ALL_CLASSES);
     this.#store.replica.expiryIndex.onExpired = this.#hasLetter(EXPIRED) ? (key) => this.#queueExpired(key) : undefined;
+    for (const events of this.#ofCopies) events.#applySetting();
   }
 
   /** Whether the setting has any letters. If not, commands need not call `observe`. */
@@ -158,7 +180,9 @@ export class KeyEvents {
       queueMicrotask(() => {
         const expired = this.#expired;
         this.#expired = [];
-        for (const each of expired) this.#send(EXPIRED, 'expired', each, 'this node');
+        if (this.#copy?.reportsExpiry() === false) return;
+        const reach = this.#copy === undefined ? 'this node' : 'all nodes';
+        for (const each of expired) this.#send(EXPIRED, 'expired', each, reach);
       });
   }
 

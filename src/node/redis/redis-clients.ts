@@ -7,12 +7,11 @@ import type { Socket } from 'node:net';
 import type { Gateway } from '../clients/gateway.js';
 import { inlineMoreCalls } from '../compiler.js';
 import type { ConnectionMemory, Consumer } from '../memory/connection-memory.js';
-import { RedisConnection } from './connection.js';
+import { type ConnectionHost, RedisConnection } from './connection.js';
 import { Outputs } from './output.js';
 import { textOfError } from './redis-error.js';
 import { ReplyWriter } from './reply-writer.js';
 import { Server } from './server.js';
-import { Strings } from './strings.js';
 
 /** How long a refused client may take to close its half of the connection. */
 const REFUSED_MS = 10_000;
@@ -20,8 +19,8 @@ const REFUSED_MS = 10_000;
 export class RedisClients {
   /** The node-wide state that commands use: clients, channels, scripts and settings. */
   readonly #server: Server;
-  /** Maps Redis strings to the registers and counters of the store. */
-  readonly #strings: Strings;
+  /** Creates the route of a connection; undefined without partitions. */
+  #newRoute: ConnectionHost['newRoute'];
   /** Encodes the replies of all connections. */
   readonly #replies = new ReplyWriter();
   /** Encodes pushed messages, as for PUBLISH. They need their own writer, as `#replies` may hold a partial reply. */
@@ -40,8 +39,12 @@ export class RedisClients {
     this.#server = new Server(gateway, memory, maxMemory);
     // Let the writer count its error replies in the server's statistics.
     this.#replies.errorCounts = this.#server.errorCounts;
-    this.#strings = new Strings(gateway.store);
     this.#memory = memory;
+  }
+
+  /** Makes this a node of a Redis Cluster. Must be called before the first connection. */
+  useCluster(create: (server: Server) => ConnectionHost['newRoute']): void {
+    this.#newRoute = create(this.#server);
   }
 
   /** Serves a connection, from which nothing was read yet. */
@@ -60,7 +63,7 @@ export class RedisClients {
     inlineMoreCalls();
     const shared = {
       server,
-      strings: this.#strings,
+      newRoute: this.#newRoute,
       replies: this.#replies,
       messages: this.#messages,
       outputs: this.#outputs,

@@ -5,12 +5,13 @@ import { notificationBudget, scriptBudget } from '../memory/budgets.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { Channels } from './channels.js';
 import type { Client } from './client.js';
+import type { ClusterView } from './cluster/ports.js';
 import { CommandRate } from './command-rate.js';
 import { ErrorCounts } from './error-counts.js';
 import { HeldKeys } from './held-keys.js';
 import { KeyEvents } from './key-events.js';
+import { Keyspace } from './keyspace.js';
 import { Monitors } from './monitors.js';
-import { WaitingClients } from './waiting-clients.js';
 import { Functions } from './scripts/functions.js';
 import { Scripts } from './scripts/scripts.js';
 import { Settings } from './settings.js';
@@ -43,8 +44,10 @@ export class Server {
   largeReader: Client | undefined;
   /** Clients whose connection has closed while their command, which changes data, is still running. */
   readonly departed: Set<Client> = new Set();
-  /** The clients that are blocked in commands such as BLPOP. */
-  readonly waiting: WaitingClients;
+  /** The node's own store. With partitions, it has no keys, and only commands without keys run in it. */
+  readonly keyspace: Keyspace;
+  /** Undefined without partitions. */
+  cluster: ClusterView | undefined;
   /** The write lock of long commands such as RENAME. */
   readonly heldKeys: HeldKeys = new HeldKeys();
   /** The clients that have sent MONITOR. */
@@ -67,11 +70,20 @@ export class Server {
       gateway.internalErrors,
       notificationBudget(maxMemory),
     );
-    this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
     this.keyEvents = new KeyEvents(gateway.store, this.channels);
+    this.keyspace = new Keyspace(gateway, this.keyEvents);
     this.settings = new Settings(this.keyEvents, gateway.slowLog);
     this.scripts = new Scripts(gateway.log, scriptBudget(maxMemory));
     this.functions = new Functions(gateway.store, this.scripts);
+  }
+
+  /** The node's own keyspace, and those of its copies. */
+  get keyspaces(): Keyspace[] {
+    return [this.keyspace, ...(this.cluster?.served() ?? [])];
+  }
+
+  get mode(): 'standalone' | 'cluster' {
+    return this.cluster === undefined ? 'standalone' : 'cluster';
   }
 
   resetStatistics(): void {

@@ -49,8 +49,9 @@ export class StreamReaders {
     this.#remember({ reader, last });
   }
 
-  end(): void {
-    for (const key of this.#positions.keys()) this.#endReader(key);
+  /** Ends the readers of all streams, or of those that `includes` selects. */
+  end(includes: (key: string) => boolean = () => true): void {
+    for (const key of this.#positions.keys()) if (includes(key)) this.#endReader(key);
   }
 
   /** Stores a position as the most recently used one. Ends the reader that it replaces or evicts. */

@@ -11,7 +11,7 @@ function useUpPool(): void {
 }
 
 it('a transaction that arrives slowly keeps one pool', () => {
-  const client = new Client(1, {} as ClientConnection, {} as Client['shares']);
+  const client = new Client(1, {} as ClientConnection);
   const reader = new RequestReader();
   client.queue = [];
   for (let i = 0; i < 10; i++) {

@@ -5,7 +5,6 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame, replicate } from '../../../property-tests/store/exchange.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
-import type { Shares } from '../../../src/node/clients/shares.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
@@ -135,7 +134,7 @@ describe('a message for many subscribers', () => {
         write(reply);
         messages.push(reply.take().toString().split('\r\n').at(-2) as string);
       };
-      return new Client(id, { push } as ClientConnection, {} as Shares);
+      return new Client(id, { push } as ClientConnection);
     });
     for (const client of clients) channels.subscribe(client, 'pattern', '*');
     const steps = channels.publish('channel', 'news', Buffer.from(message));
@@ -475,7 +474,7 @@ function someChannels(maxQueuedBytes = Infinity): Channels {
 }
 
 function aSubscriber(push: () => void = () => undefined): Client {
-  return new Client(1, { push } as unknown as ClientConnection, { size: 0 } as Shares);
+  return new Client(1, { push } as unknown as ClientConnection);
 }
 
 it('many subscriptions end at once, and are freed later, except those that were made again', () => {

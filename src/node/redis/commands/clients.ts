@@ -168,7 +168,7 @@ function kill({ server, client, reply }: Context, request: Request): void {
     // Clean up now instead of when the socket closes, because a hung client may never close its half. `shares` are the
     // client's contributions to gauges and presences, which end with its connection.
     server.channels.remove(killed);
-    killed.shares.drop();
+    killed.dropShares();
   }
   if (hasFilters) return reply.integer(found.length);
   if (found.length === 0) throw new RedisError('ERR No such client');

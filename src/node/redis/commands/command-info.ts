@@ -13,6 +13,7 @@ import {
 import { Glob } from '../glob.js';
 import { RedisError } from '../redis-error.js';
 import { keyPositionsIn } from '../request-keys.js';
+import { PUBSUB } from './pubsub.js';
 
 /** Without a subcommand, it describes all commands. */
 export const COMMAND: Command = {
@@ -34,14 +35,15 @@ const SUBCOMMANDS: Commands = {
   },
   info: {
     arity: atLeast(2),
-    run({ commands, reply }, request) {
-      if (request.count === 2) return describeAll({ commands, reply });
+    run(context, request) {
+      const { commands, reply } = context;
+      if (request.count === 2) return describeAll(context);
       reply.array(request.count - 2);
       for (let i = 2; i < request.count; i++) {
         const name = request.word(i);
         const command = commands.get(name);
         if (command === undefined) reply.nullArray();
-        else describeCommand(reply, name, command);
+        else describeCommand(context, name, command);
       }
       return undefined;
     },
@@ -66,9 +68,10 @@ const SUBCOMMANDS: Commands = {
   docs: { arity: atLeast(2), run: ({ reply }) => reply.map(0) },
 };
 
-function describeAll({ commands, reply }: Pick<Context, 'commands' | 'reply'>): void {
+function describeAll(context: Context): void {
+  const { commands, reply } = context;
   reply.array(commands.size);
-  for (const [name, command] of commands) describeCommand(reply, name, command);
+  for (const [name, command] of commands) describeCommand(context, name, command);
 }
 
 /** The flags of a command, as Redis names them. */
@@ -84,16 +87,24 @@ function flagsOf({ effects = [], keys, isAdministrative, allowsAnonymous }: Comm
 }
 
 /** Writes the first six fields that Redis has for a command: name, arity, flags, first key, last key and step. */
-function describeCommand(reply: Context['reply'], name: string, command: Command): void {
+function describeCommand(context: Context, name: string, command: Command): void {
+  const { reply, route } = context;
   const { arity, keys } = command;
-  reply.array(6);
+  reply.array(route === undefined ? 6 : 10);
   reply.bulk(name);
   reply.integer(arity);
   const flags = flagsOf(command);
+  if (route !== undefined && Object.hasOwn(PUBSUB, name)) flags.push('pubsub');
   reply.set(flags.length);
   for (const flag of flags) reply.status(flag);
   const hasPositions = keys !== undefined && keys.first > 0;
   reply.integer(hasPositions ? keys.first : 0);
   reply.integer(hasPositions ? keys.last : 0);
   reply.integer(hasPositions ? (keys.step ?? 1) : 0);
+  if (route === undefined) return;
+  // Cluster clients need the keys of subcommands too. These follow the categories, tips and key specifications.
+  for (let i = 0; i < 3; i++) reply.array(0);
+  const subcommands = Object.entries(command.subcommands?.() ?? {});
+  reply.array(subcommands.length);
+  for (const [word, subcommand] of subcommands) describeCommand(context, `${name}|${word}`, subcommand);
 }

@@ -69,7 +69,7 @@ export const CONNECTION: Commands = {
 };
 
 /** HELLO [VERSION [AUTH user token] [SETNAME name]] */
-function hello({ client, reply }: Context, request: Request): void {
+function hello({ client, reply, server }: Context, request: Request): void {
   let version = client.respVersion;
   if (request.count > 1) {
     const wanted = request.integer(1, 'ERR Protocol version is not an integer or out of range');
@@ -98,7 +98,7 @@ function hello({ client, reply }: Context, request: Request): void {
     version: REDIS_VERSION,
     proto: version,
     id: client.id,
-    mode: 'standalone',
+    mode: server.mode,
     role: 'master',
   });
   reply.bulk('modules');

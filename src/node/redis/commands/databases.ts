@@ -29,9 +29,9 @@ export const SAME_KEY = 'ERR source and destination objects are the same';
 export const DATABASE_COMMANDS: Commands = {
   select: {
     arity: 2,
-    run({ client, reply }, request) {
-      client.select(databaseIn(request, 1, 'ERR invalid DB index'));
-      reply.ok();
+    run(context, request) {
+      context.client.select(databaseIn(context, request, 1, 'ERR invalid DB index'));
+      context.reply.ok();
     },
   },
   move: {
@@ -43,7 +43,7 @@ export const DATABASE_COMMANDS: Commands = {
     mergeNote: 'as RENAME; both may succeed',
     *run(context, request) {
       const { store, client, reply } = context;
-      const database = databaseIn(request, 2);
+      const database = databaseIn(context, request, 2);
       // `request.key` includes the mark of the selected database, and `request.name` does not.
       const [from, to] = [request.key(1), markOf(database) + request.name(1)];
       if (from === to) throw new RedisError(SAME_KEY);
@@ -64,7 +64,7 @@ export const DATABASE_COMMANDS: Commands = {
       // Redis reports a non-integer argument first, with a different error for each position.
       request.integer(1, 'ERR invalid first DB index');
       request.integer(2, 'ERR invalid second DB index');
-      const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
+      const marks = [markOf(databaseIn(context, request, 1)), markOf(databaseIn(context, request, 2))] as const;
       const { client, server } = context;
       const isInEitherDatabase = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
       // Finish even if the client leaves, because stopping would leave the databases half exchanged.
@@ -84,9 +84,11 @@ export const DATABASE_COMMANDS: Commands = {
 };
 
 /** Parses argument `i` as a database number. Errors: `error` for a non-integer, ERR for a number out of range. */
-export function databaseIn(request: Request, i: number, error?: string): number {
+export function databaseIn({ route }: Context, request: Request, i: number, error?: string): number {
   const database = request.integer(i, error);
   if (database < 0 || database >= DATABASES) throw new RedisError('ERR DB index is out of range');
+  if (database !== 0 && route !== undefined)
+    throw new RedisError(`ERR ${request.word(0).toUpperCase()} is not allowed in cluster mode: use only database 0`);
   return database;
 }
 

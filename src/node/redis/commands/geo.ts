@@ -292,6 +292,7 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
         const isStoreOption = (word === 'store' || word === 'storedist') && !isReadOnly && i + 1 < request.count;
         if (isStoreOption) {
           search.targetKey = request.key(++i);
+          context.route?.checkKey(search.targetKey);
           search.storesDistance = word === 'storedist';
           // The target is not among the declared `keys`, so its permissions have not been checked yet.
           for (const effect of ['write', 'delete'] as const) context.client.permissions.check(effect, search.targetKey);

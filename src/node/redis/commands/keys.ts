@@ -20,10 +20,12 @@ import { databaseOf, databaseOfWord, DATABASES, markOf } from '../../../base/dat
 import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
+import { scanPartitions } from '../cluster/scan-partitions.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY, TWO_KEYS } from '../command.js';
 import { copyKey, moveKey, prepareCopy } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
+import { type Keyspace, sumOver } from '../keyspace.js';
 import { withLimitedMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
@@ -31,7 +33,7 @@ import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { checkKeys } from '../request-keys.js';
 import { HASHES } from '../../../store/indexes/key-index.js';
-import { FIRST_PAGE, NO_CURSOR, replyPage, scanKeys, scanOptions } from '../scan.js';
+import { FIRST_PAGE, NO_CURSOR, type Page, replyPage, scanKeys, scanOptions } from '../scan.js';
 import { redisTypeOf } from '../types.js';
 
 const REMOVAL_NOTE = 'removes the content that has arrived in this region; concurrent writes survive';
@@ -70,26 +72,13 @@ export const KEYS: Commands = {
     run: ({ store, reply }, request) => reply.status(redisTypeOf(store.type(request.key(1)))),
   },
   keys: { arity: 2, run: (context, request) => withLimitedMemory(context, listKeys(context, request)) },
-  scan: {
-    arity: atLeast(2),
-    *run({ store, reply, client }, request) {
-      const options = scanOptions(request, 1);
-      // The client must be allowed to read all keys that begin with the literal prefix of the pattern.
-      client.permissions.checkAll('read', options.pattern?.prefix ?? client.keyPrefix);
-      const { replica } = store;
-      const isWanted = (cell: number): boolean =>
-        isInDatabase(store, client, cell) &&
-        (options.type === undefined || redisTypeOf(replica.type(cell).name) === options.type);
-      const isEmpty = keyCountOf(store, client) === 0;
-      const page = isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, options, isWanted);
-      yield* replyPage(reply, page);
-    },
-  },
+  scan: { arity: atLeast(2), run: scan },
   randomkey: { arity: 1, effects: ['read'], run: randomKey },
   dbsize: {
     arity: 1,
     effects: ['read'],
-    run: ({ store, reply, client }) => reply.integer(keyCountOf(store, client)),
+    run: (context) =>
+      context.reply.integer(sumOver(keyspacesOf(context), ({ store }) => keyCountOf(store, context.client))),
   },
   rename: {
     arity: 3,
@@ -138,6 +127,37 @@ export const KEYS: Commands = {
   },
 };
 
+/** The keyspaces that a command for all keys covers. A cluster client sends it to each master. */
+function keyspacesOf({ route, keyspace }: Context): Keyspace[] {
+  return route === undefined ? [keyspace] : [...route.useMastered().values()];
+}
+
+function* scan({ keyspace, route, reply, client }: Context, request: Request): Steps<void> {
+  const options = scanOptions(request, 1);
+  // The client must be allowed to read all keys that begin with the literal prefix of the pattern.
+  client.permissions.checkAll('read', options.pattern?.prefix ?? client.keyPrefix);
+  function* scanOne({ store }: Keyspace, cursor: number): Steps<Page> {
+    const isWanted = (cell: number): boolean =>
+      isInDatabase(store, client, cell) &&
+      (options.type === undefined || redisTypeOf(store.replica.type(cell).name) === options.type);
+    const isEmpty = keyCountOf(store, client) === 0;
+    return isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, { ...options, cursor }, isWanted);
+  }
+  const page =
+    route === undefined
+      ? scanOne(keyspace, options.cursor)
+      : scanPartitions(route.useMastered(), options.cursor, scanOne);
+  yield* replyPage(reply, yield* page);
+}
+
+/** Chooses a store, with a chance in proportion to its keys. Undefined if there are no keys. */
+function randomStore(context: Context): Engine | undefined {
+  const keyspaces = keyspacesOf(context);
+  const countOf = ({ store }: Keyspace): number => keyCountOf(store, context.client);
+  let rest = Math.random() * sumOver(keyspaces, countOf);
+  return keyspaces.find((keyspace) => (rest -= countOf(keyspace)) < 0)?.store;
+}
+
 /** The number of keys in the client's database. */
 function keyCountOf(store: Engine, { database }: Client): number {
   // Reading `size` first merges all pending data of other nodes, which `keyCounts` would not include yet.
@@ -152,8 +172,10 @@ function keyCountOf(store: Engine, { database }: Client): number {
  * taken from the sorted index of live keys, `keyOrder`. That is only the fallback, because the first use of `keyOrder`
  * visits every cell.
  */
-function* randomKey({ store, reply, client }: Context): Steps<void> {
-  if (keyCountOf(store, client) === 0) return reply.null();
+function* randomKey(context: Context): Steps<void> {
+  const { reply, client } = context;
+  const store = randomStore(context);
+  if (store === undefined) return reply.null();
   let emptyPages = 0;
   const isWanted = (cell: number): boolean => {
     // `scanKeys` has found a live key, so this page is not empty, even if the key is in another database.
@@ -186,7 +208,8 @@ function* copy(context: Context, request: Request): Steps<void> {
   let targetPrefix = client.keyPrefix;
   for (let i = 3; i < request.count; i++) {
     if (request.word(i) === 'replace') replaces = true;
-    else if (request.word(i) === 'db' && i + 1 < request.count) targetPrefix = markOf(databaseIn(request, ++i));
+    else if (request.word(i) === 'db' && i + 1 < request.count)
+      targetPrefix = markOf(databaseIn(context, request, ++i));
     else throw syntaxError();
   }
   const [from, to] = [request.key(1), targetPrefix + request.name(2)];
@@ -237,13 +260,14 @@ function* move(context: Context, from: string, to: string, replaces: boolean): S
  * move data to a key that the flush has already passed.
  */
 function* flush(context: Context, request: Request, databases: readonly number[]): Steps<void> {
-  const { store, strings, server, client, reply } = context;
+  const { server, client, reply } = context;
   if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
   function* deleteKeys(): Steps<void> {
-    for (const database of databases)
-      yield* forEachKey(store, database, markOf(database), function* (key) {
-        if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);
-      });
+    for (const { store, strings } of keyspacesOf(context))
+      for (const database of databases)
+        yield* forEachKey(store, database, markOf(database), function* (key) {
+          if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);
+        });
   }
   yield* server.heldKeys.hold(client, (key) => databases.includes(databaseOf(key)), deleteKeys());
   reply.ok();
@@ -258,17 +282,19 @@ function isInDatabase({ replica }: Engine, { database }: Client, cell: number): 
 }
 
 /** KEYS PATTERN */
-function* listKeys({ store, reply, client }: Context, request: Request): Steps<void> {
+function* listKeys(context: Context, request: Request): Steps<void> {
+  const { reply, client } = context;
   const pattern = new Glob(request.key(1));
   client.permissions.checkAll('read', pattern.prefix);
   const found: string[] = [];
-  yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
-    if (pattern.matches(key)) {
-      found.push(key);
-      // `withLimitedMemory` reads this counter to limit the memory of the command.
-      store.replica.listedBytes += key.length;
-    }
-    yield;
-  });
+  for (const { store } of keyspacesOf(context))
+    yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
+      if (pattern.matches(key)) {
+        found.push(key);
+        // `withLimitedMemory` reads this counter to limit the memory of the command.
+        context.store.replica.listedBytes += key.length;
+      }
+      yield;
+    });
   yield* replyTexts(reply, found, bytesOfName);
 }

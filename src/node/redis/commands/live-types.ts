@@ -3,7 +3,7 @@
  * `MG.`.
  *
  * A gauge is a sum, and a presence is a set of members, to which each connection contributes a *share*. The share is
- * removed when the connection closes (clients/shares.ts). `client.shares.change` takes two callbacks: the first creates
+ * removed when the connection closes (clients/shares.ts). `Shares.change` takes two callbacks: the first creates
  * the share on its first use, and the second changes it.
  *
  * A bounded counter stays between a minimum and a maximum. A window counts events in buckets of time.
@@ -76,11 +76,11 @@ export const LIVE_TYPES: Commands = {
 };
 
 /** KEY [n]. Changes the client's share. Replies with the sum of all shares. */
-function addToGauge({ store, client }: Context, request: Request, sign: 1 | -1): number {
+function addToGauge({ store, keyspace, client }: Context, request: Request, sign: 1 | -1): number {
   const key = request.key(1);
   const { amount } = amountIn(request, []);
   const gauge = store.gauge(key);
-  client.shares.change(
+  client.sharesAt(keyspace.gateway).change(
     'gauge',
     key,
     () => gauge.newShare(),
@@ -90,12 +90,12 @@ function addToGauge({ store, client }: Context, request: Request, sign: 1 | -1):
 }
 
 /** KEY MEMBER [data]. Replies with the number of members. */
-function join({ store, client }: Context, request: Request): number {
+function join({ store, keyspace, client }: Context, request: Request): number {
   if (request.count > 4) throw syntaxError();
   const key = request.key(1);
   const presence = store.presence(key);
   const data = request.count === 4 ? storedValueOf(request.bytesAt(3)) : {};
-  client.shares.change(
+  client.sharesAt(keyspace.gateway).change(
     'presence',
     key,
     () => presence.newShare(),
@@ -105,10 +105,10 @@ function join({ store, client }: Context, request: Request): number {
 }
 
 /** KEY MEMBER. Replies with the number of members. */
-function leave({ store, client }: Context, request: Request): number {
+function leave({ store, keyspace, client }: Context, request: Request): number {
   const key = request.key(1);
   const presence = store.presence(key);
-  client.shares.change(
+  client.sharesAt(keyspace.gateway).change(
     'presence',
     key,
     () => presence.newShare(),

@@ -6,6 +6,7 @@ import type { TypeName } from '../../../crdt/crdt.js';
 import type { Engine } from '../../../store/engine.js';
 import { ContainerHandle } from '../../../store/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
+import { sumOver } from '../keyspace.js';
 import { syntaxError } from '../redis-error.js';
 import { FIRST_PAGE, scanElements } from '../scan.js';
 import { textInSteps } from '../stored-text.js';
@@ -24,10 +25,10 @@ export const MEMORY: Commands = {
 const SUBCOMMANDS: Commands = {
   stats: {
     arity: 2,
-    run({ store, client: { permissions }, reply }) {
+    run({ server: { keyspaces }, client: { permissions }, reply }) {
       permissions.checkMonitor();
-      const { bytes } = store;
-      const keys = store.replica.keyCounts.total;
+      const bytes = sumOver(keyspaces, ({ store }) => store.bytes);
+      const keys = sumOver(keyspaces, ({ store }) => store.replica.keyCounts.total);
       const values = {
         'total.allocated': process.memoryUsage.rss(),
         'keys.count': keys,

@@ -59,10 +59,10 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
   return {
     arity: atLeast(2),
     isForSubscribers: true,
-    *run({ store, server, client, reply }, request): Steps<void> {
+    *run({ server, client, reply }, request): Steps<void> {
       // `indexReservedNames` waits until any large transfer from another node has been merged. The transfer can contain
       // messages that were published before this subscription, and the client must not receive them.
-      yield* store.indexReservedNames();
+      yield* server.keyspace.store.indexReservedNames();
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);

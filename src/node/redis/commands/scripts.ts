@@ -152,7 +152,8 @@ function cacheScript({ server, client }: Context, source: Buffer): string {
  * `overlay`) may still be merging.
  */
 export function isReady({ server, store }: Context): boolean {
-  return server.scripts.isReady() && store.replica.overlay === undefined;
+  // With partitions, the libraries of functions are in another store than the keys.
+  return server.scripts.isReady() && (store.replica.overlay ?? server.keyspace.store.replica.overlay) === undefined;
 }
 
 /**

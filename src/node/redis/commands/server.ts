@@ -5,6 +5,7 @@
  * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/redis.md on
  * how the command differs from Redis.
  */
+import type { Gateway } from '../../clients/gateway.js';
 import {
   atLeast,
   type Blocked,
@@ -80,23 +81,34 @@ function refused(remedy: string): Command {
 }
 
 /**
- * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node.
+ * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node. With
+ * partitions, only those count that the client has used.
  *
  * The command blocks: the connection calls `attempt` now and whenever `watch` reports a change, until it returns true.
  * If the timeout comes first, the connection calls `replyTimeout`.
  */
-function waitForRegions({ server: { gateway }, reply }: Context, request: Request): Blocked {
+function waitForRegions({ server, route, client, reply }: Context, request: Request): Blocked {
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
-  // The sequence number of this node's latest write.
-  const lastWrite = gateway.store.dot;
-  const replyCount = (): void => reply.integer(gateway.countRegionsWith(lastWrite));
+  const used = (): Gateway[] => [server.keyspace, ...(route?.used() ?? [])].map(({ gateway }) => gateway);
+  // The sequence number of the latest write in each store. The map is weak, because a copy may be dropped meanwhile.
+  const lastWrites = new WeakMap(used().map((gateway) => [gateway, gateway.store.dot]));
+  let ofMoved = Number.POSITIVE_INFINITY;
+  const count = (): number => {
+    ofMoved = Math.min(ofMoved, route?.takeRegionsOfMoved() ?? ofMoved);
+    return Math.min(ofMoved, ...used().map((gateway) => gateway.countRegionsWith(lastWrites.get(gateway) as number)));
+  };
+  const replyCount = (): void => reply.integer(count());
   return {
     timeoutMs,
     attempt() {
-      const isDone = gateway.countRegionsWith(lastWrite) >= wanted;
+      const isDone = count() >= wanted;
       if (isDone) replyCount();
+      else if (ofMoved < wanted)
+        throw new RedisError(
+          `ERR WRONG_NODE a partition has moved when ${ofMoved} other regions had its writes; they still replicate, but this node cannot confirm that`,
+        );
       return isDone;
     },
     replyTimeout: replyCount,
@@ -104,8 +116,12 @@ function waitForRegions({ server: { gateway }, reply }: Context, request: Reques
       const waiter = { becameDurable: changed };
       // Calls `changed` once `wanted` regions have the writes. The last two arguments are only passed back to the
       // waiter. SDK connections use them to identify their writes; WAIT does not need them.
-      gateway.awaitDurability(wanted, waiter, 0, 0);
-      return () => gateway.forgetDurability(waiter);
+      for (const gateway of used()) gateway.awaitDurability(wanted, waiter, 0, 0);
+      client.onUsedCopyEnd = changed;
+      return () => {
+        client.onUsedCopyEnd = undefined;
+        for (const gateway of used()) gateway.forgetDurability(waiter);
+      };
     },
   };
 }

@@ -36,7 +36,7 @@ export function limitedReader(context: Context): PatternReader {
 
 /** The value of the key, or of the field, that a pattern names for an element; undefined if there is none. */
 function* readPattern(
-  { store, strings, client }: Context,
+  { store, strings, client, route }: Context,
   pattern: Buffer,
   element: Buffer,
 ): Steps<Buffer | undefined> {
@@ -48,6 +48,7 @@ function* readPattern(
   const keyEnd = hasField ? arrow : pattern.length;
   const bytes = Buffer.concat([pattern.subarray(0, starAt), element, pattern.subarray(starAt + 1, keyEnd)]);
   const key = client.keyPrefix + nameOf(bytes, 0, bytes.length);
+  route?.checkKey(key);
   const type = store.type(key);
   if (!hasField) return isString(type) ? strings.bytes(key) : undefined;
   if (type !== 'map') return undefined;

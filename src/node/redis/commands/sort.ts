@@ -65,6 +65,7 @@ function sortCommand({ isReadOnly }: { readonly isReadOnly: boolean }): Command 
     *run(context, request) {
       const options = optionsIn(context, request, isReadOnly);
       const { target } = options;
+      if (target !== undefined) context.route?.checkKey(target);
       // This generator has not started yet. With STORE, it runs inside `withHeldTarget`, which first locks the target
       // (it may also be the source), and finally replies with the length of the list.
       const result = resultOf(context, request.key(1), options);

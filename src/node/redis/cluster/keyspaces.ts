@@ -1,0 +1,122 @@
+/**
+ * The keyspaces of a node with partitions: one for each copy that serves. A copy ends in three stages:
+ *
+ *   1. It executes no new commands, and waits for the long ones that have begun.
+ *   2. It waits until the other copies have its writes. New commands wait too, because a client that was redirected now
+ *      could miss its own writes.
+ *   3. Its keyspace is removed, and clients get MOVED.
+ */
+import { partitionOfHashSlot } from '../../../base/hash-slot.js';
+import type { Partitions } from '../../partitions/partitions.js';
+import { Keyspace } from '../keyspace.js';
+import { RedisError } from '../redis-error.js';
+import type { Server } from '../server.js';
+import { addressOf, mastersOf } from './masters.js';
+import type { ClusterView, Master } from './ports.js';
+
+export interface KeyspaceUser {
+  /** Whether a long command uses the keyspace now. */
+  isBusyIn(keyspace: Keyspace): boolean;
+  /** Must drop all references to a keyspace that was removed. */
+  leave(partition: number, keyspace: Keyspace): void;
+}
+
+export class Keyspaces implements ClusterView {
+  /** The number of partitions. */
+  readonly count: number;
+  readonly users: Set<KeyspaceUser> = new Set();
+  readonly #partitions: Partitions;
+  readonly #server: Server;
+  readonly #open: (Keyspace | undefined)[];
+
+  constructor(partitions: Partitions, server: Server) {
+    this.count = partitions.count;
+    this.#partitions = partitions;
+    this.#server = server;
+    this.#open = Array.from({ length: this.count }, () => undefined);
+    // Open keyspaces before their first command, because they report expired keys.
+    partitions.onChange.add(() => void this.served());
+  }
+
+  /** The keyspace of a partition at this node. In stages 1 and 2, its gateway does not serve. */
+  of(partition: number): Keyspace | undefined {
+    return this.#open[partition] ?? this.#add(partition);
+  }
+
+  masters(): Master[] {
+    return mastersOf(this.#partitions);
+  }
+
+  served(): Keyspace[] {
+    return this.#open.flatMap((_, partition) => this.of(partition) ?? []);
+  }
+
+  mastered(): Map<number, Keyspace> {
+    const { map, self } = this.#partitions;
+    const found = new Map<number, Keyspace>();
+    for (const partition of map.partitions) {
+      const keyspace = this.of(partition);
+      if (keyspace !== undefined && map.servers(partition)[0]?.node === self) found.set(partition, keyspace);
+    }
+    return found;
+  }
+
+  /** Errors: CLUSTERDOWN or TRYAGAIN, unless each partition has a master in this region. */
+  checkCoverage(): void {
+    const { map, self, options } = this.#partitions;
+    for (let partition = 0; partition < this.count; partition++) {
+      const [master] = map.servers(partition);
+      if (master === undefined || (master.node === self && this.#partitions.local(partition) === undefined))
+        throw this.#unavailable(partition);
+      if (master.region !== options.region)
+        throw new RedisError(`TRYAGAIN only other regions serve partition ${partition} now: see merganser partitions`);
+    }
+  }
+
+  /** The reply for a hash slot that this node does not serve. */
+  redirection(hashSlot: number): RedisError {
+    const partition = partitionOfHashSlot(hashSlot, this.count);
+    const others = this.#partitions.remote(partition);
+    for (const { node } of others) {
+      const address = addressOf(this.#partitions, node);
+      if (address !== undefined) return new RedisError(`MOVED ${hashSlot} ${address.host}:${address.port}`);
+    }
+    if (others[0] === undefined) return this.#unavailable(partition);
+    return new RedisError(`CLUSTERDOWN ${others[0].node} has the key, but no address: start it with --advertise`);
+  }
+
+  #unavailable(partition: number): RedisError {
+    const { code, message } = this.#partitions.unavailable(partition);
+    const isBrief = code === 'NOT_READY' || this.#partitions.map.holders(partition).some(({ isUp }) => isUp);
+    return new RedisError(`${isBrief ? 'TRYAGAIN' : 'CLUSTERDOWN'} ${code} ${message}`);
+  }
+
+  #add(partition: number): Keyspace | undefined {
+    const copy = this.#partitions.local(partition);
+    if (copy === undefined) return undefined;
+    const { gateway, parts } = copy;
+    const keyEvents = this.#server.keyEvents.forCopy(gateway.store, () => this.#reportsExpiry(partition));
+    const keyspace = new Keyspace(gateway, keyEvents);
+    const { users } = this;
+    const remove = (): void => {
+      parts.endpoints.redis = this.#open[partition] = undefined;
+      keyEvents.close();
+      for (const user of users) user.leave(partition, keyspace);
+    };
+    parts.endpoints.redis = {
+      get isWriting() {
+        return [...users].some((user) => user.isBusyIn(keyspace));
+      },
+      stop: remove,
+      destroy: remove,
+    };
+    this.#open[partition] = keyspace;
+    return keyspace;
+  }
+
+  /** All copies of a key expire. The server with the first name reports that, so that subscribers get one message. */
+  #reportsExpiry(partition: number): boolean {
+    const { map, self } = this.#partitions;
+    return map.servers(partition).every(({ node }) => node >= self);
+  }
+}

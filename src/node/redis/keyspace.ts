@@ -1,0 +1,28 @@
+/** One store, with the state that Redis commands keep about its keys. A node with partitions has one for each copy. */
+import type { Engine } from '../../store/engine.js';
+import type { Gateway } from '../clients/gateway.js';
+import type { KeyEvents } from './key-events.js';
+import { Strings } from './strings.js';
+import { WaitingClients } from './waiting-clients.js';
+
+export class Keyspace {
+  readonly gateway: Gateway;
+  readonly store: Engine;
+  /** Maps Redis strings to the registers and counters of the store. */
+  readonly strings: Strings;
+  /** The clients that are blocked in commands such as BLPOP. */
+  readonly waiting: WaitingClients;
+  readonly keyEvents: KeyEvents;
+
+  constructor(gateway: Gateway, keyEvents: KeyEvents) {
+    this.gateway = gateway;
+    this.store = gateway.store;
+    this.strings = new Strings(gateway.store);
+    this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
+    this.keyEvents = keyEvents;
+  }
+}
+
+export function sumOver(keyspaces: readonly Keyspace[], count: (keyspace: Keyspace) => number): number {
+  return keyspaces.reduce((sum, keyspace) => sum + count(keyspace), 0);
+}

@@ -1,0 +1,185 @@
+/** A node with partitions is a node of a Redis Cluster. */
+import { describe, expect, it, vi } from 'vitest';
+import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
+import type { MerganserNode } from '../../../src/node/index.js';
+import { nameOf } from '../../../src/node/redis/names.js';
+import { aFolder, aNode, urlOf } from '../nodes.js';
+import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from '../partitions/region.js';
+import { RawClient, type Reply, requestOf } from './raw-client.js';
+
+const KEYS = Array.from({ length: 60 }, (_, i) => `key${i}`).sort();
+const clientOf = (node: MerganserNode): Promise<RawClient> => RawClient.open(urlOf(node));
+const moved = (key: string, to: MerganserNode): Error =>
+  new Error(`MOVED ${hashSlotOfKey(key)} ${new URL(urlOf(to)).host}`);
+const errorOf = async (reply: Promise<Reply>): Promise<string> => ((await reply) as Error).message;
+
+/** Sends a pipeline of commands, whose words are separated by spaces. */
+async function send(client: RawClient, ...lines: string[]): Promise<Reply[]> {
+  client.send(Buffer.concat(lines.map((line) => requestOf(line.split(' ')))));
+  const replies: Reply[] = [];
+  for (const _ of lines) replies.push(await client.reply());
+  return replies;
+}
+
+/** Two nodes. `a` has all partitions, until `move` gives that of `key` to `b`. */
+async function beforeMove() {
+  const a = await aHolder('a');
+  const partitions = partitionsOf(a);
+  partitions.pause(true);
+  const b = await aHolder('b', a);
+  await expect.poll(() => partitions.map.nodes.size).toBe(2);
+  const key = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.includes('b')) as string;
+  const move = (): Promise<void> => {
+    partitions.pause(false);
+    return settled([a, b]);
+  };
+  return { a, b, key, move, client: await clientOf(a) };
+}
+
+describe('a node with partitions', () => {
+  it('executes the commands for its keys, and redirects the others', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    const [client, here, there] = [await clientOf(a), aKeyAt(a), aKeyAt(b)];
+    expect(await send(client, `INCR ${here}`, `SET ${there} 1`, `GET ${here}`)).toEqual([1, moved(there, b), '1']);
+    expect(a.storeOf(here).counter(here).value()).toBe(1);
+    expect(await send(client, 'MULTI', `INCR ${here}`, `SET {${here}}x 1`, 'EXEC')).toContainEqual([2, 'OK']);
+    expect(await client.call('HELLO')).toContain('cluster');
+    expect(await client.call('INFO')).toMatch(/redis_mode:cluster.*cluster_enabled:1.*db0:keys=2/s);
+    expect(await client.call('CLUSTER', 'COUNTKEYSINSLOT', `${hashSlotOfKey(here)}`)).toBe(2);
+    expect(await client.call('CLUSTER', 'GETKEYSINSLOT', `${hashSlotOfKey(here)}`, '1')).toEqual([here]);
+    expect(await client.call('CLUSTER', 'SHARDS')).toHaveLength(2);
+    expect(partitionsOf(a).host.engine.size).toBe(0);
+  });
+
+  it('refuses keys of several hash slots, declared or not, and other databases', async () => {
+    const node = await aHolder('a');
+    const client = await clientOf(node);
+    await send(client, 'RPUSH a 1', 'GEOADD {a}places 1 1 x');
+    // `b` and `f` have different hash slots in one partition.
+    expect(await errorOf(client.call('BRPOP', 'b', 'f', '0'))).toMatch(/^CROSSSLOT the keys "b" and "f"/);
+    const script = "EVAL return(redis.call('set',ARGV[1],1))";
+    const sorts = ['SORT a STORE b', 'SORT a BY {b}*', 'SORT a GET {b}*', 'GEORADIUS {a}places 1 1 9 km STORE b'];
+    for (const reply of await send(client, ...sorts, 'ZUNIONSTORE b 1 a', `${script} 0 b`, `${script} 1 a b`))
+      expect((reply as Error).message).toMatch(/CROSSSLOT/);
+    expect(await send(client, `${script} 1 a {a}1`, 'SORT a GET {a}*', 'SELECT 0')).toEqual(['OK', ['1'], 'OK']);
+    const [, , second, exec] = await send(client, 'MULTI', 'DEL a', 'DEL b', 'EXEC');
+    expect([second, exec].map((reply) => (reply as Error).message.split(' ')[0])).toEqual(['CROSSSLOT', 'EXECABORT']);
+    for (const reply of await send(client, 'SELECT 1', 'MOVE a 1', 'SWAPDB 0 1', 'COPY a {a}2 DB 1'))
+      expect((reply as Error).message).toMatch(/not allowed in cluster mode/);
+    expect([await client.call('DBSIZE'), partitionsOf(node).host.engine.size]).toEqual([3, 0]);
+  });
+
+  it('stores a binary key in the partition in which other clients look for it', async () => {
+    const node = await aHolder('a');
+    const client = await clientOf(node);
+    for (const text of ['', '\0a', '__proto__', 'a\xff', '{\xfe}x', '\xf4\x8f\xb8\x80', '\xf4\x8f\xbc\x83a']) {
+      const bytes = Buffer.from(text, 'latin1');
+      const name = nameOf(bytes, 0, bytes.length);
+      await client.call('SET', bytes, 'x');
+      expect(await client.call('CLUSTER', 'KEYSLOT', bytes)).toBe(hashSlotOfKey(name));
+      expect(node.storeOf(name).register(name).get()).toBe('x');
+    }
+  });
+
+  it('lists each key at one master, although two copies serve it', async () => {
+    const clients = await Promise.all((await aRegion(['a', 'b'], { copies: 2 })).map(clientOf));
+    const atAll = async (line: string) => (await Promise.all(clients.map((one) => send(one, line)))).flat(2);
+    await send(clients[0]!, ...KEYS.map((key) => `SET ${key} 1`));
+    await expect.poll(async () => ((await atAll('KEYS *')) as string[]).sort()).toEqual(KEYS);
+    for (const client of clients) {
+      const scanned: string[] = [];
+      let cursor = '0';
+      do {
+        const [next, keys] = (await client.call('SCAN', cursor, 'COUNT', '3')) as [string, string[]];
+        scanned.push(...keys);
+        cursor = next;
+      } while (cursor !== '0');
+      expect(scanned.sort()).toEqual(((await client.call('KEYS', '*')) as string[]).sort());
+      expect(await client.call('DBSIZE')).toBe(scanned.length);
+      expect(scanned).toContain(await client.call('RANDOMKEY'));
+    }
+    await atAll('FLUSHALL');
+    expect(await atAll('DBSIZE')).toEqual([0, 0]);
+  });
+
+  it('refuses a partition that is down, and serves the others', async () => {
+    const a = await aHolder('a');
+    const b = await aHolder('b', a, { data: await aFolder() });
+    await settled([a, b]);
+    const [client, key] = [await clientOf(a), aKeyAt(b)];
+    await b.close();
+    await expect.poll(() => errorOf(client.call('GET', key))).toMatch(/^CLUSTERDOWN .* only at b/);
+    expect(await errorOf(client.call('KEYS', '*'))).toMatch(/^CLUSTERDOWN/);
+    expect(await client.call('INCR', aKeyAt(a))).toBe(1);
+  });
+
+  it('shares messages, notifications and functions with the other nodes', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    const [listener, writer, key] = [await clientOf(a), await clientOf(b), aKeyAt(b)];
+    const library = "#!lua name=l\nredis.register_function('f', function(k) redis.call('psetex', k[1], 50, 1) end)";
+    await listener.call('FUNCTION', 'LOAD', library);
+    await send(listener, 'CONFIG SET notify-keyspace-events K$x', `SUBSCRIBE __keyspace@0__:${key}`, 'SSUBSCRIBE s');
+    await partitionsOf(b).host.waits.waitUntil(() => partitionsOf(b).host.engine.replica.vv.covers(partitionsOf(a).host.engine.replica.vv));
+    expect(await send(writer, 'SPUBLISH s hello', `FCALL f 1 ${key}`)).toEqual([0, null]);
+    for (const text of ['hello', 'set', 'expired']) await expect.poll(() => listener.reply(), {timeout:3000, message:text}).toContain(text);
+  });
+
+  it('answers WAIT once another region has the writes of all used partitions', async () => {
+    const a = await aHolder('a');
+    const b = await aHolder('b', a, { region: 'eu' });
+    expect(await send(await clientOf(a), 'INCR a', 'INCR b', 'GET c', 'WAIT 1 0')).toEqual([1, 1, null, 1]);
+    expect(['a', 'b'].map((key) => b.storeOf(key).counter(key).value())).toEqual([1, 1]);
+  });
+});
+
+describe('the move of a partition', () => {
+  it('redirects a blocked client once, and a queued transaction', async () => {
+    const { a, b, key, move, client } = await beforeMove();
+    const blocked = send(await clientOf(a), `BLPOP ${key} 0`, 'PING');
+    await expect.poll(() => client.call('INFO')).toContain('blocked_clients:1');
+    await send(client, 'MULTI', `INCR ${key}`);
+    await move();
+    expect(await blocked).toEqual([moved(key, b), 'PONG']);
+    expect(await send(client, 'EXEC', 'PING')).toEqual([moved(key, b), 'PONG']);
+  });
+
+  it('aborts a transaction that watches it, a scan, and a WAIT that it cannot confirm', async () => {
+    const { key, move, client } = await beforeMove();
+    await send(client, ...KEYS.map((one) => `SET ${one} 1`), `WATCH ${key}`);
+    const [cursor] = (await client.call('SCAN', '0')) as [string];
+    const waited = errorOf(client.call('WAIT', '1', '0'));
+    await move();
+    expect(await waited).toMatch(/^ERR WRONG_NODE/);
+    expect(await send(client, 'MULTI', `INCR ${key}`, 'EXEC')).toEqual(['OK', 'QUEUED', null]);
+    expect(await errorOf(client.call('SCAN', cursor))).toMatch(/partitions have moved/);
+  });
+
+  it('ends shares together with their connection', async () => {
+    const { b, key, move, client } = await beforeMove();
+    expect(await client.call('MG.GAUGE.INCR', key)).toBe(1);
+    await move();
+    await expect(client.reply()).rejects.toThrow(/closed/);
+    expect(b.storeOf(key).gauge(key).value()).toBe(0);
+  });
+
+  it('waits for a long command, and redirects only when the new copy has its writes', async () => {
+    const { a, b, key, move, client } = await beforeMove();
+    const { gateway } = partitionsOf(a).local(partitionsOf(a).of(key))!;
+    await client.call('SET', key, '1');
+    const deletion = vi.spyOn(gateway.store, 'completeDeletions').mockImplementationOnce(function* () {
+      while (gateway.isServing) yield;
+      for (const end = performance.now() + 100; performance.now() < end;) yield;
+    });
+    const renamed = client.call('RENAME', key, `{${key}}new`);
+    await vi.waitFor(() => expect(deletion).toHaveBeenCalled());
+    const [reader, moving] = [await clientOf(a), move()];
+    while ((await reader.call('GET', key)) === '1');
+    expect(b.storeOf(key).keys()).toEqual([`{${key}}new`]);
+    expect(await renamed).toBe('OK');
+    await moving;
+  });
+});
+
+it('a node without partitions says that it is no cluster', async () => {
+  expect(await errorOf((await clientOf(await aNode())).call('CLUSTER', 'SLOTS'))).toMatch(/cluster support disabled/);
+});
