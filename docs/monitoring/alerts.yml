@@ -68,3 +68,37 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} answered requests with INTERNAL_ERROR. Please report the stack in its log.'
           runbook: docs/runbook.md
+      - alert: MerganserPartitionsLost
+        expr: merganser_partitions_lost > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'No member has a copy of {{ $value }} partitions. Requests for their keys fail.'
+          runbook: docs/runbook.md#with-partitions
+      - alert: MerganserPartitionsUnavailable
+        expr: merganser_partitions_unavailable > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} finds no node that serves {{ $value }} partitions. Start their nodes.'
+          runbook: docs/runbook.md#with-partitions
+      - alert: MerganserPartitionsUnderReplicated
+        expr: merganser_partitions_under_replicated > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The region of {{ $labels.instance }} has too few copies of {{ $value }} partitions.'
+          runbook: docs/runbook.md#with-partitions
+      - alert: MerganserRebalanceStalled
+        expr: merganser_partition_moves > 0 and changes(merganser_rebalance_progress_ratio[10m]) == 0 and merganser_partition_moves_paused == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} moves in the region of {{ $labels.instance }} make no progress. Read the status of the receiving nodes.'
+          runbook: docs/runbook.md#with-partitions
+      - alert: MerganserMovesPaused
+        expr: merganser_partition_moves_paused == 1
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Moves are still paused, so the copies of a failed node are not replaced. Run `merganser partitions resume`.'
+          runbook: docs/runbook.md#with-partitions

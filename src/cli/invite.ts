@@ -55,15 +55,21 @@ export async function join(address: string, code: string | undefined, flags: Fla
   const region = settings.region ?? [await regionFromTerminal()];
   // Redeem the invitation only now, after all prompts and checks that can fail, because it works only once. The node's
   // response is encrypted, and `open` decrypts it.
-  const { cluster, secrets, join: seeds } = invitation.open(await acceptInvitation(address, invitation.request));
+  const {
+    cluster,
+    secrets,
+    join: seeds,
+    partitioning,
+  } = invitation.open(await acceptInvitation(address, invitation.request));
   if (secrets.length > 0) await writePrivately(secretFile.path, `${secrets.join('\n')}\n`, secretFile);
   // A cluster without a secret runs with `--insecure`, and so must the new node.
   const access = secrets.length > 0 ? { 'secret-file': [secretFile.path] } : { insecure: ['true'] };
+  const shared = partitioning && { partitions: [`${partitioning.count}`], copies: [`${partitioning.copies}`] };
   // `writeNode` writes the settings file, and prints its name together with these files.
   const writtenFiles = access['secret-file'];
   await writeNode(
     file,
-    { ...addresses, ...access, ...settings, region, cluster: [cluster], join: seeds },
+    { ...addresses, ...access, ...shared, ...settings, region, cluster: [cluster], join: seeds },
     writtenFiles,
   );
   printNextSteps();

@@ -4,7 +4,7 @@
  *
  * The commands are declared in the order of `--help`. shared-options.ts adds the options that many of them have.
  */
-import { Command, Option } from 'commander';
+import { Argument, Command, Option } from 'commander';
 import { DEFAULT_PORT } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
 import type { BackupFlags, RestoreFlags } from './backup.js';
@@ -16,6 +16,7 @@ import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
 import type { InviteFlags } from './invite.js';
 import type { MembersFlags } from './members.js';
+import type { PartitionsAction, PartitionsFlags } from './partitions.js';
 import type { RedisFlags } from './redis/copy.js';
 import { SERVER_OPTIONS } from './settings/server-options.js';
 import { RELEASE } from '../node/package-folder.js';
@@ -129,7 +130,7 @@ withServerOptions(
     'secret-file': 'merganser.secret',
   },
   // The invitation contains these settings.
-  ['cluster', 'join'],
+  ['cluster', 'join', 'partitions'],
 ).action(async (address: string, code: string | undefined, flags: Flags) =>
   (await import('./invite.js')).join(address, code, flags),
 );
@@ -206,6 +207,18 @@ program
   .action(async (flags: MembersFlags) => (await import('./members.js')).members(flags));
 
 program
+  .command('partitions')
+  .description('show where the partitions are; pause or resume their moves; reset lost ones')
+  .addArgument(new Argument('[action]', 'what to change').choices(['pause', 'resume', 'reset']))
+  .option('--key <key>', 'show only the partition of this key, and its nodes')
+  .option(...atOption('any node of the region'))
+  .option(...YES)
+  .option('--json', 'print JSON')
+  .action(async (action: PartitionsAction | undefined, flags: PartitionsFlags) =>
+    (await import('./partitions.js')).partitions(action, flags),
+  );
+
+program
   .command('verify')
   .description(
     'compare the data of a node and its peers now; exit status 1 if anything differs, 2 if a peer was not compared',
@@ -259,7 +272,7 @@ program
   .argument('<node>', 'the name of the node to remove')
   .option(...atOption('the node that removes it'))
   .option(...YES)
-  .option('--force', 'even if the node still responds')
+  .option('--force', 'even if the node still responds, or has the only copy of a partition')
   .action(async (node: string, flags: MembersFlags) => (await import('./members.js')).evict(node, flags));
 
 program

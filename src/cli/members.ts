@@ -4,6 +4,7 @@ import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
 import type { MemberStatus } from '../node/cluster.js';
 import type { NodeStatus } from '../node/status.js';
+import { listPartitions, soleCopiesOf } from '../sync/partitions/overview-text.js';
 import { DEFAULT_ADDRESS, post, postTo, readStatus } from './request.js';
 import { confirm } from './confirm.js';
 import { duration } from './duration.js';
@@ -67,13 +68,15 @@ export async function bootstrap({ at = DEFAULT_ADDRESS, yes }: MembersFlags): Pr
 
 /** Removes a member that will not return, after a confirmation. Errors: NOT_FOUND, and those of the node. */
 export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = false }: MembersFlags): Promise<void> {
-  const { members: all } = await readStatus(at);
+  const { members: all, partitions } = await readStatus(at);
   const member = all.find((candidate) => candidate.node === node);
   if (member === undefined) throw new MerganserError('NOT_FOUND', `the cluster has no member called ${node}`);
   const silent =
     member.silentMs === 0 ? 'and answered just now' : `silent for ${duration(Math.round(member.silentMs / 1000))}`;
   const description = `${node} in ${member.region}, incarnation ${member.incarnation}, is ${member.state}, ${silent}.`;
-  const consequence = `${description} Its writes and objects that no other member has will be lost.`;
+  const sole = partitions === undefined ? [] : soleCopiesOf(partitions, node);
+  const loss = sole.length === 0 ? '' : ` It has the only copy of ${listPartitions(sole)}.`;
+  const consequence = `${description}${loss} Its writes and objects that no other member has will be lost.`;
   if (!(await confirm({ yes, consequence, question: 'Evict it?' }))) return;
   const { incarnation } = await post<MemberStatus>(at, '/v1/admin/evict', { node, force });
   process.stdout.write(`evicted: ${node}, incarnation ${incarnation}. If it still runs, it restarts empty.\n`);

@@ -6,6 +6,7 @@ import { permitMoreInlining } from '../node/compiler.js';
 import { urlHost } from '../node/config.js';
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import type { StorageStatus } from '../node/status.js';
+import { flagsToShare } from '../sync/partitions/overview-text.js';
 import { portOf } from './request.js';
 import { MEMORY_ONLY } from './status-text.js';
 import { onShutdown } from './shutdown.js';
@@ -80,7 +81,9 @@ function greeting(node: MerganserNode, { node: { listen, join, tls, secret, secr
   // Suggest the next port for a second node on this machine. Port 0 means that the system has chosen a random port.
   const nextPort = (listen.port === 0 ? DEFAULT_PORT : listen.port) + 1;
   const nextAddress = `${listen.host}:${nextPort}`;
-  const addNodeCommand = isLocal ? `start --region other --listen ${nextAddress} --join ${webSocketUrl}` : 'invite';
+  const { partitions } = node.status();
+  const place = partitions === undefined ? '--region other' : flagsToShare(partitions, node.region);
+  const addNodeCommand = isLocal ? `start ${place} --listen ${nextAddress} --join ${webSocketUrl}` : 'invite';
   const rows = [
     `${styleText('bold', 'merganser')}  node ${node.name}, region ${node.region}, cluster ${node.cluster}`,
     `  console   ${url}`,

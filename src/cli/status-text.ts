@@ -4,6 +4,7 @@ import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/stat
 import { timeOfDay } from '../node/status-problems.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import { duration } from './duration.js';
+import { describeRegion } from './partitions-text.js';
 import { bytes, table } from './table.js';
 
 /** Describes a node without a data folder. */
@@ -38,7 +39,8 @@ export function describeNode(node: DetailedStatus): string {
     `  release ${releaseOf(node)}, incarnation ${node.incarnation}, cluster ${node.cluster}${digest}`,
   ];
   const problems = node.problems.map((problem) => `  ${styleText('yellow', '!')} ${problem}\n`).join('');
-  return `${head.join('\n')}\n${describePeers(node)}${problems}`;
+  const region = node.partitions === undefined ? '' : describeRegion(node.partitions, node.region);
+  return `${head.join('\n')}\n${region}${describePeers(node)}${problems}`;
 }
 
 function describeEditors({ editors, documents }: NodeStatus['clients']): string {

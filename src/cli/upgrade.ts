@@ -5,6 +5,7 @@
  */
 import { styleText } from 'node:util';
 import { DRAINED, type NodeStatus } from '../node/status.js';
+import { listPartitions } from '../sync/partitions/overview-text.js';
 import { PROTOCOL } from '../sync/wire/handshake.js';
 import { requestHandover } from './members.js';
 import { DEFAULT_ADDRESS, readStatus } from './request.js';
@@ -16,7 +17,7 @@ export interface UpgradeFlags {
 
 export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);
-  const obstacles = obstaclesIn(status);
+  const obstacles = [...obstaclesIn(status), ...partitionObstacles(status)];
   if (json)
     process.stdout.write(
       `${JSON.stringify({ node: status.node, safe: obstacles.length === 0, obstacles }, null, 2)}\n`,
@@ -51,6 +52,20 @@ function obstaclesIn({ node, ready, joining, refused, stopping, members, problem
       obstacles.push(
         `${name} uses version ${protocol} of the protocol, this release version ${PROTOCOL}: they do not link`,
       );
+  return obstacles;
+}
+
+function partitionObstacles({ node, partitions }: NodeStatus): string[] {
+  if (partitions === undefined) return [];
+  const { moves, nodes, paused } = partitions;
+  const staying = nodes.filter((one) => one.node !== node && one.isUp && one.ending === undefined);
+  const elsewhere = new Set(staying.flatMap((one) => one.partitions.serving));
+  const sole = nodes.find((one) => one.node === node)?.partitions.serving.filter((one) => !elsewhere.has(one)) ?? [];
+  const obstacles: string[] = [];
+  if (sole.length > 0 && staying.length > 0)
+    obstacles.push(`only ${node} serves ${listPartitions(sole)}: run merganser drain first`);
+  if (moves.some(({ state }) => state === 'copying' || !paused))
+    obstacles.push('partitions are moving; wait until merganser partitions shows no moves');
   return obstacles;
 }
 

@@ -87,7 +87,9 @@ function withDelay({ mood, text }: Verdict): Verdict {
   return { mood: mood === 'good' ? 'warn' : mood, text: `This node answers slowly. Its last report: ${text}` };
 }
 
-function clusterVerdict({ region, peers, problems }: Status): Verdict {
+function clusterVerdict({ region, peers, problems, partitions }: Status): Verdict {
+  if (partitions !== undefined && partitions.lost.length + partitions.unavailable.length > 0)
+    return { mood: 'bad', text: 'The cluster is not healthy: some keys cannot be read or written.' };
   if (peers.some(({ agreement }) => agreement.state === 'DIFFERENT'))
     return { mood: 'bad', text: 'The cluster is not healthy: its nodes hold different data.' };
   if (problems.length > 0)

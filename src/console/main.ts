@@ -18,6 +18,7 @@ import { HistoryCard } from './history-card.js';
 import { KeysCard } from './keys-card.js';
 import { logIn } from './login.js';
 import { ObjectsCard } from './objects-card.js';
+import { PartitionsCard } from './partitions-card.js';
 import { PeersCard } from './peers-card.js';
 import { RegionsCard } from './regions-card.js';
 import { SlowCard } from './slow-card.js';
@@ -31,6 +32,7 @@ class Page {
   readonly #health = new Health();
   readonly #head = new Head();
   readonly #history = new HistoryCard();
+  readonly #partitions = new PartitionsCard();
   readonly #peers = new PeersCard();
   readonly #actions = new ActionsCard();
   readonly #slow = new SlowCard();
@@ -45,7 +47,7 @@ class Page {
   #region: string | undefined;
 
   constructor(root: Element) {
-    const cards = [this.#history, this.#peers, this.#actions, this.#objects, this.#slow];
+    const cards = [this.#partitions, this.#history, this.#peers, this.#actions, this.#objects, this.#slow];
     this.#body.append(...cards.map(({ element }) => element));
     root.append(this.#health.element, this.#head.element, this.#body);
     // Poll the status. If a request is slow, `showDelay` is called while it is in flight, and `isSlow` is set
@@ -74,6 +76,7 @@ class Page {
     this.#head.show(status);
     this.#region = status.region;
     this.#history.show(status);
+    this.#partitions.show(status);
     this.#peers.show(status);
     this.#actions.show(status);
     this.#objects.show(status);

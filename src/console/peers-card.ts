@@ -3,6 +3,7 @@
  * sender's writes, how many keys are still to be sent, and the traffic.
  */
 import { DEFAULT_PORT } from '../base/address.js';
+import { flagsToShare } from '../sync/partitions/overview-text.js';
 import { setAttributes, card, glossary, h, setText, stackingTable, stackingRow } from './dom.js';
 import { ago, bytes, count, duration, lag } from './format.js';
 import { Rates } from './rates.js';
@@ -48,12 +49,13 @@ export class PeersCard {
   );
   /** Lists the members that have no row in the table (see `memberText`). */
   readonly #others: HTMLElement = h('p', { class: 'note', 'data-list': 'others' });
+  readonly #command: HTMLElement = h('code', {}, commandForPeer(location));
   /** Shown instead of the table while the cluster has no other node. */
   readonly #alone: HTMLElement = h(
     'div',
     { hidden: true },
     h('p', {}, 'No other region yet. Start one, and both will have the same data:'),
-    h('pre', {}, h('code', {}, commandForPeer(location))),
+    h('pre', {}, this.#command),
   );
   readonly #words: HTMLElement = glossary({ ...STATES, ...WORDS });
   readonly #rates = new Rates();
@@ -69,7 +71,8 @@ export class PeersCard {
     );
   }
 
-  show({ node, peers, members }: Status): void {
+  show({ node, peers, members, partitions }: Status): void {
+    if (partitions !== undefined) setText(this.#command, commandForPeer(location, flagsToShare(partitions, 'other')));
     const others = members.filter((member) => member.node !== node && !peers.some((peer) => peer.node === member.node));
     setText(this.#others, others.map(memberText).join(' · '));
     setAttributes(this.#alone, { hidden: peers.length + others.length > 0 });
@@ -109,16 +112,14 @@ export class PeersCard {
 }
 
 /** The command that starts a second node beside the one that serves this page. */
-export function commandForPeer({
-  host,
-  hostname,
-  port,
-  protocol,
-}: Pick<Location, 'host' | 'hostname' | 'port' | 'protocol'>): string {
+export function commandForPeer(
+  { host, hostname, port, protocol }: Pick<Location, 'host' | 'hostname' | 'port' | 'protocol'>,
+  flags = '--region other',
+): string {
   const isLoopback = ['127.0.0.1', 'localhost', '[::1]'].includes(hostname);
   // A second node on the same machine needs a port of its own.
   const listen = isLoopback ? ` --listen 127.0.0.1:${(Number(port) || DEFAULT_PORT) + 1}` : '';
-  return `npx merganser start --region other${listen} --join ${protocol.replace('http', 'ws')}//${host}`;
+  return `npx merganser start ${flags}${listen} --join ${protocol.replace('http', 'ws')}//${host}`;
 }
 
 /** Whether the peer's data is equal to this node's, and the time of the last comparison. */

@@ -12,6 +12,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   OBJECT_UNAVAILABLE: 'data-on-disk',
   OUT_OF_MEMORY: 'memory',
   OVER_BUDGET: 'memory',
+  PARTITION_UNAVAILABLE: 'with-partitions',
   REPLICAS_DIFFER: 'replicas-differ',
   STALE_INCARNATION: 'a-node-does-not-connect',
   TOO_MANY_MEMBERS: 'remove-a-node',
@@ -25,6 +26,7 @@ const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
   [/(has|have) been down for/, 'remove-a-node'],
   [/have not arrived, although it is linked|has not acknowledged the writes/, 'a-peer-is-far-behind'],
   [/^seed .* is not connected|^other nodes cannot find this one/, 'a-node-does-not-connect'],
+  [/^moves are paused/, 'with-partitions'],
   [/^the node is still joining/, 'planned-restarts'],
 ];
 

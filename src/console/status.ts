@@ -1,5 +1,6 @@
 /** The part of a node's status that the page shows, and the functions with which the page polls nodes. */
 import { MerganserError } from '../client/index.js';
+import type { PartitionsStatus } from '../sync/partitions/overview.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 
 /** A peer's row in the status. */
@@ -60,6 +61,7 @@ export interface Status {
     /** By bucket: the changes not yet uploaded to its backing store. `oldest` is in milliseconds since 1970. */
     readonly uploads: Readonly<Record<string, { waiting: number; oldest?: number; problem?: string }>>;
   };
+  readonly partitions?: PartitionsStatus;
   readonly peers: readonly Peer[];
   readonly members: readonly Member[];
   readonly problems: readonly string[];

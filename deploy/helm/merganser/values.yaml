@@ -1,8 +1,14 @@
 # The region of this release. Clients that ask for copies in other regions count regions, not pods.
 region: local
 
-# Each pod has all data. With two or more, one can be restarted without an interruption for clients.
+# With two or more pods, one can be restarted without an interruption for clients.
 replicas: 2
+
+# With 1, each pod has all data. With more, such as 64, the pods share it (docs/partitions.md); run `merganser leave` in
+# the last pod before you lower `replicas`. The number is the same in all regions, and cannot be changed later.
+partitions: 1
+# How many pods hold each partition, and the bytes of each object. The same in all regions.
+copies: 2
 
 # Addresses of nodes in other regions, such as wss://merganser.eu.example:7400.
 join: []

@@ -41,6 +41,8 @@ export interface ClusterAccess {
   readonly secrets: readonly string[];
   /** Addresses of running nodes. */
   readonly join: readonly string[];
+  /** The options `partitions` and `copies`, if the cluster has partitions. */
+  readonly partitioning?: { readonly count: number; readonly copies: number } | undefined;
 }
 
 interface Invitation {

@@ -56,7 +56,8 @@ export function acceptanceApp(source: InvitationSource & { readonly log: NodeLog
     const response = answerWithProblems(() => {
       const status = source.status();
       const secrets = access.secret?.texts ?? [];
-      const content = { cluster: status.cluster, secrets, join: seedAddresses(status) };
+      const partitioning = status.partitions && { count: status.partitions.count, copies: status.partitions.copies };
+      const content = { cluster: status.cluster, secrets, join: seedAddresses(status), partitioning };
       try {
         // `accept` verifies the proof, and encrypts `content` so that only the new machine can read it.
         const answer = access.invitations.accept(c.req.param('request'), content);

@@ -8,6 +8,7 @@
  */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { QueueStatus } from '../../objects/status.js';
+import type { PartitionsStatus } from '../../sync/partitions/overview.js';
 import type { NodeStatus } from '../status.js';
 
 type Labels = Readonly<Record<string, string>>;
@@ -65,6 +66,11 @@ function perBucket(help: string, value: (queue: QueueStatus) => number | undefin
       return n === undefined ? [] : [[n, { bucket }] as const];
     });
   return { help, labels: ['bucket'], samples };
+}
+
+/** A metric without labels that only a node with partitions has. */
+function ofPartitions(help: string, value: (status: PartitionsStatus) => number | boolean): Family {
+  return { help, samples: ({ status: { partitions } }) => (partitions ? [[Number(value(partitions))]] : []) };
 }
 
 const isLinked = ({ link }: NodeStatus['peers'][number]): boolean => link !== undefined;
@@ -174,6 +180,35 @@ const GAUGES: Readonly<Record<string, Family>> = {
     samples: ({ status: { credentials } }) =>
       credentials.certificate === undefined ? [] : [[credentials.certificate.until / 1000]],
   },
+  merganser_partitions: ofPartitions('Number of partitions of the cluster.', ({ count }) => count),
+  merganser_partitions_lost: ofPartitions('Partitions of which no member has a copy.', ({ lost }) => lost.length),
+  merganser_partitions_unavailable: ofPartitions(
+    'Partitions that have a copy, but that no reachable node serves.',
+    ({ unavailable }) => unavailable.length,
+  ),
+  merganser_partitions_under_replicated: ofPartitions(
+    'Partitions with too few serving copies in the region.',
+    ({ underReplicated }) => underReplicated.length,
+  ),
+  merganser_partitions_balanced: ofPartitions(
+    'Whether each node of the region serves exactly its share.',
+    ({ isBalanced }) => isBalanced,
+  ),
+  merganser_partition_moves: ofPartitions('Running and waiting moves in the region.', ({ moves }) => moves.length),
+  merganser_partition_moves_paused: ofPartitions('Whether an operator has paused the moves.', ({ paused }) => paused),
+  merganser_rebalance_progress_ratio: ofPartitions(
+    'Completed share of the present moves; 1 without any.',
+    ({ progress }) => progress,
+  ),
+  merganser_region_keys: ofPartitions('Keys of the region, without their further copies.', ({ keys }) => keys),
+  merganser_partition_copies: {
+    help: 'Copies of partitions at this node.',
+    labels: ['state'],
+    samples: ({ status: { node, partitions } }) =>
+      Object.entries(partitions?.nodes.find((one) => one.node === node)?.partitions ?? {}).map(
+        ([state, { length }]) => [length, { state }],
+      ),
+  },
   merganser_journal_bytes: {
     help: 'Size of the data folder.',
     samples: ({ status: { storage } }) => (storage === undefined ? [] : [[storage.bytes]]),
@@ -207,6 +242,10 @@ const COUNTERS: Readonly<Record<string, Family>> = {
     labels: ['result'],
     samples: ({ status: { objects } }) => valuesByLabel({ hit: objects.hits, miss: objects.misses }, 'result'),
   },
+  merganser_partition_moved_bytes_total: ofPartitions(
+    'Bytes that this node has sent to new copies.',
+    ({ movedBytes }) => movedBytes,
+  ),
   merganser_expired_keys_total: singleValue('Keys that have expired.', ({ expiredKeys }) => expiredKeys),
   merganser_connections_closed_for_memory_total: singleValue(
     'Connections that were closed because clients and peers held too much memory.',

@@ -42,3 +42,8 @@ export function soleCopiesOf({ nodes }: PartitionsStatus, name: string): number[
   const elsewhere = new Set(completeAt(false));
   return completeAt(true).filter((one) => !elsewhere.has(one));
 }
+
+/** The flags with which a further node takes a share of this region. */
+export function flagsToShare({ count, copies }: PartitionsStatus, region: string): string {
+  return `--region ${region} --partitions ${count} --copies ${copies}`;
+}

@@ -545,7 +545,8 @@ describe('the HTTP interface of a node with a secret', () => {
       '//status',
     ];
     for (const path of others) expect([path, await sent(path)]).toEqual([path, 403]);
-    for (const path of ['/status', '/v1/admin/drain']) expect([path, await sent(path, 'POST')]).toEqual([path, 403]);
+    for (const path of ['/status', '/v1/admin/drain', '/v1/admin/partitions/pause'])
+      expect([path, await sent(path, 'POST')]).toEqual([path, 403]);
   });
 
   it('refuses a request whose host contains the path of another endpoint', async () => {

@@ -58,10 +58,13 @@ describe('the status of a node with partitions', () => {
     const a = await aHolder('a');
     const b = await aHolder('b', a, { data: await aFolder() });
     await settled([a, b]);
-    expect(b.status().storage!.bytes).toBeGreaterThan(b.parts.dataFolder!.status.bytes);
+    expect(b.status().storage!.bytes).toBeGreaterThan(partitionsOf(b).host.dataFolder!.status.bytes);
     const key = aKeyAt(b);
     await b.close();
     await expect.poll(() => a.status().problems.join()).toMatch(/no node serves partitions .*wait for b/);
+    const metrics = await (await fetch(`${a.url}/metrics`)).text();
+    expect(metrics).toContain('merganser_partitions_unavailable 3');
+    expect(metrics).toContain('merganser_partition_copies{state="serving"} 3');
     expect(() => a.evict('b')).toThrow(/b has the only copy of partitions/);
     expect(a.resetPartitions()).toEqual([]);
     a.evict('b', { force: true });
@@ -74,6 +77,14 @@ describe('the status of a node with partitions', () => {
     expect(a.resetPartitions()).toHaveLength(3);
     await expect.poll(() => a.status()).toMatchObject({ problems: [], partitions: { isBalanced: true } });
     expect(a.storeOf(key).keys()).toEqual([]);
+  });
+
+  it('counts no moves to a drained node, while a new one takes its share', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    await b.drain();
+    const c = await aHolder('c', a);
+    await expect.poll(() => shown(c)).toMatchObject({ moves: [], unavailable: [] });
+    expect(shown(c).nodes[2]!.partitions.serving.length).toBeGreaterThanOrEqual(2);
   });
 
   it('reports a node with another number of copies', async () => {

@@ -10,6 +10,11 @@
   "advertise" (printf "$(MERGANSER_NODE).%s:7400" $nodes)
   "json-logs" true
 }}
+{{- /* Defaults are omitted, so that an image of an earlier release still starts. */}}
+{{- range $setting, $default := dict "partitions" 1 "copies" 2 }}
+{{- $value := get $.Values $setting | default $default | int }}
+{{- if ne $value $default }}{{ $_ := set $settings $setting $value }}{{ end }}
+{{- end }}
 {{- /* Kubernetes ends the process ten seconds later. */}}
 {{- $_ := set $settings "stop-timeout" (printf "%ds" (sub .Values.terminationGracePeriodSeconds 10)) }}
 {{- /* The names of the service for clients, for the certificates that the nodes issue. */}}
