@@ -128,6 +128,10 @@ async function copyFunctions(copier: KeyCopier): Promise<void> {
 
 /** Begins to watch for changes. Returns false if the source refuses notifications, as managed servers can. */
 async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
+  if (!(await copier.canFollow())) {
+    process.stderr.write(`${address} divides its keys among nodes: they are copied once, without later changes\n`);
+    return false;
+  }
   try {
     await copier.watch();
     return true;

@@ -12,6 +12,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
+import { ClusterNodes } from './cluster-nodes.js';
 
 /** The number of keys that are copied concurrently. */
 const KEYS_PER_BATCH = 100;
@@ -51,6 +52,8 @@ type Hashes = ReadonlyMap<string, string>;
 export class KeyCopier {
   readonly #source: Redis;
   readonly #target: Redis;
+  readonly #sources: ClusterNodes;
+  readonly #targets: ClusterNodes;
   /** Receives the notifications. */
   readonly #subscriber: Redis;
   /** Database → changed keys. */
@@ -82,6 +85,8 @@ export class KeyCopier {
   constructor(source: Redis, target: Redis) {
     this.#source = source;
     this.#target = target;
+    this.#sources = new ClusterNodes(source);
+    this.#targets = new ClusterNodes(target);
     this.#subscriber = source.duplicate();
     // Ignore errors, because the subscriber reconnects by itself. Without a listener, ioredis would print each error.
     this.#subscriber.on('error', () => undefined);
@@ -90,6 +95,11 @@ export class KeyCopier {
   get progress(): Progress {
     const pending = [...this.#changed.values()].reduce((sum, keys) => sum + keys.size, 0);
     return { total: this.#total, visited: this.#visited, copied: this.#copied, followed: this.#followed, pending };
+  }
+
+  /** False for a cluster, because one connection cannot tell when it has the notifications of all nodes. */
+  async canFollow(): Promise<boolean> {
+    return !(await this.#sources.isCluster());
   }
 
   /** Begins to note changed keys. Errors: `ReplyError` if the source refuses to send notifications. */
@@ -134,18 +144,14 @@ export class KeyCopier {
     this.#hasMissedChanges = false;
     this.#visited = 0;
     this.#copied = 0;
-    const info = await this.#source.info();
-    const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
-    // INFO lists no databases if the source is empty, but also if it is a node and the token lacks the permission
-    // `monitor`. Only in the second case is the uptime missing too.
-    if (databases.length === 0 && !/^uptime_in_seconds:/m.test(info))
-      throw new MerganserError('NOT_ALLOWED', 'the source does not show its databases: the token lacks monitor');
-    this.#total = databases.reduce((sum, [, , keys]) => sum + Number(keys), 0);
-    for (const [, database] of databases) {
-      await this.#select(Number(database));
+    const { nodes, layout } = await this.#sources.masters();
+    const databases = (await Promise.all(nodes.map((node) => this.#sources.at(node, databasesOf)))).flat();
+    this.#total = databases.reduce((sum, { keyCount }) => sum + keyCount, 0);
+    for (const { node, database } of databases) {
+      await this.#select(database);
       let cursor = '0';
       do {
-        const [next, keys] = await this.#source.scanBuffer(cursor, 'COUNT', KEYS_PER_BATCH);
+        const [next, keys] = await this.#sources.at(node, () => node.scanBuffer(cursor, 'COUNT', KEYS_PER_BATCH));
         if (this.#isStopping) return false;
         this.#copied += await this.#copyBatch(keys);
         this.#visited += keys.length;
@@ -154,7 +160,8 @@ export class KeyCopier {
     }
     // The first total also counted keys that were deleted or have expired meanwhile.
     this.#total = this.#visited;
-    return true;
+    // Keys that have moved between the nodes meanwhile may have been missed.
+    return layout === '' || (await this.#sources.masters()).layout === layout ? true : this.copyAll();
   }
 
   /**
@@ -198,6 +205,8 @@ export class KeyCopier {
    */
   async close(): Promise<string | undefined> {
     this.#subscriber.disconnect();
+    this.#sources.close();
+    this.#targets.close();
     const setting = this.#previousSetting;
     if (setting === undefined || this.#source.status !== 'ready') return setting;
     const restored = this.#source.config('SET', NOTIFY_SETTING, setting).then(() => undefined);
@@ -244,7 +253,7 @@ export class KeyCopier {
     this.#streamHashes.set(this.#selectedDatabase, streams);
     try {
       // Send PTTL after DUMP, so that it reveals a key that has expired or was deleted in between.
-      const [dump, ttl] = await Promise.all([this.#source.dumpBuffer(key), this.#source.pttl(key)]);
+      const [dump, ttl] = await this.#sources.atKey(key, (node) => Promise.all([node.dumpBuffer(key), node.pttl(key)]));
       const value = ttl === PTTL_NO_KEY ? null : (dump as Buffer | null);
       const isStream = STREAM_TYPE_BYTES.has(value?.[0]);
       const hash = isStream ? createHash('sha256').update(dump).digest('base64') : undefined;
@@ -252,9 +261,10 @@ export class KeyCopier {
       // copier does not propagate these two events for any key.
       const isFinalCheck = lastHashes !== undefined;
       if (isFinalCheck && (value === null || lastHashes.get(name) === hash)) return true;
-      if (value === null) await this.#target.del(key);
       // RESTORE takes 0 for "no expiry". PTTL returns 0 in the last millisecond of a key, so round that up to 1.
-      else await this.#target.restore(key, ttl === PTTL_NO_EXPIRY ? 0 : Math.max(1, ttl), value, 'REPLACE');
+      const restoredTtl = ttl === PTTL_NO_EXPIRY ? 0 : Math.max(1, ttl);
+      if (value === null) await this.#targets.atKey(key, (node) => node.del(key));
+      else await this.#targets.atKey(key, (node) => node.restore(key, restoredTtl, value, 'REPLACE'));
       if (hash === undefined) streams.delete(name);
       else streams.set(name, hash);
       this.refused.delete(shownName);
@@ -265,6 +275,17 @@ export class KeyCopier {
       return false;
     }
   }
+}
+
+/** The databases in which a server has keys. Errors: NOT_ALLOWED. */
+async function databasesOf(node: Redis): Promise<{ node: Redis; database: number; keyCount: number }[]> {
+  const info = await node.info();
+  const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
+  // INFO lists no databases if the source is empty, but also if it is a node and the token lacks the permission
+  // `monitor`. Only in the second case is the uptime missing too.
+  if (databases.length === 0 && !/^uptime_in_seconds:/m.test(info))
+    throw new MerganserError('NOT_ALLOWED', 'the source does not show its databases: the token lacks monitor');
+  return databases.map(([, database, keys]) => ({ node, database: Number(database), keyCount: Number(keys) }));
 }
 
 function* batchesOf(names: Iterable<string>): Generator<Buffer[]> {

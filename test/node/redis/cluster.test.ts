@@ -118,10 +118,11 @@ describe('a node with partitions', () => {
     const [listener, writer, key] = [await clientOf(a), await clientOf(b), aKeyAt(b)];
     const library = "#!lua name=l\nredis.register_function('f', function(k) redis.call('psetex', k[1], 50, 1) end)";
     await listener.call('FUNCTION', 'LOAD', library);
-    await send(listener, 'CONFIG SET notify-keyspace-events K$x', `SUBSCRIBE __keyspace@0__:${key}`, 'SSUBSCRIBE s');
-    await partitionsOf(b).host.waits.waitUntil(() => partitionsOf(b).host.engine.replica.vv.covers(partitionsOf(a).host.engine.replica.vv));
+    await send(listener, `SUBSCRIBE __keyspace@0__:${key}`, 'SSUBSCRIBE s');
+    await send(await clientOf(a), 'CONFIG SET notify-keyspace-events K$x');
+    await expect.poll(() => writer.call('CONFIG', 'GET', 'notify-*')).toContain('$xK');
     expect(await send(writer, 'SPUBLISH s hello', `FCALL f 1 ${key}`)).toEqual([0, null]);
-    for (const text of ['hello', 'set', 'expired']) await expect.poll(() => listener.reply(), {timeout:3000, message:text}).toContain(text);
+    for (const text of ['hello', 'set', 'expired']) expect(await listener.reply()).toContain(text);
   });
 
   it('answers WAIT once another region has the writes of all used partitions', async () => {
