@@ -59,6 +59,8 @@ export interface DepartureOptions {
   readonly log: NodeLog;
   /** Members that were silent for longer, in milliseconds, are not expected to return. */
   readonly dropAfterMs: number;
+  /** The copy of a partition needs no minimum stay, because it is deleted only after a staying copy has confirmed. */
+  readonly isCopy?: boolean;
 }
 
 export class Departure {
@@ -85,7 +87,7 @@ export class Departure {
     const vv = store.replica.vv.clone();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
     // The minimum stay serves to notice members that become absent, so it need not exceed the timeout for them.
-    const minStayMs = Math.min(timeouts.absentMs, MIN_STAY_MS);
+    const minStayMs = this.#options.isCopy === true ? 0 : Math.min(timeouts.absentMs, MIN_STAY_MS);
     let isSafe = false;
     await waits.waitUntil(() => {
       // Divides the members into receivers and absent ones. `isDone` means that a receiver has confirmed all of `vv`.

@@ -32,6 +32,7 @@ import type { Membership } from '../sync/membership/membership.js';
 import type { ChannelItem } from '../sync/partitions/channel-message.js';
 import type { Replicator } from '../sync/replicator.js';
 import { CleanupPace } from './cleanup-pace.js';
+import { type DriverGroup, type GroupedDriver, IDLE_MS, pauseAfter, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from './storage/journal.js';
 import type { MemberFile } from './storage/member-file.js';
@@ -63,18 +64,17 @@ export interface DriverOptions {
   readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
   /** Called when a link has begun or ceased to accept data. */
   readonly onWritable?: () => void;
+  /** Schedules the steps and the large work, if the store is the copy of a partition. */
+  readonly group?: DriverGroup | undefined;
+  /** Whether another part needs every idle step now. Only a group skips any. */
+  readonly needsIdleSteps?: () => boolean;
 }
 
-/** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
-const PAUSE_FACTOR = 20;
-const MIN_PAUSE_MS = 1;
-/** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
-const IDLE_MS = 100;
-/** A large frame is merged in *slices*, at least one per turn. Their size adapts to this time limit. */
-const SLICE_MS = 6;
+/** A driver in a group rests after this many idle ticks without a change of its data. */
+const TICKS_BEFORE_REST = 20;
 const FIRST_SLICE_CELLS = 1000;
 
-export class Driver implements TransportEvents {
+export class Driver implements TransportEvents, GroupedDriver {
   readonly #options: DriverOptions;
   /** A requested step that runs in the next turn of the event loop. */
   #immediateStep: NodeJS.Immediate | undefined;
@@ -100,6 +100,9 @@ export class Driver implements TransportEvents {
   /** Calls `#cleanUp` between steps if expired keys or tombstones pile up. */
   readonly #cleanupPace: CleanupPace;
   #isStopped = false;
+  /** The number of writes at the last `pollRest`, and how many calls have seen that number. */
+  #polledWrites = 0;
+  #quietTicks = 0;
 
   constructor(options: DriverOptions) {
     this.#options = options;
@@ -111,6 +114,7 @@ export class Driver implements TransportEvents {
 
   start(): void {
     this.#options.store.onDirty = () => this.wake();
+    if (this.#options.group !== undefined) return this.#options.group.add(this);
     this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
     // A timer must not keep the process alive; open sockets do.
     this.#idleTimer.unref();
@@ -128,6 +132,7 @@ export class Driver implements TransportEvents {
     clearImmediate(this.#nextNotification);
     clearImmediate(this.#nextLargeWork);
     clearInterval(this.#idleTimer);
+    this.#options.group?.remove(this);
     this.#cleanupPace.stop();
   }
 
@@ -149,7 +154,7 @@ export class Driver implements TransportEvents {
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#lastStepBeganAt;
-    this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
+    this.#pauseMs = pauseAfter(tookMs, flushMs);
     this.#notify();
     this.#cleanupPace.noteStep(this.#lastStepBeganAt);
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
@@ -164,6 +169,7 @@ export class Driver implements TransportEvents {
   /** Schedules a step for the end of the current pause, unless a step is already scheduled. */
   wake(): void {
     if (this.#immediateStep !== undefined || this.#delayedStep !== undefined || this.#isStopped) return;
+    if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
     const wait = this.#lastStepBeganAt + this.#pauseMs - performance.now();
     if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
     else this.#delayedStep = setTimeout(() => this.step(), wait);
@@ -183,6 +189,26 @@ export class Driver implements TransportEvents {
   /** Notifies watchers and waiting callers in the next turn of the event loop. */
   notifySoon(): void {
     if (!this.#isStopped) this.#nextNotification ??= setImmediate(() => this.#notify());
+  }
+
+  // The members of `GroupedDriver`.
+
+  pollRest(): boolean {
+    const { store, replicator, needsIdleSteps } = this.#options;
+    replicator.noteRunning(this.now());
+    const writes = store.replica.vv.dots.reduce((sum, dot) => sum + dot, 0);
+    this.#quietTicks = writes === this.#polledWrites ? this.#quietTicks + 1 : 0;
+    this.#polledWrites = writes;
+    return this.#quietTicks > TICKS_BEFORE_REST && !replicator.hasGhostBacklog && needsIdleSteps?.() !== true;
+  }
+
+  runSlice(): void {
+    if (this.#hasLargeWork) this.#continueLargeWork(foregroundNow());
+    else this.wake();
+  }
+
+  get hasUrgentTransfer(): boolean {
+    return this.#options.replicator.hasUrgentTransfer;
   }
 
   // The callbacks of `TransportEvents`. The transport calls them with the id of the link to a peer.
@@ -377,8 +403,8 @@ export class Driver implements TransportEvents {
       this.#nextLargeWork = undefined;
     }
     this.#carryOutOutputs();
-    // `#carryOutOutputs` has set `#nextLargeWork` if work is left. If not, a step sends the frames that had to wait.
-    const isDone = this.#nextLargeWork === undefined;
+    // `#carryOutOutputs` has scheduled the work that is left. If there is none, a step sends the frames that waited.
+    const isDone = this.#options.group === undefined ? this.#nextLargeWork === undefined : !this.#hasLargeWork;
     if (isDone) this.wake();
   }
 
@@ -414,12 +440,20 @@ export class Driver implements TransportEvents {
     if (!hasMore) this.#options.replicator.advance(this.now());
   }
 
+  get #hasLargeWork(): boolean {
+    const { replicator, store } = this.#options;
+    return store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
+  }
+
+  #scheduleLargeWork(): void {
+    if (this.#options.group !== undefined) return this.#options.group.requestSlice(this);
+    this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());
+  }
+
   /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
-    const { memberFile, replicator, store } = this.#options;
-    const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
-    if (hasLargeWork && !this.#isStopped)
-      this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());
+    const { memberFile, replicator } = this.#options;
+    if (this.#hasLargeWork && !this.#isStopped) this.#scheduleLargeWork();
     // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
     // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the
     // write, and calls this method again afterwards.

@@ -84,6 +84,8 @@ export interface NodeResources {
 
 /** Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. */
 const COPY_SCRUB_MS = 600_000;
+/** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
+const RESTING_MEMORY_SHARE = 0.6;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -192,7 +194,15 @@ export class NodeParts {
     this.waits = new Waits(engine, driver);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
-    this.departure = new Departure({ store: engine, replicator, driver, waits: this.waits, log, dropAfterMs });
+    this.departure = new Departure({
+      store: engine,
+      replicator,
+      driver,
+      waits: this.waits,
+      log,
+      dropAfterMs,
+      isCopy: host !== undefined,
+    });
     this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
       this.internalErrors.reportRejection(this.endpoints.dialMembers(urls)),
     );
@@ -352,6 +362,12 @@ export class NodeParts {
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
       onChannels: (link, items) => this.partitions?.received(link, items),
+      group: this.host?.drivers,
+      needsIdleSteps: () =>
+        !this.readiness.isReady ||
+        this.waits.hasPending ||
+        this.engine.replica.expiryIndex.count > 0 ||
+        this.memory.limit.share > RESTING_MEMORY_SHARE,
       onWritable: () => this.partitions?.writableChanged(),
     });
   }
@@ -432,7 +448,7 @@ export class NodeParts {
   /** The last part of each step of the driver. */
   #finishStep(): void {
     const now = this.driver.now();
-    this.memory.check();
+    this.memory.check(/* mayMeasure */ this.host?.drivers.claimMeasurement(now));
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
     this.endpoints.sendChanges();

@@ -257,6 +257,10 @@ export class Waits {
     for (const waiting of this.#pending) settleIfOver(waiting.attempt, waiting);
   }
 
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /** Rejects the present waits because the node stops. */
   rejectPending(): void {
     for (const { fail } of this.#pending) fail(stoppingError());

@@ -254,6 +254,11 @@ export class Replicator {
     this.#cleanUpClosedLinks();
   }
 
+  /** Must be called in place of a skipped `tick`. The gap would otherwise count as a stall, and extend the timeouts. */
+  noteRunning(now: number): void {
+    this.#excludeStall(now);
+  }
+
   /**
    * Drops the tombstones (*ghosts*) that no node needs any more. Must be called after watchers were notified, because
    * dropped cells can no longer be reported to them.

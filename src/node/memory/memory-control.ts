@@ -96,10 +96,10 @@ export class MemoryControl {
   }
 
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
-  check(): void {
+  check(mayMeasure = true): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     this.#releaseCopiesIfDue();
-    this.limit.check();
+    this.limit.check(mayMeasure);
     this.#spill?.step();
     this.#eviction.step();
     if (!this.limit.isFull) return;

@@ -116,10 +116,10 @@ export class MemoryLimit {
    * Refreshes the measurement, and calls `onChange` if the node starts or stops refusing writes. Called regularly, and
    * when a peer reports its memory.
    */
-  check(): void {
+  check(mayMeasure = true): void {
     // Collect the garbage of refused commands, so that it does not make the node look full.
     this.#commands.cleanUpIfDue();
-    this.#gauge.measureIfDue();
+    if (mayMeasure) this.#gauge.measureIfDue();
     const refusal = this.#refusal();
     const isRefusing = refusal !== undefined;
     if (isRefusing === this.#isRefusing) return;

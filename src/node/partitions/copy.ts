@@ -10,6 +10,7 @@
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { Gateway } from '../clients/gateway.js';
+import type { DriverGroup } from '../driver-group.js';
 import type { ListenerHandlers } from '../http/listener.js';
 import type { NodeLog } from '../log.js';
 import { MerganserNode } from '../node.js';
@@ -35,6 +36,7 @@ export interface CopyContext {
   readonly resources: NodeResources;
   /** Undefined without a data folder. */
   readonly folders: CopyFolders | undefined;
+  readonly drivers: DriverGroup;
   readonly peers: PeerChannels;
   readonly reports: Reports;
   readonly map: () => PartitionMap;
@@ -148,6 +150,7 @@ export class Copy {
       transferMemory,
       internalErrors,
       turns,
+      drivers: this.#context.drivers,
       tally: host.tally,
       transport: this.transport,
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),

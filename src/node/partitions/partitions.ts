@@ -20,6 +20,7 @@ import { isDownFor, isLinked } from '../../sync/membership/member.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import { type Moves, planMoves } from '../../sync/partitions/moves.js';
 import { type Ending, type MapNode, PartitionMap } from '../../sync/partitions/partition-map.js';
+import { DriverGroup } from '../driver-group.js';
 import { processLimit } from '../memory/budgets.js';
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts, NodeResources } from '../node-parts.js';
@@ -85,7 +86,17 @@ export class Partitions {
     this.peers = new PeerChannels(host, users, moveRate);
     const folders = resources.folder && new CopyFolders(resources.folder.path);
     const { peers, reports } = this;
-    this.#context = { host, options, resources, folders, peers, reports, map: () => this.map, logOf: copyLogs(log) };
+    this.#context = {
+      host,
+      options,
+      resources,
+      folders,
+      peers,
+      reports,
+      map: () => this.map,
+      logOf: copyLogs(log),
+      drivers: new DriverGroup(options.flushMs),
+    };
   }
 
   /** Finds the copies in the data folder. Must be called before the node starts. */
@@ -240,7 +251,7 @@ export class Partitions {
     const source = [this.reports.version, this.host.engine.isFenced, ...ofNodes].join();
     if (source === this.#mapSource) return false;
     this.#mapSource = source;
-    this.map = new PartitionMap(this.map.settings, nodes);
+    this.map = new PartitionMap(this.map.settings, nodes, this.map);
     return true;
   }
 

@@ -7,6 +7,7 @@ import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { ClientTally } from '../clients/tally.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
+import type { DriverGroup } from '../driver-group.js';
 import type { ListenerHandlers } from '../http/listener.js';
 import type { PartitionOrders } from '../http/partition-routes.js';
 import type { InternalErrors } from '../internal-errors.js';
@@ -65,6 +66,7 @@ export interface CopyHost {
   readonly connectionMemory: ConnectionMemory;
   readonly transferMemory: ConnectionMemory;
   readonly internalErrors: InternalErrors;
+  readonly drivers: DriverGroup;
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
   /** The channels to the other copies. */

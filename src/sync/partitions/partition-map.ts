@@ -55,12 +55,17 @@ export class PartitionMap {
   /** Where the partitions should be in the own region. */
   readonly placement: Placement;
   readonly #servers: (readonly MapNode[])[] = [];
+  /** Describes the input of `placement`. */
+  readonly #placementSource: string;
 
-  constructor(settings: MapSettings, nodes: readonly MapNode[]) {
+  /** @param previous its placement is reused if the input is the same, as it is during moves */
+  constructor(settings: MapSettings, nodes: readonly MapNode[], previous?: PartitionMap) {
     this.settings = settings;
     this.nodes = new Map(nodes.map((one) => [one.node, one]));
     const candidates = this.ownRegion.filter(({ isReplaced, ending }) => !isReplaced && ending !== 'leaving');
-    this.placement = place(candidates, settings.count, settings.copies);
+    this.#placementSource = JSON.stringify([settings, candidates.map((one) => [one.node, one.machine, one.weight])]);
+    const isSame = previous !== undefined && previous.#placementSource === this.#placementSource;
+    this.placement = isSame ? previous.placement : place(candidates, settings.count, settings.copies);
   }
 
   /** The numbers of all partitions. */
