@@ -84,6 +84,14 @@ function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: b
       isDifferent: true,
       text: styleText('red', 'DIFFERENT: the nodes have received the same writes but hold different data'),
     };
+  // With partitions, only a digest or the agreement of the copies shows whether the nodes have the same writes.
+  const names = new Set(statuses.map(({ node }) => node));
+  const hasCopyBehind = ({ partitions, digest, peers }: DetailedStatus): boolean =>
+    partitions !== undefined &&
+    digest === undefined &&
+    peers.some(({ node, agreement }) => names.has(node) && agreement.state !== 'equal');
+  if (statuses.some(hasCopyBehind))
+    return { isDifferent: false, text: styleText('yellow', 'catching up: some copies may lack writes of others') };
   const newcomer = statuses.find(({ joining }) => joining !== undefined);
   if (newcomer !== undefined)
     return { isDifferent: false, text: styleText('yellow', `catching up: ${newcomer.node} is still joining`) };

@@ -15,7 +15,7 @@ export class Head {
     this.element = h('header', {}, logo, h('div', {}, brand, this.#region, this.#facts));
   }
 
-  show({ node, region, cluster, incarnation, uptimeSeconds, keys, expiringKeys, memory }: Status): void {
+  show({ node, region, cluster, incarnation, uptimeSeconds, keys, expiringKeys, memory, partitions }: Status): void {
     setText(this.#region, region);
     document.title = `${region} · Merganser`;
     colour(document.documentElement, region);
@@ -23,7 +23,7 @@ export class Head {
       `node ${node}`,
       `cluster ${cluster}`,
       `up ${duration(uptimeSeconds)}`,
-      `${count(keys)} ${keys === 1 ? 'key' : 'keys'}`,
+      `${count(keys)} ${keys === 1 ? 'key' : 'keys'}${partitions === undefined ? '' : ' at this node'}`,
       ...(expiringKeys > 0 ? [`${count(expiringKeys)} of them expire`] : []),
       `${bytes(memory.usedBytes)} of ${bytes(memory.limitBytes)} memory`,
       ...largestMemoryUses(memory),

@@ -67,7 +67,8 @@ export class KeysCard {
   }
 
   /** Called with each new status of the node. `keys` is the node's number of keys. */
-  show({ keys }: Status): void {
+  show(status: Status): void {
+    const { keys } = status.partitions ?? status;
     setAttributes(this.#instructions, { hidden: keys > 0 });
     setAttributes(this.#list, { hidden: keys === 0 });
   }

@@ -487,6 +487,7 @@ export class MerganserNode {
     const exportLimit = new DownloadLimit('exports');
     return {
       node: engine.replica.node,
+      isReady: () => this.isReady,
       status: () => this.status(),
       reportError: (error) => internalErrors.report(error),
       digest: () => this.digest(),

@@ -119,7 +119,6 @@ function statusOfLink(link: Link, { traffic }: Member, parts: Parts, now: number
   const { links, heartbeats, receiver, sender } = parts;
   const report = heartbeats.lastReport(link);
   return {
-    ...sumOf(traffic, links.traffic(link)),
     lagMs: sender.lagMs(link, now),
     rttMs: heartbeats.rttMs(link),
     clockAheadMs: heartbeats.clockAheadMs(link),
@@ -127,5 +126,7 @@ function statusOfLink(link: Link, { traffic }: Member, parts: Parts, now: number
     keysToReceive: report?.lackedKeys,
     memory: report?.memory,
     postponed: receiver.isPostponing(link),
+    // Last, because V8 adds fields slowly after a leading spread, and this runs for each copy of a partition.
+    ...sumOf(traffic, links.traffic(link)),
   };
 }

@@ -30,6 +30,8 @@ export interface HttpSource extends AdminSource, BackupSource {
   /** The name of this node. */
   readonly node: string;
   readonly log: NodeLog;
+  /** Much cheaper than `status`, which reads every copy of a partition. */
+  isReady(): boolean;
   /** Counts and logs an unexpected exception. Returns the error for the client. */
   reportError(error: unknown): MerganserError;
   /** The version vector: for each writer, the number of its last write that this node has. */
@@ -55,10 +57,11 @@ export function httpApp(source: HttpSource): Hono {
   app.use('/v1/*', auditRequests(source.access, source.log));
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
+    const isVerbose = c.req.query('verbose') !== undefined;
+    if (!isVerbose && source.isReady()) return c.text('ok\n');
     const { ready, joining, refused, stopping, seeds } = source.status();
     const reasons = { joining, refused, stopping };
-    if (c.req.query('verbose') !== undefined) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
-    if (ready) return c.text('ok\n');
+    if (isVerbose) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
     // The state is `joining`, `refused` or `stopping`: the name of the reason that applies.
     const state = unreadyState(reasons);
     return c.text(`${state}: ${reasons[state]}\n`, 503);
@@ -89,13 +92,13 @@ export function httpApp(source: HttpSource): Hono {
  * The endpoints that need no credentials: accepting an invitation, the console's page, and health checks. The health
  * checks give no reasons here, because reasons contain names and addresses.
  */
-export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'access' | 'log'>): Hono {
+export function publicApp(source: Pick<HttpSource, 'isReady' | 'status' | 'reportError' | 'access' | 'log'>): Hono {
   const app = new Hono();
   app.route('/v1/join', acceptanceApp(source));
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
+    if (source.isReady()) return c.text('ok\n');
     const status = source.status();
-    if (status.ready) return c.text('ok\n');
     return c.text(`${unreadyState(status)}: only an access token with the permission monitor shows the reason\n`, 503);
   });
   app.get('/healthz', (c) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode, PartitionsStatus } from '../../../src/node/index.js';
 import { publishFigures } from '../../../src/node/partitions/status/figures.js';
+import { run } from '../../cli/run.js';
 import { aFolder, aNode, holdMessages } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from './region.js';
 
@@ -24,8 +25,9 @@ describe('the status of a node with partitions', () => {
       .toEqual(Array(3).fill('b waiting'));
     expect(shown(a)).toMatchObject({ paused: true, isBalanced: false, progress: 0 });
     b.resumePartitions();
-    await expect.poll(() => shown(a)).toMatchObject({ isBalanced: true, keys: 60, moves: [], progress: 1 });
-    expect(shown(a).nodes.map(({ keys }) => keys)).toEqual([a.status().keys, b.status().keys]);
+    await expect.poll(() => shown(a)).toMatchObject({ isBalanced: true, moves: [], progress: 1 });
+    expect(shown(a).keys).toBe(60);
+    await expect.poll(() => shown(a).nodes.map(({ keys }) => keys)).toEqual([a.status().keys, b.status().keys]);
     expect(a.status().clients.slowCommands).toBe(6);
     expect(log.info.mock.calls.map(([, text]) => text as string).filter((text) => text.includes('partitions'))).toEqual(
       [
@@ -47,6 +49,7 @@ describe('the status of a node with partitions', () => {
     expect(a.status().members[1]!.missingWrites).toBeGreaterThan(0);
     await expect.poll(() => a.status().peers[0]!.lagMs).toBeGreaterThan(300);
     expect(a.status().peers[0]!.agreement.state).toBe('catching up');
+    expect((await run(['status', '--at', a.url!, '--at', b.url!])).out).toContain('\ncatching up: ');
     release();
     await expect.poll(() => a.status().peers[0]!.agreement.state).toBe('equal');
     await expect.poll(() => shown(a).keys).toBe(60);

@@ -18,7 +18,7 @@ export interface Figures {
   readonly bytes: number;
   /** By partition: the number of keys. */
   readonly keys: Readonly<Record<number, number>>;
-  /** By partition that the node fetches: how much it has received, in thousandths. */
+  /** By partition that the node still fetches or merges: how much it has received, in thousandths. */
   readonly received: Readonly<Record<number, number>>;
 }
 
@@ -30,7 +30,9 @@ export function ownFigures({ host, held, options }: Partitions): Figures {
     if (copy === undefined) continue;
     bytes += copy.parts.engine.bytes;
     keys[partition] = copy.parts.engine.replica.keyCounts.total;
-    if (state === 'copying') received[partition] = Math.min(999, Math.floor(1000 * receivedShare(copy)));
+    // A copy can serve before it has merged, and so counted, all cells that it has received.
+    if (state === 'copying' || copy.parts.engine.replica.unmergedCells > 0)
+      received[partition] = Math.min(999, Math.floor(1000 * receivedShare(copy)));
   }
   return { incarnation: host.engine.replica.incarnation, copies: options.copies, bytes, keys, received };
 }

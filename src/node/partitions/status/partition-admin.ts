@@ -30,6 +30,8 @@ export class PartitionAdmin implements PartitionAdminPort {
   #overview: Overview;
   #rebalance: { readonly beganAt: number; readonly moves: Set<string> } | undefined;
   #publishAt = 0;
+  /** By partition: the last known number of its keys. */
+  readonly #keys: number[] = [];
   /** Includes the copies that were dropped, because monitoring takes a falling counter for a restart. */
   #expiredKeys = 0;
   readonly #countedExpiries = new WeakMap<Copy, number>();
@@ -119,10 +121,6 @@ export class PartitionAdmin implements PartitionAdminPort {
     const { count, host, isPaused, map, options, peers, reports } = this.#partitions;
     const overview = this.#overview;
     const near = map.ownRegion.filter(({ isReplaced }) => !isReplaced).flatMap(({ node }) => figures.get(node) ?? []);
-    const keysIn = (one: number): number => {
-      const holders = map.servers(one).length > 0 ? map.servers(one) : map.holders(one);
-      return holders.map(({ node }) => figures.get(node)?.keys[one]).find((keys) => keys !== undefined) ?? 0;
-    };
     const moves = overview.moves.map((move): PartitionMove => ({
       ...move,
       progress: (figures.get(move.to)?.received[move.partition] ?? 0) / 1000,
@@ -138,7 +136,7 @@ export class PartitionAdmin implements PartitionAdminPort {
       ...overview,
       isBalanced: overview.isBalanced && !awaitsNewcomer,
       lost: reports.isOn('created') && map.nodes.size > 0 ? overview.lost : [],
-      keys: sumOver(map.partitions, keysIn),
+      keys: sumOver(map.partitions, (one) => this.#keysIn(one, figures)),
       bytes: sumOver(near, ({ bytes }) => bytes),
       nodes: overview.nodes.map((holder) => {
         const { keys = {}, bytes = 0 } = figures.get(holder.node) ?? {};
@@ -149,6 +147,17 @@ export class PartitionAdmin implements PartitionAdminPort {
         1 - sumOver(moves, ({ progress }) => 1 - progress) / (this.#rebalance?.moves.size ?? Math.max(1, moves.length)),
       movedBytes: peers.movedBytes,
     };
+  }
+
+  /** The figures of a new holder may still describe its partial copy. They would look like a loss of keys. */
+  #keysIn(partition: number, figures: ReadonlyMap<string, Figures | undefined>): number {
+    const { map } = this.#partitions;
+    const holders = map.servers(partition).length > 0 ? map.servers(partition) : map.holders(partition);
+    const complete = holders
+      .map(({ node }) => figures.get(node))
+      .find((one) => one?.keys[partition] !== undefined && one.received[partition] === undefined);
+    if (complete !== undefined || holders.length === 0) this.#keys[partition] = complete?.keys[partition] ?? 0;
+    return this.#keys[partition] ?? 0;
   }
 
   #noteMap(): void {
