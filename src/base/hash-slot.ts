@@ -50,6 +50,11 @@ export function partitionOfKey(key: string, count: number): number {
   return partitionOfHashSlot(hashSlotOfKey(key), count);
 }
 
+/** Whether a text contains a whole hash tag. All keys that begin with it are then in one partition. */
+export function hasHashTag(prefix: string): boolean {
+  return /^[^{]*\{[^}]+\}/.test(prefix);
+}
+
 /** The first and the last hash slot of a partition. */
 export function hashSlotsOf(partition: number, count: number): readonly [number, number] {
   const firstOf = (one: number): number => Math.ceil((one * HASH_SLOTS) / count);

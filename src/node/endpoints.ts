@@ -165,7 +165,7 @@ export class Endpoints implements Transport {
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
       slowCommands: () => gateway.slowLog.status,
       metrics: metricsLoader(gateway, source),
-      data: (request, response, refusal) => data.answer(request, response, refusal),
+      data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
       unavailable: () => gateway.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),

@@ -27,7 +27,7 @@ export type {
   SnapshotsStatus,
   StorageStatus,
 } from './status.js';
-export type { Fresh, Verification, VerifyOptions, WaitOptions } from './waits.js';
+export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
 export { checkCondition } from '../objects/condition.js';

@@ -54,7 +54,14 @@ import { DownloadLimit } from './storage/download-limit.js';
 import { exportKeys, ImportMemory, type ImportOptions, importKeys } from './storage/export.js';
 import { membersOf } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
-import { type Fresh, type Verification, type VerifyOptions, WAIT_OPTION_KEYS, type WaitOptions } from './waits.js';
+import {
+  type Fresh,
+  type Verification,
+  type VerifyOptions,
+  WAIT_OPTION_KEYS,
+  type KeyedWaitOptions,
+  type WaitOptions,
+} from './waits.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 const HAND_OVER_MS = 30_000;
@@ -248,8 +255,11 @@ export class MerganserNode {
    * was taken (`store.token()`). Errors: BAD_TOKEN; LOST_WRITES as soon as it is certain that some of the writes exist
    * on no node; TIMEOUT, which names the missing writes; BAD_ARGUMENT, SHUTTING_DOWN.
    */
-  async waitFor(token: string, options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForToken(token, checkKnown(options, WAIT_OPTION_KEYS));
+  async waitFor(token: string, options: KeyedWaitOptions = NO_OPTIONS): Promise<void> {
+    await (this.#parts.partitions ?? this.#parts).waits.waitForToken(
+      token,
+      checkKnown(options, { ...WAIT_OPTION_KEYS, key: true }),
+    );
   }
 
   /**
@@ -257,7 +267,7 @@ export class MerganserNode {
    * timeout. The result names the regions for which this is uncertain. Errors: BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async fresh(options: WaitOptions = NO_OPTIONS): Promise<Fresh> {
-    return this.#parts.waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
+    return (this.#parts.partitions ?? this.#parts).waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -265,7 +275,7 @@ export class MerganserNode {
    * the disk of this node has it. Errors: TOO_FEW_REGIONS, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async durable(copies: number | 'disk', options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
+    await (this.#parts.partitions ?? this.#parts).waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -273,11 +283,11 @@ export class MerganserNode {
    * bounded counter requests the missing rights from other regions. Gives up after two seconds by default.
    * Errors: INSUFFICIENT_RIGHTS and all errors of `work`; SHUTTING_DOWN.
    */
-  async acquire<T>(work: (store: Store) => Synchronous<T>, options: WaitOptions = NO_OPTIONS): Promise<T> {
-    return this.#parts.waits.retryWithRights(
-      () => this.store.transaction<T>(work),
-      checkKnown(options, WAIT_OPTION_KEYS),
-    );
+  async acquire<T>(work: (store: Store) => Synchronous<T>, options: KeyedWaitOptions = NO_OPTIONS): Promise<T> {
+    const { partitions, waits } = this.#parts;
+    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true });
+    const attempt = (store: Store): T => store.transaction<T>(work);
+    return partitions?.waits.acquire(attempt, checked) ?? waits.retryWithRights(() => attempt(this.store), checked);
   }
 
   /** Saves and loads the documents of a collection whose policy names a bucket. Errors: BAD_KEY. */

@@ -27,6 +27,11 @@ export interface WaitOptions {
 /** The keys of `WaitOptions`, with which `checkKnown` rejects unknown options. */
 export const WAIT_OPTION_KEYS: Readonly<Record<keyof WaitOptions, true>> = { timeoutMs: true, signal: true };
 
+export interface KeyedWaitOptions extends WaitOptions {
+  /** With partitions: selects the store, as in `node.storeOf(key)`. */
+  readonly key?: string;
+}
+
 export interface VerifyOptions extends WaitOptions {
   /** Also repairs differences whose cause can only be guessed. */
   readonly repair?: boolean;
@@ -67,7 +72,7 @@ export interface Verification {
 }
 
 /** Default timeouts: of most waits, and of `verify`. */
-const DEFAULT_WAIT_MS = 10_000;
+export const DEFAULT_WAIT_MS = 10_000;
 const DEFAULT_VERIFY_MS = 60_000;
 /** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
 export const RIGHTS_MS = 2_000;

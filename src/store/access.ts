@@ -132,6 +132,7 @@ export class Access {
     const cell = cells.find(tag, length, NO_PARENT);
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
+    this.replica.scope?.check(key);
     this.#checkTypeIsKnown(tag);
     // `mutate` will add the default expiry after the write. Check now that the store has room for that cell too.
     if (this.defaultExpiry !== undefined) checkCapacity(cells, CELLS_PER_EXPIRING_KEY);
@@ -348,6 +349,7 @@ export class Access {
   watch(tag: number, key: string, changed: () => void): () => void {
     checkFunction('a watcher', changed);
     this.guard.checkReadable();
+    this.replica.scope?.check(key);
     const cell = this.replica.findOrCreate(tag, this.#encodeKey(key), NO_PARENT);
     // Merge the key's pending changes from a large frame now, so that the watcher does not see them as new.
     this.replica.resolveTree(cell);

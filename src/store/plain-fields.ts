@@ -107,6 +107,7 @@ export class PlainFields {
     const count = names.length;
     const replica = this.#replica;
     const { cells } = replica;
+    replica.scope?.check(key);
     // `cells.room` is the number of cells that can still be created. OTHER_CELLS includes the map and its expiry.
     if (count > MAX_FIELDS || cells.room < count + OTHER_CELLS || !this.#guard.admitsAtOnce(count)) return false;
     for (let i = 0; i < count; i++) if (!this.#nameAt(i, names[i] as string).isValid) return false;

@@ -60,6 +60,7 @@ import { Containers } from './indexes/containers.js';
 import { Ghosts } from './ghosts.js';
 import { ExpiryIndex } from './expiry/expiry-index.js';
 import { noteConflict } from './type-conflicts.js';
+import type { KeyScope } from './key-scope.js';
 import { KeyOrder, RESERVED_KEYS } from './indexes/key-order.js';
 import { KeyCounts } from './indexes/key-counts.js';
 import { OrderTrees } from './indexes/order-tree.js';
@@ -91,6 +92,8 @@ export class Replica {
   /** The actor under which this process writes: INITIAL_ACTOR, or the reused actor of an earlier process. */
   self: number = INITIAL_ACTOR;
   readonly clock: HybridClock;
+  /** The keys that may be created here; undefined without partitions. */
+  scope: KeyScope | undefined;
 
   // The replicated data.
 

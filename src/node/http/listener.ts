@@ -26,6 +26,7 @@ import { OpenFiles } from '../open-files.js';
 import { isPublicRequest, operatorRefusal } from './endpoint-access.js';
 import { httpApp, type HttpSource, publicApp } from './routes.js';
 import { isDataUrl } from './data/address.js';
+import type { Routed } from './data/requests.js';
 import { STARTING_STATUS } from '../peers/peer-socket.js';
 import { refuseCredentials } from './refuse-credentials.js';
 import { sendHeldAnswers } from './held-answers.js';
@@ -63,7 +64,7 @@ export interface ListenerRules extends HostRules {
 
 export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
-  data(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined): void;
+  data(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined, routed?: Routed): void;
   /** The reason why no client can be served now; undefined if the node serves clients. */
   unavailable(): MerganserError | undefined;
   /**

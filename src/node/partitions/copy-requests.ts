@@ -12,6 +12,7 @@ import { sendProblem } from '../http/problem.js';
 import { refuseCredentials } from '../http/refuse-credentials.js';
 import { httpApp } from '../http/routes.js';
 import type { Copy } from './copy.js';
+import { COPY_HEADER } from './http/call.js';
 import { GREETING_HEADER, GREETING_PATH, greetingProofs } from './node-connection.js';
 import type { Partitions } from './partitions.js';
 
@@ -49,9 +50,13 @@ export function answerCopyRequest(
   }
   const copy = partitions.local(Number(partition));
   request.url = path;
-  if (copy === undefined)
+  const redirect = (): void => {
+    response.removeHeader(COPY_HEADER);
     sendProblem(response, 'WRONG_NODE', MISDIRECTED, `${partitions.self} does not serve partition ${partition}`);
-  else if (isDataUrl(path)) copy.handlers.data(request, response, undefined);
+  };
+  response.setHeader(COPY_HEADER, partition);
+  if (copy === undefined) redirect();
+  else if (isDataUrl(path)) copy.handlers.data(request, response, undefined, { redirect });
   else {
     response.once(
       'close',

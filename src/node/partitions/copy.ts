@@ -7,6 +7,7 @@
  * Invariant: a copy serves only if it is *complete*. That is, a serving copy has sent it all data, in this run or in an
  * earlier one whose data it has read; or the partition is new.
  */
+import { KeyScope } from '../../store/key-scope.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { Gateway } from '../clients/gateway.js';
@@ -59,6 +60,7 @@ export class Copy {
     this.isComplete = isComplete;
     this.transport = new CopyTransport(context.peers, () => this.parts);
     this.node = new MerganserNode(optionsOfCopy(context, partition), { ...resources, host: this.#asHost() });
+    this.parts.engine.replica.scope = new KeyScope(partition, context.options.partitions);
   }
 
   /**

@@ -32,6 +32,8 @@ export interface RequestToNode {
   readonly headers?: OutgoingHttpHeaders | undefined;
   readonly body?: string | Uint8Array | AsyncIterable<Uint8Array> | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** The longest wait for the head of the answer; unlimited by default. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A request to another node has got no answer. */
@@ -68,7 +70,7 @@ export class NodeRequests {
    */
   send(
     node: string,
-    { path, partition, method = 'GET', headers, body, signal }: RequestToNode,
+    { path, partition, method = 'GET', headers, body, signal, timeoutMs }: RequestToNode,
   ): Promise<IncomingMessage> {
     const { agent, sockets } = this.#poolOf(node);
     const { secret } = this.#host.access;
@@ -79,6 +81,10 @@ export class NodeRequests {
       request.on('error', ({ message }) =>
         reject(signal?.aborted === true ? (signal.reason as Error) : new NodeUnreachable(node, message, wasSent)),
       );
+      if (timeoutMs !== undefined) {
+        const timer = setTimeout(() => request.destroy(new Error(`it has not answered in ${timeoutMs} ms`)), timeoutMs);
+        for (const event of ['response', 'close']) request.once(event, () => clearTimeout(timer));
+      }
       request.once('socket', (socket) => {
         const root = sockets.get(socket);
         if (root === undefined || !socket.writable)

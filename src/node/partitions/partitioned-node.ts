@@ -1,13 +1,12 @@
 /** Connects a node with its partitions: implements the calls that the parts of the node make (ports.ts). */
-import { MerganserError } from '../../base/error.js';
-import { checkKey } from '../../base/key.js';
 import type { Store } from '../../store/store.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { ListenerHandlers } from '../http/listener.js';
 import type { MerganserNode } from '../node.js';
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts, NodeResources } from '../node-parts.js';
-import { answerCopyRequest } from './copy-requests.js';
+import { EmbeddedWaits } from './embedded-waits.js';
+import { DataRouter } from './http/data-router.js';
 import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
@@ -17,12 +16,14 @@ import { PartitionAdmin } from './status/partition-admin.js';
 export class PartitionedNode implements PartitionsPort {
   readonly admin: PartitionAdmin;
   readonly partitions: Partitions;
+  readonly waits: EmbeddedWaits;
   readonly #exit: PartitionExit;
   #hasShare = false;
 
   private constructor(partitions: Partitions) {
     this.partitions = partitions;
     this.admin = new PartitionAdmin(partitions);
+    this.waits = new EmbeddedWaits(partitions);
     this.#exit = new PartitionExit(partitions, () => this.admin.progress);
   }
 
@@ -64,20 +65,12 @@ export class PartitionedNode implements PartitionsPort {
     serveRedisCluster(this.partitions);
     return {
       ...handlers,
-      data: (request, response, refusal) => {
-        if (refusal !== undefined || !answerCopyRequest(this.partitions, handlers, request, response))
-          handlers.data(request, response, refusal);
-      },
+      data: new DataRouter(this.partitions, handlers).answer,
     };
   }
 
   storeOf(key: string): Store {
-    const partition = this.partitions.of(checkKey(key));
-    const copy = this.partitions.local(partition);
-    if (copy !== undefined) return copy.node.store;
-    const [other] = this.partitions.remote(partition);
-    if (other === undefined) throw this.partitions.unavailable(partition);
-    throw new MerganserError('WRONG_NODE', `the key is in partition ${partition}, which ${other.node} serves`);
+    return this.waits.copyOf(key).node.store;
   }
 
   step(): void {

@@ -26,10 +26,17 @@ export interface PartitionAdminPort extends PartitionOrders {
   /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */
   checkEviction(node: string): void;
 }
+import type { KeyedWaitOptions, Waits } from '../waits.js';
+
+/** The waits of a program that embeds the node (embedded-waits.ts). */
+export interface PartitionWaits extends Pick<Waits, 'fresh' | 'waitForToken' | 'waitForCopies'> {
+  acquire<T>(work: (store: Store) => T, options: KeyedWaitOptions): Promise<T>;
+}
 
 /** What a node calls on its partitions. */
 export interface PartitionsPort {
   readonly admin: PartitionAdminPort;
+  readonly waits: PartitionWaits;
   /** Why the starting node does not have its share yet; undefined from the moment that it has. */
   readonly joiningReason: string | undefined;
   /** What a stopping or leaving node waits for. */

@@ -1,12 +1,9 @@
 /** Decides which partitions a request concerns. `count` is always the number of partitions of the cluster. */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { partitionOfKey } from '../../base/hash-slot.js';
+import { hasHashTag, partitionOfKey } from '../../base/hash-slot.js';
 
-/** Whether a text contains a whole hash tag. All keys that begin with it are then in one partition. */
-export function hasHashTag(prefix: string): boolean {
-  return /^[^{]*\{[^}]+\}/.test(prefix);
-}
+export { hasHashTag };
 
 /** The partitions that can have keys with this prefix. */
 export function partitionsOfPrefix(prefix: string, count: number): number[] {

@@ -286,11 +286,12 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * determines its home, so `idInParts` chooses digits that make this node the home.
    */
   newId(): string {
-    const { clock, node, incarnation } = this.#access.replica;
+    const { clock, node, incarnation, scope } = this.#access.replica;
     const writer = utf8(`${node}@${incarnation}`);
     const suffix = (hashBytes(writer, 0, writer.length, ID_SEED) >>> 0).toString(RADIX);
     const id = newIdOf(clock.next(), suffix);
-    return idInParts(this.#prefix, id, this.#access.rights.partsForNewIds);
+    const atHome = (start: string): string => idInParts(this.#prefix, start, this.#access.rights.partsForNewIds);
+    return scope?.chooseId(this.#prefix, (n) => atHome(id + n.toString(RADIX))) ?? atHome(id);
   }
 
   /**

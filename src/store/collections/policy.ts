@@ -157,6 +157,7 @@ function withoutEndlessTtl({ ttl, ...rest }: StoredPolicy): StoredPolicy {
 
 /** Replaces the policy. Errors: OUT_OF_MEMORY, but only if the policy grows, so that a full node can remove indexes. */
 export function writePolicy(access: Access, name: string, policy: StoredPolicy): void {
+  access.replica.scope?.checkPolicy(name, policy.unique);
   writeVersion(access, name, withoutEndlessTtl(policy));
 }
 
@@ -174,6 +175,7 @@ function writeVersion(access: Access, name: string, version: Version): void {
  * BAD_ARGUMENT if there would be too many indexes; OUT_OF_MEMORY as for `declarePolicy`.
  */
 export function restorePolicy(access: Access, name: string, repeated: StoredPolicy): void {
+  access.replica.scope?.checkPolicy(name, repeated.unique);
   const { declared, restored: present } = readParts(access, name);
   if (declared !== undefined) return;
   const restored = mergeRestored([present ?? EMPTY, repeated]);
@@ -192,6 +194,7 @@ export function restorePolicy(access: Access, name: string, repeated: StoredPoli
  * writes of other nodes.
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
+  access.replica.scope?.checkPolicy(name, needed.unique);
   const parts = readParts(access, name);
   checkSameTtl(name, parts, needed);
   checkSameBacking(name, parts.declared?.backing, needed.backing);

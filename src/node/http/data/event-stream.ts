@@ -42,7 +42,7 @@ export interface StreamHost {
 /** How long a client may take to read the rest of a stream that has ended. */
 const END_LIMIT_MS = 2000;
 
-const HEADERS = {
+export const HEADERS: Readonly<Record<string, string>> = {
   'content-type': EVENTS_TYPE,
   // Keep proxies from buffering events: `no-transform` forbids compression, and the second header is for nginx.
   'cache-control': 'no-store, no-transform',

@@ -16,7 +16,7 @@ import { LiveValue } from './live-values.js';
 import type { RequestTurns } from './request-turns.js';
 
 /** The interval between heartbeats: comment lines, which clients ignore, and which keep an idle connection open. */
-const HEARTBEAT_MS = 15_000;
+export const HEARTBEAT_MS = 15_000;
 
 export class EventStreams {
   /** The parts of the node that all client connections share. */

@@ -15,6 +15,24 @@ import { TurnShare } from '../../clients/turn-share.js';
 /** Executes a request, or begins it and returns the rest as a generator that can pause. It answers errors itself. */
 export type RequestWork = () => Steps<void> | undefined;
 
+/** The scheduler of each connection, and the long writes of the store that its latest request has used. */
+const connections = new WeakMap<Socket, { readonly turns: RequestTurns; longWrites: WeakRef<LongWrites> }>();
+
+/**
+ * The scheduler of a connection. All partitions share it, so a connection has one time slice.
+ * @param longWrites is weak, because an idle connection must not keep the dropped copy of a partition in memory
+ */
+export function turnsOf(socket: Socket, queue: TurnQueue, longWrites: WeakRef<LongWrites>): RequestTurns {
+  let connection = connections.get(socket);
+  if (connection === undefined) {
+    const isHalfDone = (): boolean => connections.get(socket)?.longWrites.deref()?.isHalfDone(socket) === true;
+    connection = { turns: new RequestTurns(socket, queue, { isHalfDone }), longWrites };
+    connections.set(socket, connection);
+  }
+  connection.longWrites = longWrites;
+  return connection.turns;
+}
+
 export class RequestTurns {
   readonly #socket: Pick<Socket, 'destroyed'>;
   readonly #turns: TurnQueue;
@@ -30,7 +48,7 @@ export class RequestTurns {
   /** Work that was requested during the pause. */
   #next: RequestWork | undefined;
 
-  constructor(socket: Socket, turns: TurnQueue, longWrites: LongWrites) {
+  constructor(socket: Socket, turns: TurnQueue, longWrites: Pick<LongWrites, 'isHalfDone'>) {
     this.#socket = socket;
     this.#turns = turns;
     this.#timeSlice = new TurnShare(turns);

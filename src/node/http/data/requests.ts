@@ -19,7 +19,6 @@
  * read itself.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
 import { joinBytes } from '../../../base/byte-array.js';
 import { MerganserError } from '../../../base/error.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
@@ -41,7 +40,7 @@ import { RecentReads, type UrlRead } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
 import { answerBlob, isBlobUrl } from './blobs.js';
 import { readBody } from './request-body.js';
-import { RequestTurns } from './request-turns.js';
+import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
 import { type Reply, WriteRequest } from './write-request.js';
@@ -57,11 +56,20 @@ export interface DataHost {
   fresh(options: WaitOptions): Promise<Fresh>;
 }
 
+/** Accompanies a request that a node passes to its copy of a partition. */
+export interface Routed {
+  /** The body, if the node has already received it. */
+  readonly body?: Buffer | undefined;
+  /** Called instead of an answer if the copy stops before it has executed the request. */
+  redirect(): void;
+}
+
 /** An authenticated request with its response. */
 interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly permissions: Permissions;
+  readonly routed: Routed | undefined;
   /** Called with each error. Returns true if it has scheduled a retry, in which case the error is not sent. */
   readonly retry?: (error: MerganserError) => boolean;
 }
@@ -71,14 +79,13 @@ const DURABLE_MS = 30_000;
 /** How long a read waits for the writes of other regions. */
 const FRESH_MS = 2000;
 /** Approximate memory of a wait for other regions, with its request and response. */
-const WAIT_BYTES = 9000;
+export const WAIT_BYTES = 9000;
 /** The reason with which a wait is aborted when its connection closes. It never reaches a client. */
 const CLIENT_LEFT = new MerganserError('TIMEOUT', 'the client has closed its connection');
 
 export class DataRequests {
   readonly #host: DataHost;
-  /** The scheduler of each connection, which pauses it after a few milliseconds of work. */
-  readonly #turns = new WeakMap<Socket, RequestTurns>();
+  readonly #longWrites: WeakRef<Gateway['longWrites']>;
   /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
   /** Caches the answers for small blobs, by URL. */
@@ -92,6 +99,7 @@ export class DataRequests {
 
   constructor(host: DataHost) {
     this.#host = host;
+    this.#longWrites = new WeakRef(host.gateway.longWrites);
     this.#longBodies = new LongBodies(host.connectionMemory);
     this.#values = new ValueAnswers(host.gateway.store, host.connectionMemory);
     this.#streams = new EventStreams(host.gateway, host.connectionMemory);
@@ -108,7 +116,12 @@ export class DataRequests {
   }
 
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
-  answer(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined): void {
+  answer(
+    request: IncomingMessage,
+    response: ServerResponse,
+    refusal: MerganserError | undefined,
+    routed?: Routed,
+  ): void {
     const { gateway } = this.#host;
     const { method, headers } = request;
     if (refusal !== undefined) return sendError(response, refusal);
@@ -131,7 +144,7 @@ export class DataRequests {
     } catch (error) {
       return refuseCredentials(request, response, error as MerganserError, gateway);
     }
-    const exchange = { request, response, permissions };
+    const exchange = { request, response, permissions, routed };
     if (isBlobUrl(request.url)) this.#answerBlob(exchange);
     else if (isBackingUrl(request.url)) this.#answerBacking(exchange);
     else if (method === 'GET' || method === 'HEAD') this.#answerRead(exchange);
@@ -178,6 +191,7 @@ export class DataRequests {
   }
 
   #answerWrite(exchange: Exchange): void {
+    if (exchange.routed?.body !== undefined) return this.#writeWithRetries(exchange, exchange.routed.body);
     void readBody(exchange.request, this.#host.connectionMemory).then(
       (body) => this.#writeWithRetries(exchange, body),
       (error: unknown) => this.#retryOrFail(exchange, error),
@@ -201,13 +215,7 @@ export class DataRequests {
   }
 
   #turnsOf({ request: { socket } }: Exchange): RequestTurns {
-    const { turns: queue, longWrites } = this.#host.gateway;
-    let turns = this.#turns.get(socket);
-    if (turns === undefined) {
-      turns = new RequestTurns(socket, queue, longWrites);
-      this.#turns.set(socket, turns);
-    }
-    return turns;
+    return turnsOf(socket, this.#host.gateway.turns, this.#longWrites);
   }
 
   *#answeringErrors(exchange: Exchange, rest: Steps<void>): Steps<void> {
@@ -219,11 +227,17 @@ export class DataRequests {
   }
 
   /** Answers with an error, unless the request is retried. If the answer has already begun, closes the connection. */
-  #retryOrFail({ response, retry }: Exchange, error: unknown): void {
+  #retryOrFail({ response, retry, routed }: Exchange, error: unknown): void {
     if (error instanceof MerganserError && retry?.(error) === true) return;
     if (response.headersSent) {
       this.#host.gateway.internalErrors.reportBrokenAnswer(error);
       response.destroy();
+    } else if (
+      routed !== undefined &&
+      error instanceof MerganserError &&
+      ['SHUTTING_DOWN', 'LEAVING'].includes(error.code)
+    ) {
+      routed.redirect();
     } else if (error instanceof MethodRefused) {
       response.setHeader('allow', error.allow);
       sendProblem(response, error.code, 405, error.message);
@@ -366,7 +380,7 @@ export class DataRequests {
 }
 
 /** The error for a GET with a body. Some databases read a query from it, so ignoring it would return wrong data. */
-function refusalOfBody(): MerganserError {
+export function refusalOfBody(): MerganserError {
   return new MerganserError('BAD_ARGUMENT', 'a GET has no body; write the conditions into the address: ?state=queued');
 }
 

@@ -29,7 +29,7 @@ import { type ConditionContext, preconditionOf } from './preconditions.js';
 import { isVerb, type Verb } from './resources.js';
 
 /** The number of keys in one answer by default. */
-const PAGE_KEYS = 1000;
+export const PAGE_KEYS = 1000;
 /** The key in the target of a command that concerns several keys. */
 const NO_KEY = '';
 /** Describes the body of a transaction, for errors. */

@@ -35,7 +35,7 @@ type Form = '-json' | '-bytes';
  * The headers of every value. `no-cache` makes caches revalidate, because a value can change at any moment. `nosniff`
  * keeps browsers from treating a value as a script or a page.
  */
-const HEADERS: Readonly<HeaderList> = ['cache-control', 'no-cache', 'x-content-type-options', 'nosniff'];
+export const HEADERS: Readonly<HeaderList> = ['cache-control', 'no-cache', 'x-content-type-options', 'nosniff'];
 
 export class ValueAnswers {
   readonly #store: Engine;

@@ -60,6 +60,9 @@ const ONLY_WRITE = 1;
  */
 const IN_FLIGHT = { superseded: (): void => undefined };
 
+/** Asks only for the reply to an earlier request with the `Idempotency-Key` (partitions/http/fan-out.ts). */
+export const REPLAY_HEADER = 'merganser-replay';
+
 const MERGE_PATCH = /^application\/merge-patch\+json/i;
 
 export class WriteRequest {
@@ -116,6 +119,7 @@ export class WriteRequest {
     }
     if (session.connection !== undefined)
       throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
+    if (this.#request.headers[REPLAY_HEADER] !== undefined) return DONE;
     // Translated first, because a refused request must not leave a session in the store.
     const command = this.#checkedCommand(body);
     // Store the session before the write. If storing failed after the write, a retry would execute the write twice.

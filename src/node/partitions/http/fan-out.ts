@@ -1,0 +1,178 @@
+/**
+ * Answers the HTTP requests that concern all partitions: lists of keys, and requests to a whole collection. If one
+ * partition fails, the request fails, so no answer is partial. The node calls its own copies through its listener too,
+ * so that the same permissions and limits apply to every part.
+ *
+ * Cost: one request per partition.
+ */
+import { MerganserError } from '../../../base/error.js';
+import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../../protocol/partitions/merge.js';
+import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
+import type { Explanation } from '../../../store/collections/search.js';
+import type { Address } from '../../http/data/address.js';
+import { withNextPage } from '../../http/data/pages.js';
+import { PAGE_KEYS } from '../../http/data/store-commands.js';
+import { HEADERS, JSON_TYPE, send } from '../../http/data/value-answers.js';
+import { REPLAY_HEADER } from '../../http/data/write-request.js';
+import type { RequestToNode } from '../node-requests.js';
+import { type Call, errorIn, relay } from './call.js';
+import { POLICY_PARTITION } from './destination.js';
+import type { Forwarder } from './forwarder.js';
+
+/** The number of partitions that a request asks at a time, unless each of them waits for other regions. */
+const CONCURRENCY = 8;
+/** Parsed JSON takes about this many times the memory of its text. */
+const PARSED_FACTOR = 4;
+/** The limit for the answers of all partitions together, because the node merges them without a pause. */
+const MAX_MERGED_BYTES = 32 << 20;
+const UNREACHABLE_HEADER = 'merganser-unreachable';
+/** The parameters of `take` that are not part of its query, and the fields that a read would take for options. */
+const TAKE_OPTIONS: ReadonlySet<string> = new Set(['take', 'atLeastOnce', 'durable']);
+const READ_OPTIONS = /^(?:keys|watch|unique|count|explain|policy|fresh)$/;
+
+type Entries = Entry<AnyDocument>[];
+
+export class FanOut {
+  readonly #forwarder: Forwarder;
+  /** Identifies the running calls of `take` with an `Idempotency-Key`. */
+  readonly #taking = new Set<string>();
+
+  constructor(forwarder: Forwarder) {
+    this.#forwarder = forwarder;
+  }
+
+  async query(call: Call, address: Address): Promise<void> {
+    const result = mergeResults(address, await this.#ask(call, { ...call.message, method: 'GET' }));
+    const headers = [...HEADERS];
+    const { parameters } = address;
+    const [order, limit] = [parameters.get('order'), limitIn(address)];
+    if (Array.isArray(result) && parameters.has('after') && order !== undefined && limit !== undefined)
+      Array.from(withNextPage([result].values() as never, { order, limit }, call.message.path, headers));
+    send(call.response, `${JSON.stringify(result)}\n`, JSON_TYPE, headers);
+  }
+
+  /** Writes POLICY_PARTITION last, so that a read shows the new policy only if all partitions have it. */
+  async policy(call: Call): Promise<void> {
+    const others = this.#forwarder.partitions.map.partitions.filter((one) => one !== POLICY_PARTITION);
+    await this.#ask(call, call.message, others);
+    relay(await this.#forwarder.send(POLICY_PARTITION, call.message), call.response);
+  }
+
+  async backing(call: Call): Promise<void> {
+    const counts = await this.#ask(call, call.message);
+    if (counts[0] === undefined) call.response.writeHead(204).end();
+    else send(call.response, `${mergeCounts(counts as number[])}\n`, JSON_TYPE, ['cache-control', 'no-store']);
+  }
+
+  /** A repeated request first asks all partitions for the document that the first one has taken. */
+  async take(call: Call, address: Address): Promise<void> {
+    const { message, request, response } = call;
+    const idempotencyKey = request.headers['idempotency-key'];
+    if (idempotencyKey === undefined) return this.#takeFirst(call, address);
+    const id = JSON.stringify([
+      idempotencyKey,
+      address.key,
+      this.#forwarder.partitions.host.access.requesterOf(request),
+    ]);
+    if (this.#taking.has(id))
+      throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
+    this.#taking.add(id);
+    try {
+      const replies = await this.#ask(call, { ...message, headers: { ...message.headers, [REPLAY_HEADER]: '1' } });
+      const taken = replies.find((reply) => reply !== undefined);
+      if (taken === undefined) await this.#takeFirst(call, address);
+      else send(response, `${JSON.stringify(taken)}\n`, JSON_TYPE, []);
+    } finally {
+      this.#taking.delete(id);
+    }
+  }
+
+  /** Reads the first match of each partition, and tries these partitions in the order of the query. */
+  async #takeFirst(call: Call, { key = '', parameters }: Address): Promise<void> {
+    const query = new URLSearchParams();
+    for (const [name, text] of parameters)
+      if (!TAKE_OPTIONS.has(name)) query.set(name.replace(READ_OPTIONS, '$&:in'), text);
+    query.set('limit', '1');
+    const { headers: { authorization } = {}, signal } = call.message;
+    const path = `/v1/collections/${encodeURIComponent(key)}?${query.toString()}`;
+    const headers = authorization === undefined ? {} : { authorization };
+    const found = (await this.#ask(call, { method: 'GET', path, headers, signal })) as Entries[];
+    const firsts = found.map((entries, partition) => entries.map((entry) => ({ ...entry, partition })));
+    // Without an order, begin anywhere, so that no partition starves.
+    firsts.push(...firsts.splice(0, Math.floor(Math.random() * firsts.length)));
+    const candidates = mergeEntries(firsts, { order: parameters.get('order') }).map(({ partition }) => partition);
+    // Even without a match, one copy must check the request and its permissions.
+    for (const partition of candidates.length > 0 ? candidates : [POLICY_PARTITION]) {
+      const answer = await this.#forwarder.send(partition, call.message);
+      if (answer.statusCode !== 204) return relay(answer, call.response);
+      answer.resume();
+    }
+    call.response.writeHead(204).end();
+  }
+
+  /** Returns the JSON of each partition's answer, by the number of the partition. Throws the first error. */
+  async #ask(
+    call: Call,
+    message: RequestToNode,
+    asked = this.#forwarder.partitions.map.partitions,
+  ): Promise<unknown[]> {
+    const results: unknown[] = [];
+    const unreachable = new Set<string>();
+    const left = [...asked];
+    const work = async (): Promise<void> => {
+      for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
+        const answer = await this.#forwarder.send(partition, message);
+        results[partition] = await jsonIn(call, answer);
+        if ((answer.statusCode as number) >= 400) throw errorIn(results[partition]);
+        for (const region of answer.headers[UNREACHABLE_HEADER]?.toString().split(', ') ?? []) unreachable.add(region);
+      }
+    };
+    const isFresh = String(message.headers?.['cache-control']).includes('no-cache');
+    await Promise.all(Array.from({ length: isFresh ? asked.length : CONCURRENCY }, work)).finally(() => left.splice(0));
+    if (unreachable.size > 0) call.response.setHeader(UNREACHABLE_HEADER, [...unreachable].sort().join(', '));
+    return results;
+  }
+}
+
+/** Merges the results that all partitions have returned for a read. */
+export function mergeResults(address: Address, results: readonly unknown[]): unknown {
+  const { resource, parameters } = address;
+  const limit = limitIn(address);
+  if (resource === 'keys') return mergeKeys(results as string[][], Math.min(limit ?? PAGE_KEYS, PAGE_KEYS));
+  if (parameters.has('keys')) return mergeKeys(results as string[][], limit);
+  if (parameters.has('count')) return mergeCounts(results as number[]);
+  if (parameters.has('explain')) return mergeExplanations(results as Explanation[], limit);
+  return mergeEntries(results as Entries[], { order: parameters.get('order'), limit });
+}
+
+function limitIn({ parameters }: Address): number | undefined {
+  return parameters.has('limit') ? Number(parameters.get('limit')) : undefined;
+}
+
+/** Counts bytes of results that the node keeps for a merge. Errors: VALUE_TOO_LARGE. */
+export function holdForMerge(call: Call, bytes: number): void {
+  call.heldBytes += PARSED_FACTOR * bytes;
+  if (call.heldBytes <= PARSED_FACTOR * MAX_MERGED_BYTES) return;
+  throw new MerganserError(
+    'VALUE_TOO_LARGE',
+    `the results of the partitions exceed ${MAX_MERGED_BYTES >> 20} MiB; read smaller pages, with order, limit and after`,
+  );
+}
+
+/** The body of an answer; undefined if it is empty. Errors: VALUE_TOO_LARGE, PARTITION_UNAVAILABLE. */
+export async function jsonIn(call: Call, answer: AsyncIterable<Buffer>): Promise<unknown> {
+  const chunks: Buffer[] = [];
+  try {
+    for await (const chunk of answer) {
+      holdForMerge(call, chunk.length);
+      chunks.push(chunk);
+    }
+  } catch (error) {
+    if (error instanceof MerganserError) throw error;
+    throw new MerganserError(
+      'PARTITION_UNAVAILABLE',
+      'a node has stopped in the middle of its answer; repeat the request',
+    );
+  }
+  return chunks.length === 0 ? undefined : JSON.parse(Buffer.concat(chunks).toString());
+}
