@@ -17,6 +17,8 @@ export interface Worlds {
   readonly breakage: string | undefined;
   /** Another release that some of the nodes run: a revision, or the folder of a build. */
   readonly previous: string | undefined;
+  /** Selects the simulator of partitions, with this many. */
+  readonly partitions?: number | undefined;
   /** Length of the transcript of a failure. */
   readonly lines: number;
 }
@@ -42,8 +44,9 @@ export interface Outcome {
 }
 
 /** Returns the command that runs one world again, with its complete transcript. */
-export function replayCommand(seed: number, { previous, breakage }: Partial<Worlds>): string {
+export function replayCommand(seed: number, { previous, breakage, partitions }: Partial<Worlds>): string {
   const options = [
+    ...(partitions === undefined ? [] : ['--partitions', partitions]),
     ...(previous === undefined ? [] : ['--previous', previous]),
     ...(breakage === undefined ? [] : ['--break', breakage]),
   ];

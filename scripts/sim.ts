@@ -1,6 +1,7 @@
 /** The command line of the simulator; `--help` prints its options. */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { PARTITION_BREAKS } from '../property-tests/partitions/breaks.js';
 // Not testing/index.js, which loads the whole node. That takes seconds, and only the workers need the engine.
 import { BREAKS, breakNamed } from '../src/testing/simulator/breaks.js';
 import type { Statistics } from '../src/testing/simulator/statistics.js';
@@ -8,7 +9,7 @@ import { optionsOf } from './options.js';
 import { replayCommand, runSeeds, type Worlds } from './seeds.js';
 
 const USAGE = `usage: npm run --silent sim -- [--seeds N] [--first K] [--verbose | --transcript FILE] [--all] [--previous RELEASE]
-    [--break NAME] [--workers W]
+    [--break NAME] [--workers W] [--partitions P]
 
   --seeds N           number of worlds (default 2000)
   --first K           first seed (default 1)
@@ -18,6 +19,7 @@ const USAGE = `usage: npm run --silent sim -- [--seeds N] [--first K] [--verbose
   --previous RELEASE  some of the nodes run another release: a revision, or the folder of a build
   --break NAME        reintroduce a known bug, which the checks must detect; "list" prints all names
   --workers W         number of processes (default: one per core); it does not change the result
+  --partitions P      simulate whole nodes, several per region, that share P partitions; 4 is a good number
 
 exit status: 0 no seed failed; 1 a seed failed; 2 wrong command line`;
 
@@ -28,21 +30,31 @@ const values = optionsOf(USAGE, {
   transcript: { type: 'string' },
   all: { type: 'boolean', default: false },
   previous: { type: 'string' },
+  partitions: { type: 'string' },
   break: { type: 'string' },
   workers: { type: 'string', default: String(availableParallelism()) },
 });
 const seeds = wholeNumber('seeds', values.seeds);
 const first = wholeNumber('first', values.first);
 const workers = Math.max(1, wholeNumber('workers', values.workers));
-if (values.break !== undefined && breakNamed(values.break) === undefined) {
+const partitions = values.partitions === undefined ? undefined : wholeNumber('partitions', values.partitions);
+if (partitions !== undefined && (partitions < 2 || values.previous !== undefined)) {
+  console.error('--partitions must be at least 2, and cannot be combined with --previous');
+  process.exit(2);
+}
+const breaks: Record<string, { bug: string; hole?: string }> = partitions === undefined ? BREAKS : PARTITION_BREAKS;
+const isKnownBreak = (name: string): boolean =>
+  partitions === undefined ? breakNamed(name) !== undefined : name in breaks;
+if (values.break !== undefined && !isKnownBreak(values.break)) {
   if (values.break !== 'list') console.error(`--break: unknown bug ${values.break}; the known bugs are`);
-  for (const [name, { bug, hole = '' }] of Object.entries(BREAKS))
+  for (const [name, { bug, hole = '' }] of Object.entries(breaks))
     console.error(`${hole.padEnd(4)} ${name.padEnd(20)} ${bug}`);
   process.exit(values.break === 'list' ? 0 : 2);
 }
 const started = performance.now();
 const worlds: Worlds = {
   previous: values.previous,
+  partitions,
   breakage: values.break,
   lines: values.verbose || values.transcript !== undefined ? Number.MAX_SAFE_INTEGER : 60,
 };
@@ -77,6 +89,8 @@ function summary(done: Statistics, failing: number): string {
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   const kinds = [...faults].map(([fault, count]) => `${fault} ${count}`).join(', ');
   const times = needed === 0 ? '' : `, each transferred ${(transferred / needed).toFixed(2)} times in healthy meshes`;
-  const totals = `${steps} steps, ${messages} messages, ${transactions} transactions${times}; ${reusedActors} reused actors, ${emptyRestarts} nodes restarted empty`;
+  const restarts =
+    partitions === undefined ? `; ${reusedActors} reused actors, ${emptyRestarts} nodes restarted empty` : '';
+  const totals = `${steps} steps, ${messages} messages, ${transactions} transactions${times}${restarts}`;
   return `${seeds} seeds from ${first}, ${failing} failed; ${totals}; faults: ${kinds || 'none'}; ${seconds} s`;
 }

@@ -1,5 +1,4 @@
 /** Counts the events of simulations over several seeds, so that a run can show which situations it has exercised. */
-import type { Fault } from './plan.js';
 
 export interface Statistics {
   steps: number;
@@ -14,7 +13,7 @@ export interface Statistics {
   /** Number of times that a node had to discard its data, because its old writes conflicted with the cluster's. */
   emptyRestarts: number;
   /** How often each fault was injected. */
-  readonly faults: Map<Fault, number>;
+  readonly faults: Map<string, number>;
 }
 
 export function newStatistics(): Statistics {
@@ -31,7 +30,7 @@ export function newStatistics(): Statistics {
 }
 
 /** Counts an occurrence of a fault. */
-export function countFault({ faults }: Statistics, fault: Fault): void {
+export function countFault({ faults }: Statistics, fault: string): void {
   faults.set(fault, (faults.get(fault) ?? 0) + 1);
 }
 

@@ -1,0 +1,39 @@
+/** Known bugs of partitions. The simulator edits them into the sources, to prove that its checks find them. */
+import type { Edit } from './program.js';
+
+interface PartitionBreak {
+  readonly bug: string;
+  readonly edits: readonly Edit[];
+}
+
+const COPY = 'node/partitions/copy.ts';
+const HELD = 'node/partitions/held-partition.ts';
+const FOLDERS = 'node/partitions/copy-folders.ts';
+const PARTITIONS = 'node/partitions/partitions.ts';
+
+export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
+  'unconfirmed-drop': {
+    bug: 'a copy is deleted although no other copy has confirmed its writes',
+    edits: [[HELD, /await peers\.requestSave\(.*?\)/, 'true']],
+  },
+  'serve-unsupplied': {
+    bug: 'a new copy serves before it has received the data',
+    edits: [[COPY, /if \(!this\.isComplete\) return .*/, 'if (!this.isComplete) return undefined;']],
+  },
+  'trust-any-folder': {
+    bug: 'the folder of an interrupted fetch counts as complete',
+    edits: [[FOLDERS, 'isComplete: existsSync', 'isComplete: true || existsSync']],
+  },
+  'recreate-lost': {
+    bug: 'a lost partition is created again without an operator',
+    edits: [[PARTITIONS, "if (reports.isOn('created')) return;", '']],
+  },
+  'unfenced-drop': {
+    bug: 'a dropped copy still accepts writes',
+    edits: [['node/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, '']],
+  },
+  'keep-ended-copies': {
+    bug: 'a copy that a crash has taken stays a member of its partition',
+    edits: [[PARTITIONS, 'copy.evictEndedCopies();', '']],
+  },
+};
