@@ -4,6 +4,9 @@ import { Reader, Writer } from '../src/base/bytes.js';
 import { MerganserError } from '../src/base/error.js';
 import { Slots } from '../src/crdt/slots.js';
 import { VersionVector } from '../src/crdt/version-vector.js';
+import { type ChannelItem, readItems, writeItem } from '../src/sync/partitions/channel-message.js';
+import { Channels } from '../src/sync/partitions/channels.js';
+import { HEARTBEAT } from '../src/sync/wire/message.js';
 import { Random } from '../src/testing/random.js';
 import type { Subject } from '../src/testing/subject.js';
 import { SUBJECTS } from '../src/testing/subjects.js';
@@ -96,6 +99,56 @@ describe.each(Object.entries(SUBJECTS))('the decoder of a %s', (_name, subject) 
     () => {
       let refused = 0;
       for (let seed = FIRST; seed < FIRST + CASES; seed++) if (refusesDamage(subject, seed)) refused++;
+      expect(refused).toBeGreaterThan(CASES / 10);
+    },
+    TIMEOUT_MS,
+  );
+});
+
+function anItem(random: Random): ChannelItem {
+  const [channel, partition, request] = [random.below(3), random.below(3), random.below(2 ** 32)];
+  const bytes = Uint8Array.from({ length: random.below(50) }, (_, i) => (i === 0 ? HEARTBEAT : random.below(256)));
+  return random.pick<ChannelItem>([
+    { kind: 'open', channel, partition },
+    { kind: 'knock', partition },
+    { kind: 'data', channel, bytes },
+    { kind: 'close', channel },
+    { kind: 'beat', wall: request },
+    { kind: 'save', request, partition, token: `é${request}` },
+    { kind: 'saved', request },
+  ]);
+}
+
+function nothing(): void {}
+
+/** Runs one case. The channels must take all items that the decoder accepts, because their errors end the process. */
+function refusesDamagedItems(seed: number): boolean {
+  const random = Random.seeded(seed);
+  let items = Array.from({ length: random.between(1, 12) }, () => anItem(random));
+  const w = new Writer();
+  for (const item of items) writeItem(w, item);
+  const bytes = w.finish();
+  expect(readItems(new Reader(bytes))).toEqual(items);
+  try {
+    items = readItems(new Reader(damaged(bytes, random)));
+  } catch (error) {
+    if (error instanceof MerganserError) return true;
+    throw error;
+  }
+  const end = { dot: 0, opened: nothing, received: nothing, closed: nothing };
+  const host = { endOf: () => end, send: nothing, flushSoon: nothing, rttMs: () => 0, received: nothing };
+  const channels = new Channels(random.pick(['a', 'c']), 'b', host);
+  items.forEach((item, now) => channels.receive(item, now));
+  return false;
+}
+
+describe('the decoder of CHANNELS', () => {
+  it(
+    'accepts valid items, refuses malformed ones with a code, and never throws another error',
+    () => {
+      let refused = 0;
+      for (let seed = FIRST; seed < FIRST + CASES; seed++)
+        expect(() => (refused += Number(refusesDamagedItems(seed))), `FUZZ_FIRST=${seed} FUZZ=1`).not.toThrow();
       expect(refused).toBeGreaterThan(CASES / 10);
     },
     TIMEOUT_MS,

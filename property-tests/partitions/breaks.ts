@@ -26,7 +26,21 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   },
   'recreate-lost': {
     bug: 'a lost partition is created again without an operator',
-    edits: [[PARTITIONS, "if (reports.isOn('created')) return;", '']],
+    edits: [
+      [
+        PARTITIONS,
+        "if (reports.isOn('created')) return;",
+        "if (reports.isOn('created')) return void this.resetLost();",
+      ],
+    ],
+  },
+  'unsynced-folder': {
+    bug: 'the entry of a new copy in its parent folder is not synced',
+    edits: [[FOLDERS, ', this.#root, dirname(this.#root)]', ']']],
+  },
+  'found-alone': {
+    bug: 'a node that reaches no seed creates empty partitions',
+    edits: [[PARTITIONS, 'mayFound(this)', 'true']],
   },
   'unfenced-drop': {
     bug: 'a dropped copy still accepts writes',

@@ -138,15 +138,15 @@ export class World {
     });
   }
 
-  #noteMap({ map, reports }: Partitions): void {
+  #noteMap({ held, host, map, options, reports }: Partitions): void {
     const views = [...map.nodes.values()].map(
       ({ node, states, isUp, ending }) =>
         `${node}=${states.map((state) => state?.[0] ?? '-').join('')}${isUp ? '' : ',down'}${ending ? `,${ending}` : ''}`,
     );
     this.say(`map ${views.join(' ')}`);
-    // A node without data that reaches no member takes the cluster for new, as it does without partitions.
-    const hasFounded = !reports.isOn('created') && this.ledgers.some(({ initial }) => initial > 0);
-    if (!hasFounded) return;
+    // Nodes without data that reach only each other take the cluster for new, and so does one without seeds.
+    const hasFounded = held.size > 0 && !reports.isOn('created') && this.ledgers.some(({ initial }) => initial > 0);
+    if (!hasFounded || (host.replicator.membership.members.isEmpty && options.join?.length !== 0)) return;
     this.say('FOUNDS the cluster again');
     for (const ledger of this.ledgers) ledger.initial = 0;
   }

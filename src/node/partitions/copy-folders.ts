@@ -6,7 +6,7 @@
  */
 import { existsSync } from 'node:fs';
 import { readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { syncFolder } from '../../objects/sync-folder.js';
 import { PARTITIONS_FOLDER, PRIVATE_FILE } from '../storage/disk.js';
 
@@ -36,9 +36,9 @@ export class CopyFolders {
 
   async mark(partition: number, isComplete: boolean): Promise<void> {
     const path = join(this.pathOf(partition), COMPLETE);
-    if (existsSync(path) === isComplete) return;
-    await (isComplete ? writeFile(path, '', { mode: PRIVATE_FILE }) : rm(path));
-    await syncFolder(this.pathOf(partition));
+    if (existsSync(path) !== isComplete) await (isComplete ? writeFile(path, '', { mode: PRIVATE_FILE }) : rm(path));
+    // The folders above may be new too, and an earlier run may have ended before it synced them.
+    await Promise.all([this.pathOf(partition), this.#root, dirname(this.#root)].map(syncFolder));
   }
 
   async remove(partition: number): Promise<void> {

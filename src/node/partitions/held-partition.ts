@@ -24,7 +24,7 @@ export class HeldPartition {
   /** Undefined while the copy is being opened, and after it was closed. */
   copy: Copy | undefined;
   /** Why the copy cannot be opened or saved. */
-  problem: string | undefined;
+  failure: MerganserError | undefined;
   readonly #context: CopyContext;
   readonly #changed: () => void;
   readonly #closing = new AbortController();
@@ -41,6 +41,10 @@ export class HeldPartition {
     this.partition = partition;
     this.state = isComplete ? 'loading' : 'copying';
     this.#work = this.#open(isComplete);
+  }
+
+  get problem(): string | undefined {
+    return this.failure && `${this.failure.code}: ${this.failure.message}`;
   }
 
   /** The copy, if it accepts clients now. */
@@ -60,6 +64,17 @@ export class HeldPartition {
   drop(): void {
     this.#enter('dropping');
     this.#work = this.#drop(this.copy as Copy);
+  }
+
+  /**
+   * Replaces a serving copy that all other copies refuse, with its data. They can take it for ended if its node was
+   * restarted with a clock that is behind.
+   */
+  reopenIfRefused(): void {
+    const { copy } = this;
+    if (this.state !== 'serving' || copy?.parts.admin.refusal === undefined || this.#closing.signal.aborted) return;
+    this.#enter('loading');
+    this.#work = this.#closeCopy(copy).then(() => this.#open(/* isComplete */ true, copy));
   }
 
   /** Closes the copy, and keeps its data folder. Returns an error if writes may be lost. */
@@ -96,6 +111,8 @@ export class HeldPartition {
     const { partition } = this;
     let token: string | undefined;
     try {
+      // Nodes that start together each create the partition, and their copies may not have met yet.
+      await copy.parts.waits.waitUntil(() => copy.parts.replicator.membership.members.isAnyLinked, RETRY_MS);
       await copy.node.exit.leave(LEAVE_MS, /* force */ false, () => {
         token = copy.parts.engine.token();
       });
@@ -110,7 +127,7 @@ export class HeldPartition {
     const keepers = map().keepers(partition);
     const near = keepers.filter(({ region }) => region === options.region);
     const asked = (near.length > 0 ? near : keepers).map(({ node }) => node);
-    if (token === undefined || !(await peers.requestSave(asked, partition, token))) {
+    if (token === undefined || !(await peers.requestSave(asked, partition, token, this.#closing.signal))) {
       this.#enter('loading');
       return this.#open(/* isComplete */ true, copy);
     }
@@ -130,15 +147,15 @@ export class HeldPartition {
     while (!this.#closing.signal.aborted) {
       try {
         await work();
-        this.problem = undefined;
+        this.failure = undefined;
         return;
       } catch (error) {
         if (this.#closing.signal.aborted) return;
         const code = error instanceof MerganserError ? error.code : 'DISK_FAILED';
         const { message } = error as Error;
-        const problem = `${code}: the copy of partition ${this.partition} cannot be used: ${message}`;
-        if (problem !== this.problem) this.#context.options.log.error({ code }, problem);
-        this.problem = problem;
+        const before = this.problem;
+        this.failure = new MerganserError(code, `the copy of partition ${this.partition} cannot be used: ${message}`);
+        if (this.problem !== before) this.#context.options.log.error({ code }, this.problem as string);
         await this.#pause();
       }
     }

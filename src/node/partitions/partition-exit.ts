@@ -31,7 +31,8 @@ export class PartitionExit {
     if (partitions.isPaused && !force)
       throw new MerganserError('BAD_ARGUMENT', 'moves are paused: run merganser partitions resume, and leave again');
     partitions.announce('leaving');
-    const countLeft = (): number => [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
+    const countLeft = (): number =>
+      partitions.unopened + [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
     const left = await this.#waitWhileProgressing(countLeft, timeoutMs);
     if (left > 0 && !force) throw new MerganserError('TIMEOUT', describeRest(left));
   }

@@ -8,6 +8,7 @@ import type { NodeParts, NodeResources } from '../node-parts.js';
 import { EmbeddedWaits } from './embedded-waits.js';
 import { DataRouter } from './http/data-router.js';
 import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
+import { linkedMachines } from './founding.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
@@ -38,6 +39,9 @@ export class PartitionedNode implements PartitionsPort {
     if (this.#hasShare) return undefined;
     const { held, map, moves, self } = this.partitions;
     if (moves === undefined) return 'opening its partitions';
+    // A node that is alone counts as ready, because an orchestrator may start its seeds only after it.
+    if (this.partitions.awaitsCluster)
+      return linkedMachines(this.partitions).length > 0 ? 'waiting for the partitions of its cluster' : undefined;
     const problem = [...held.values()].find((one) => one.problem !== undefined)?.problem;
     if (problem !== undefined) return problem;
     // A partition counts as loading until this node has published that it serves. One that another node is still
@@ -58,7 +62,12 @@ export class PartitionedNode implements PartitionsPort {
   }
 
   async ready(): Promise<void> {
-    await this.partitions.host.waits.waitUntil(() => this.joiningReason === undefined);
+    const { held, host } = this.partitions;
+    await host.waits.waitUntil(() => {
+      if (this.joiningReason === undefined) return true;
+      for (const { failure } of held.values()) if (failure !== undefined) throw failure;
+      return false;
+    });
   }
 
   route(handlers: ListenerHandlers): ListenerHandlers {

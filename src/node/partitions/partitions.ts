@@ -10,8 +10,8 @@
  *   3. begins to fetch and to drop partitions (sync/partitions/moves.ts, held-partition.ts)
  *   4. connects the copies with those of other nodes (peer-channels.ts)
  *
- * The first node of a cluster creates all partitions; later nodes fetch their share. A partition whose last copy is
- * gone is *lost*. It refuses clients until an operator resets it, so that nobody mistakes it for an empty one.
+ * The first node of a cluster creates all partitions (founding.ts); later nodes fetch their share. A partition whose
+ * last copy is gone is *lost*. It refuses clients until an operator resets it, so that nobody mistakes it for empty.
  */
 import { MerganserError } from '../../base/error.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
@@ -27,6 +27,7 @@ import type { NodeParts, NodeResources } from '../node-parts.js';
 import type { Copy, CopyContext } from './copy.js';
 import { CopyFolders } from './copy-folders.js';
 import { copyLogs } from './copy-log.js';
+import { mayFound } from './founding.js';
 import { HeldPartition } from './held-partition.js';
 import { NodeRequests } from './node-requests.js';
 import { PeerChannels } from './peer-channels.js';
@@ -104,6 +105,16 @@ export class Partitions {
     this.#onDisk = (await this.#context.folders?.list(this.count)) ?? [];
   }
 
+  /** The number of copies on disk that the node has not begun to open. */
+  get unopened(): number {
+    return this.#onDisk.length;
+  }
+
+  /** Whether the node knows of no partitions yet, and has not created them. */
+  get awaitsCluster(): boolean {
+    return this.held.size === 0 && !this.reports.isOn('created') && this.lost().length === this.count;
+  }
+
   // Routing.
 
   of(key: string): number {
@@ -123,6 +134,10 @@ export class Partitions {
   /** The error for a request to a partition that neither `local` nor `remote` can serve. */
   unavailable(partition: number): MerganserError {
     if (this.moves === undefined) return new MerganserError('NOT_READY', 'the node is still joining its cluster');
+    if (this.awaitsCluster) {
+      const remedy = 'start one of its seeds, or run merganser bootstrap if the cluster is new';
+      return new MerganserError('NOT_READY', `the node has not reached its cluster: ${remedy}`);
+    }
     const holders = this.map.holders(partition).map(({ node }) => node);
     const cause =
       holders.length === 0
@@ -206,10 +221,12 @@ export class Partitions {
       if (mayWrite && !this.#isClosing) this.#move();
       for (const listener of this.onChange) listener();
     }
+    if (mayWrite && !this.#isClosing) this.#found();
     this.peers.update(this.map, now);
     this.writableChanged();
     // While the cluster refuses this process, no other copy would receive the writes of its clients.
     const isRefused = this.host.admin.refusal !== undefined;
+    if (!isRefused) for (const held of this.held.values()) held.reopenIfRefused();
     for (const copy of this.copies()) {
       copy.evictEndedCopies();
       if (isRefused) copy.parts.endpoints.suspendClients();
@@ -256,13 +273,18 @@ export class Partitions {
   }
 
   #move(): void {
-    const { map, reports } = this;
+    const { map } = this;
     this.moves = planMoves(map, map.nodes.get(this.self) as MapNode, this.isPaused);
     for (const partition of this.moves.fetch) this.#hold(partition, /* isComplete */ false);
     for (const partition of this.moves.drop) this.held.get(partition)?.drop();
+  }
+
+  /** Creates the partitions of a new cluster. */
+  #found(): void {
+    const { map, reports } = this;
     if (reports.isOn('created')) return;
     if (map.partitions.every((partition) => map.servers(partition).length > 0)) reports.turn('created', true);
-    else this.resetLost();
+    else if (mayFound(this)) this.resetLost();
   }
 
   #hold(partition: number, isComplete: boolean): void {

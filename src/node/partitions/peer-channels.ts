@@ -2,6 +2,7 @@
  * Connects the copies of this node with those of its peers: keeps one set of channels for each link
  * (sync/partitions/channels.ts), and limits the rate at which this node sends partitions to their new holders.
  */
+import { onAbort } from '../../base/abort.js';
 import { within } from '../../objects/within.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { type Channel, type ChannelEnd, Channels } from '../../sync/partitions/channels.js';
@@ -31,7 +32,9 @@ export class PeerChannels {
   readonly #users: ChannelUsers;
   readonly #byLink = new Map<number, Channels>();
   /** The unanswered SAVE requests of this node, by number. */
-  readonly #saves = new Map<number, () => void>();
+  readonly #saves = new Map<number, (from: string) => void>();
+  /** The SAVE requests that this node works on, as partition and peer. A peer drops one copy of a partition at a time. */
+  readonly #answering = new Set<string>();
   #moveThrottle: Throttle | undefined;
   #mayMove = true;
   #lastSave = 0;
@@ -85,13 +88,18 @@ export class PeerChannels {
   }
 
   /** Asks these nodes to save the writes of a session token. Resolves with whether one of them has, within SAVE_MS. */
-  async requestSave(nodes: readonly string[], partition: number, token: string): Promise<boolean> {
+  async requestSave(nodes: readonly string[], partition: number, token: string, signal: AbortSignal): Promise<boolean> {
     const asked = [...this.#byLink.values()].filter(({ peer }) => nodes.includes(peer));
     if (asked.length === 0) return false;
     const request = ++this.#lastSave;
-    const answer = new Promise<void>((resolve) => this.#saves.set(request, resolve));
+    let unwatch: (() => void) | undefined;
+    const answer = new Promise<boolean>((resolve) => {
+      this.#saves.set(request, (from) => nodes.includes(from) && resolve(true));
+      unwatch = onAbort(signal, () => resolve(false));
+    });
     for (const channels of asked) channels.add({ kind: 'save', request, partition, token });
-    const isSaved = (await within(SAVE_MS, answer)) !== 'timeout';
+    const isSaved = (await within(SAVE_MS, answer)) === true;
+    unwatch?.();
     this.#saves.delete(request);
     return isSaved;
   }
@@ -122,7 +130,7 @@ export class PeerChannels {
       flushSoon: () => this.#flushSoon(),
       rttMs: () => replicator.linkState(link)?.rttMs ?? 0,
       received: (item) => {
-        if (item.kind === 'saved') this.#saves.get(item.request)?.();
+        if (item.kind === 'saved') this.#saves.get(item.request)?.(peer);
         else internalErrors.reportRejection(this.#answerSave(channels, item));
       },
     });
@@ -131,7 +139,11 @@ export class PeerChannels {
   }
 
   async #answerSave(channels: Channels, item: Extract<ChannelItem, { kind: 'save' }>): Promise<void> {
-    if (await this.#users.save(item.partition, item.token)) channels.add({ kind: 'saved', request: item.request });
+    const label = `${item.partition} ${channels.peer}`;
+    if (this.#answering.has(label)) return;
+    this.#answering.add(label);
+    const isSaved = await this.#users.save(item.partition, item.token).finally(() => this.#answering.delete(label));
+    if (isSaved) channels.add({ kind: 'saved', request: item.request });
   }
 
   #flushSoon(): void {

@@ -41,7 +41,7 @@ export interface PartitionsPort {
   readonly joiningReason: string | undefined;
   /** What a stopping or leaving node waits for. */
   readonly stoppingReason: string | undefined;
-  /** Resolves once `joiningReason` is undefined. Errors: SHUTTING_DOWN. */
+  /** Resolves once `joiningReason` is undefined. Errors: SHUTTING_DOWN, and those of a copy's data folder. */
   ready(): Promise<void>;
   /** Returns handlers that send each request for data to its partition, and all others to `handlers`. */
   route(handlers: ListenerHandlers): ListenerHandlers;

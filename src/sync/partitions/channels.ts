@@ -66,6 +66,7 @@ export class Channels {
   #itemCount = 0;
   #lastNumber = 0;
   #beatAt = Number.NEGATIVE_INFINITY;
+  #beatReceivedAt = Number.NEGATIVE_INFINITY;
 
   constructor(self: string, peer: string, host: ChannelsHost) {
     this.peer = peer;
@@ -140,6 +141,9 @@ export class Channels {
       case 'close':
         return this.#end(this.#byNumber.get(item.channel));
       case 'beat':
+        // Each BEAT makes work for every channel, so only the first of a message counts.
+        if (now === this.#beatReceivedAt) return undefined;
+        this.#beatReceivedAt = now;
         for (const channel of this.#byNumber.values())
           if (channel.received !== undefined)
             this.#deliverReport(channel, { ...channel.received, wall: item.wall }, now);

@@ -1,0 +1,98 @@
+/** Partitions under faulty peers, damaged disks, and commands at the wrong moment. */
+import { readdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import type { MerganserNode } from '../../../src/node/index.js';
+import { freePort } from '../../../src/testing/real/free-port.js';
+import { aFolder } from '../nodes.js';
+import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';
+
+function linkOf(node: MerganserNode, peer: string): number {
+  return node.parts.replicator.membership.members.get(peer)?.linkId as number;
+}
+
+describe('a node with partitions', () => {
+  it('works on one SAVE per peer and partition, and takes SAVED only from a node that it has asked', async () => {
+    const [a] = await aRegion(['a', 'b', 'c']);
+    const { peers } = partitionsOf(a);
+    const copy = partitionsOf(a).copies()[0]!;
+    const { partition } = copy;
+    const save = vi.spyOn(copy, 'save');
+    const requests = Array.from(
+      { length: 100 },
+      (_, request) => ({ kind: 'save', request, partition, token: '' }) as const,
+    );
+    peers.receive(linkOf(a, 'b'), requests);
+    expect(save).toHaveBeenCalledTimes(1);
+
+    const end = new AbortController();
+    const isSaved = peers.requestSave(['b'], partition, '', end.signal);
+    peers.receive(
+      linkOf(a, 'c'),
+      requests.map(({ request }) => ({ kind: 'saved', request })),
+    );
+    end.abort();
+    expect(await isSaved).toBe(false);
+  });
+
+  it('creates no empty partitions while it cannot reach its seed', async () => {
+    const seeds = { join: [`ws://127.0.0.1:${await freePort(new Set())}`], joinMs: 50 };
+    const [a, b, first] = await Promise.all([
+      aHolder('a'),
+      aHolder('b', undefined, seeds),
+      aHolder('c', undefined, seeds),
+    ]);
+    a.storeOf('key').counter('key').increment();
+    expect(() => b.storeOf('key')).toThrow(/merganser bootstrap/);
+    await b.join(a.url as string);
+    await settled([a, b]);
+    expect(storesOf([a, b], 'key').map((store) => store.counter('key').value())).toEqual([1]);
+    first.bootstrap();
+    await settled([first]);
+  });
+
+  it('refuses to start if its only copy of a partition is damaged', async () => {
+    const data = await aFolder();
+    const a = await aHolder('a', undefined, { data });
+    a.storeOf('key').counter('key').increment();
+    await a.close();
+    const folder = join(data, 'partitions', `${partitionsOf(a).of('key')}`);
+    for (const name of await readdir(folder))
+      if (name.endsWith('.journal')) await writeFile(join(folder, name), 'x'.repeat(40), { flag: 'r+' });
+    await expect(aHolder('a', undefined, { data })).rejects.toMatchObject({ code: 'BAD_DATA_FOLDER' });
+  });
+
+  it('does not leave before it has opened the copies on its disk', async () => {
+    const [a, data] = [await aHolder('a'), await aFolder()];
+    let b = await aHolder('b', a, { data });
+    await settled([a, b]);
+    await b.close();
+    b = await aHolder('b', a, { data, eager: true });
+    const step = vi.spyOn(partitionsOf(b), 'step').mockReturnValue();
+    await b.parts.readiness.waitUntilReady();
+    await expect(b.leave({ timeoutMs: 400 })).rejects.toThrow(/no other node has taken 3 partitions/);
+    step.mockRestore();
+  });
+
+  it('stops during a drop without waiting for its confirmation, and keeps the folder', async () => {
+    const data = await aFolder();
+    const a = await aHolder('a', undefined, { data });
+    // Without an answer, a request lasts until the node gives it up.
+    const request = vi.spyOn(partitionsOf(a).peers, 'requestSave').mockImplementation(async (...args) => {
+      await vi.waitFor(() => expect(args[3].aborted).toBe(true));
+      return false;
+    });
+    await aHolder('b', a);
+    await vi.waitFor(() => expect(request).toHaveBeenCalled());
+    await a.close();
+    expect(await readdir(join(data, 'partitions'))).toHaveLength(PARTITIONS);
+  });
+
+  it('opens a copy again, with its writes, if the other copies have evicted it by mistake', async () => {
+    const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
+    const key = aKeyAt(b);
+    partitionsOf(a).local(partitionsOf(a).of(key))!.node.evict('b', { force: true });
+    b.storeOf(key).counter(key).increment();
+    await expect.poll(() => storesOf([a, b], key).map((store) => store.counter(key).value())).toEqual([1, 1]);
+  });
+});
