@@ -10,8 +10,17 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     if (world.processes.size < MAX_NODES) world.start(world.newName());
   },
   leave: (world, victim) => world.end(victim, 'leave'),
+  'leave and return': (world, victim, ms) =>
+    world.end(victim, 'leave', () => world.loop.after(ms, () => world.start(victim.name), world.loop.operator)),
   stop: (world, victim, ms) => world.end(victim, 'close', () => restart(world, victim, ms)),
   kill: (world, victim, ms) => kill(world, [victim], ms),
+  /** The node never returns. An operator evicts it at the end. */
+  destroy(world, victim) {
+    const hasSurvivor = world.running.some((one) => one !== victim && one.isEnding !== true);
+    if (world.plan.hasDisks || !hasSurvivor) return;
+    world.kill(victim, /* losesPower */ true);
+    world.processes.delete(victim.name);
+  },
   pause({ loop }, victim, ms) {
     victim.pausedUntil = loop.now + ms;
   },

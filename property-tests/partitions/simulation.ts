@@ -139,6 +139,7 @@ async function settle(world: World): Promise<void> {
     for (const name of world.processes.keys()) world.start(name);
     await loop.pass(250);
     for (const process of world.running) checkServing(world, process);
+    evictAbsent(world);
     resetLost(world);
     const unsettled = [...world.processes.values()].flatMap((one) => {
       const reason = describeUnsettled(world, one);
@@ -147,6 +148,16 @@ async function settle(world: World): Promise<void> {
     if (unsettled.length === 0) return;
     if (loop.now > deadline) throw new CheckFailed(`settles: ${unsettled.join('; ')}`);
   }
+}
+
+/** Evicts the nodes that will not return, as an operator would. */
+function evictAbsent(world: World): void {
+  for (const process of world.running)
+    world.runIn(process, () => {
+      if (process.node === undefined || process.isEnding === true) return;
+      for (const { node, state } of process.node.members())
+        if (state === 'down' && !world.processes.has(node)) process.node.evict(node, { force: true });
+    });
 }
 
 /** Resets the partitions whose last copy a crash has taken, as an operator would. */
@@ -178,7 +189,7 @@ function describeUnsettled(world: World, process: Process): string | undefined {
     if (copy.parts.engine.isFenced || !copy.gateway.isServing) return `refuses writes to partition ${partition}`;
     const peers = copy.parts.peers();
     // A copy that stays a member after its end would keep all tombstones alive.
-    const ended = peers.find((peer) => peer.state !== 'live' && world.processes.has(peer.node));
+    const ended = peers.find((peer) => peer.state !== 'live');
     if (ended !== undefined) return `sees partition ${partition} at ${ended.node} as ${ended.state}`;
     for (const other of world.running) {
       const store = other.partitions?.local(partition)?.parts.engine;

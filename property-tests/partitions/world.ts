@@ -1,7 +1,9 @@
 /** The simulated cluster of one seed: its settings, its processes, and the ways in which they start and end. */
 import type { NodeLog } from '../../src/node/log.js';
 import type { MerganserNode } from '../../src/node/node.js';
+import type { NodeExit } from '../../src/node/node-exit.js';
 import type { NodeOptions } from '../../src/node/node-options.js';
+import type { NodeParts } from '../../src/node/node-parts.js';
 import type { Copy } from '../../src/node/partitions/copy.js';
 import type { PartitionedNode } from '../../src/node/partitions/partitioned-node.js';
 import type { Partitions } from '../../src/node/partitions/partitions.js';
@@ -13,8 +15,11 @@ import { Ledger } from './ledger.js';
 import { Network } from './network.js';
 import type { Program } from './program.js';
 
+/** A node with the members that its published type omits. */
+type InternalNode = MerganserNode & { readonly parts: NodeParts; readonly exit: NodeExit };
+
 export interface Process extends Owner {
-  node?: MerganserNode;
+  node?: InternalNode;
   partitions?: Partitions;
   /** Whether `ready` has resolved. */
   isReady?: boolean;
@@ -90,7 +95,7 @@ export class World {
     this.processes.set(name, process);
     this.runIn(process, async () => {
       this.say(`START with a clock error of ${process.skewMs} ms`);
-      const node = await this.#createNode(this.#optionsOf(name));
+      const node = (await this.#createNode(this.#optionsOf(name))) as InternalNode;
       const { partitions } = node.parts.partitions as PartitionedNode;
       Object.assign(process, { node, partitions });
       partitions.onChange.add(() => this.#noteMap(partitions));
@@ -128,11 +133,12 @@ export class World {
         if (!process.isEnding) return;
         await node.close();
       }
-      this.say(`ENDED ${node.closeFailure?.message ?? ''}`);
+      this.say(`ENDED ${node.exit.closeFailure?.message ?? ''}`);
       process.isAlive = false;
       const isLast = this.running.every(({ isEnding, isReady }) => isEnding === true || isReady !== true);
       const knowsNobody = node.parts.replicator.membership.members.isEmpty;
-      if (node.closeFailure !== undefined || (how === 'close' && (isLast || knowsNobody))) this.#excuseLosses(process);
+      if (node.exit.closeFailure !== undefined || (how === 'close' && (isLast || knowsNobody)))
+        this.#excuseLosses(process);
       this.network.reset(process);
       onEnd();
     });
@@ -159,7 +165,7 @@ export class World {
       } else if (ended.partitions?.held.has(ledger.partition) === true) {
         const stores = this.running.flatMap(({ partitions }) => {
           const held = partitions?.held.get(ledger.partition);
-          return held?.state === 'serving' && held.copy?.node.exit.hasBegun === false ? [held.copy.node.store] : [];
+          return held?.state === 'serving' && held.copy?.node.isReady === true ? [held.copy.node.store] : [];
         });
         ledger.mayBeLost ||= stores.length === 0;
         for (const write of ledger.writes) write.mayBeLost ||= !stores.some((store) => ledger.has(store, write));

@@ -8,7 +8,7 @@ import { aFolder } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';
 
 function linkOf(node: MerganserNode, peer: string): number {
-  return node.parts.replicator.membership.members.get(peer)?.linkId as number;
+  return partitionsOf(node).host.replicator.membership.members.get(peer)?.linkId as number;
 }
 
 describe('a node with partitions', () => {
@@ -69,7 +69,7 @@ describe('a node with partitions', () => {
     await b.close();
     b = await aHolder('b', a, { data, eager: true });
     const step = vi.spyOn(partitionsOf(b), 'step').mockReturnValue();
-    await b.parts.readiness.waitUntilReady();
+    await partitionsOf(b).host.readiness.waitUntilReady();
     await expect(b.leave({ timeoutMs: 400 })).rejects.toThrow(/no other node has taken 3 partitions/);
     step.mockRestore();
   });
