@@ -44,7 +44,7 @@ import { keepAlive, realTimers } from './timers.js';
 const LAST_WRITES_MS = 2_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 export const ONLY_COPY_MS = 600_000;
-/** The disk gets at least this long to sync and close its files, even if `stopMs` is lower. */
+/** The disk gets at least this long for any progress in closing its files, even if `stopMs` is lower. */
 const CLOSE_DISK_MS = 30_000;
 /** The pause before a stopping node retries a failed handover of objects. */
 const RETRY_PAUSE_MS = 500;
@@ -228,17 +228,29 @@ export class NodeExit {
     await endpoints.closeAll();
   }
 
-  /** Like `#closeDisk`, with a timeout. The work continues after it, so the folder stays locked while it can change. */
+  /**
+   * Like `#closeDisk`, but gives up after a whole timeout without progress: a slow disk can need minutes for thousands
+   * of slices. The work continues after the timeout, so the folder stays locked while it can change.
+   */
   #closeDiskInTime(isSaved: boolean): Promise<MerganserError | undefined> {
+    const { dataFolder, objects } = this.#parts;
     const { log, stopMs } = this.#options;
     const timeoutMs = Math.max(stopMs, CLOSE_DISK_MS);
     return new Promise((resolve, reject) => {
-      const cancel = realTimers.after(timeoutMs, () => {
-        const message = `the disk has not closed its files within ${timeoutMs} ms; check it before the next start`;
-        log.error({ code: 'DISK_FAILED' }, message);
-        resolve(new MerganserError('DISK_FAILED', message));
-      });
-      this.#closeDisk(isSaved).finally(cancel).then(resolve, reject);
+      let cancel: () => void;
+      const startTimeout = (): void => {
+        const [bytes, syncs] = [dataFolder?.journal.status.bytes, objects.completedSyncs];
+        cancel = realTimers.after(timeoutMs, () => {
+          if (dataFolder?.journal.status.bytes !== bytes || objects.completedSyncs !== syncs) return startTimeout();
+          const message = `the disk has saved nothing for ${timeoutMs} ms, and has not closed its files; check it before the next start`;
+          log.error({ code: 'DISK_FAILED' }, message);
+          resolve(new MerganserError('DISK_FAILED', message));
+        });
+      };
+      startTimeout();
+      this.#closeDisk(isSaved)
+        .finally(() => cancel())
+        .then(resolve, reject);
     });
   }
 

@@ -374,6 +374,11 @@ export class Objects implements ObjectStore {
     this.#copies.close();
   }
 
+  /** Grows while `closeDisk` makes progress. */
+  get completedSyncs(): number {
+    return this.#slices.completedSyncs;
+  }
+
   /** Flushes the unsynced slice files to disk. Call it when the node closes. Returns false if a sync has failed. */
   closeDisk(): Promise<boolean> {
     return this.#slices.close();

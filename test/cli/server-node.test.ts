@@ -1,3 +1,5 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ServerNode } from '../../src/cli/server-node.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
@@ -5,6 +7,7 @@ import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { type NodeLog, silentLog } from '../../src/node/log.js';
 import { realTimers } from '../../src/node/timers.js';
 import { Folder } from '../../src/node/storage/disk.js';
+import { Journal } from '../../src/node/storage/journal.js';
 import { SliceSyncs } from '../../src/objects/slices/slice-syncs.js';
 import { aNode, urlOf } from '../node/nodes.js';
 import { testFolder } from '../objects/an-object-store.js';
@@ -60,6 +63,47 @@ describe('a server without a disk', () => {
   it('stops without an error if it never had members', async () => {
     const [server, node] = await aServer();
     node.store.increment('calls');
+    await expect(server.stop()).resolves.toBeUndefined();
+  });
+});
+
+describe('a server with a slow disk', () => {
+  /** Returns a function that lets the timeout for closing the disk expire. */
+  function watchTimeout(): () => void {
+    const after = vi.spyOn(realTimers, 'after');
+    onTestFinished(() => void vi.restoreAllMocks());
+    return () => (after.mock.calls.findLast(([ms]) => ms === 30_000) as [number, () => void])[1]();
+  }
+
+  it('prolongs its stop while the journal is written', async () => {
+    const [server, node] = await aServer(await testFolder());
+    node.store.increment('calls');
+    const expire = watchTimeout();
+    vi.spyOn(Journal.prototype, 'close').mockImplementationOnce(async function (this: Journal) {
+      await this.close();
+      expire();
+    });
+    await expect(server.stop()).resolves.toBeUndefined();
+  });
+
+  it('prolongs its stop while objects are synced', async () => {
+    const [server] = await aServer(await testFolder());
+    const slice = join(await testFolder(), 'slice');
+    await writeFile(slice, 'x');
+    const expire = watchTimeout();
+    // The journal waits, so that only the objects make progress.
+    let onSynced: () => void;
+    const synced = new Promise<void>((resolve) => (onSynced = resolve));
+    vi.spyOn(Journal.prototype, 'close').mockImplementationOnce(function (this: Journal) {
+      return synced.then(() => this.close());
+    });
+    vi.spyOn(SliceSyncs.prototype, 'close').mockImplementationOnce(async function (this: SliceSyncs) {
+      this.add(slice);
+      await this.close();
+      expire();
+      onSynced();
+      return true;
+    });
     await expect(server.stop()).resolves.toBeUndefined();
   });
 });

@@ -277,6 +277,11 @@ export class DiskTier {
     return onDisk('write', path, () => this.#syncs.sync(path));
   }
 
+  /** Grows while `close` makes progress. */
+  get completedSyncs(): number {
+    return this.#syncs.completed;
+  }
+
   /** Flushes the files that still wait for a background sync. Returns false if a sync has failed. */
   close(): Promise<boolean> {
     return this.#syncs.close();

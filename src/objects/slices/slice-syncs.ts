@@ -47,6 +47,8 @@ export class SliceSyncs {
   #lastRound: Promise<void> = Promise.resolve();
   #hasLastRoundFailed = false;
   #isClosed = false;
+  /** The number of successful syncs by rounds and `queueSync`. */
+  completed = 0;
 
   constructor(options: SyncOptions) {
     this.#options = options;
@@ -87,10 +89,11 @@ export class SliceSyncs {
   }
 
   /** Runs `work` as soon as fewer than TOTAL_CONCURRENCY syncs are running. */
-  #withThread(work: () => Promise<void>): Promise<void> {
+  async #withThread(work: () => Promise<void>): Promise<void> {
     const threadsNeeded = 1;
     const abortSignal = undefined;
-    return this.#threads.run(threadsNeeded, abortSignal, work);
+    await this.#threads.run(threadsNeeded, abortSignal, work);
+    this.completed++;
   }
 
   /** Syncs all files that wait, and begins no further rounds. Returns whether all syncs have succeeded. */

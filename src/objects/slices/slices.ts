@@ -176,6 +176,11 @@ export class Slices {
     await this.#disk?.syncIfDue(name);
   }
 
+  /** Grows while `close` makes progress. */
+  get completedSyncs(): number {
+    return this.#disk?.completedSyncs ?? 0;
+  }
+
   /** Flushes the files that still wait for a background sync. Returns false if a sync has failed. */
   async close(): Promise<boolean> {
     return (await this.#disk?.close()) ?? true;
