@@ -93,6 +93,16 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'a node joins a region with a million keys, compared with Redis',
     load: async () => (await import('./bootstrap.js')).bootstrap,
   },
+  partitions: {
+    summary: '64 partitions beside one, balance, a joining node, forwarding (only if named)',
+    load: async () => (await import('./partitions.js')).partitions,
+    isLong: true,
+  },
+  sizing: {
+    summary: 'merganser plan beside a simulation, up to 20 regions (only if named)',
+    load: async () => (await import('./sizing.js')).sizing,
+    isLong: true,
+  },
   mesh: {
     summary: 'eight nodes: crossings per change, and traffic of idle links',
     load: async () => (await import('./mesh.js')).mesh,
@@ -142,6 +152,7 @@ const OPTIONS = {
   json: { type: 'boolean', default: false },
   large: { type: 'boolean', default: false },
   keys: { type: 'string' },
+  row: { type: 'string' },
   help: { type: 'boolean', short: 'h', default: false },
   /** Set in the process of a single benchmark, which prints its results as JSON. */
   alone: { type: 'boolean', default: false },
@@ -157,7 +168,8 @@ ${Object.entries(BENCHMARKS)
 options
   --json        print the results as JSON (with npm run --silent)
   --large       cost: also with ten million keys; objects: all readers read the whole object; small-objects: on disk
-  --keys=N      heal, durability, checkpoint, small-objects: number of keys
+  --keys=N      heal, durability, checkpoint, small-objects, partitions: number of keys
+  --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */
@@ -242,6 +254,7 @@ async function main(words: readonly string[]): Promise<void> {
   } else {
     const passedOn = [
       ...(values.large ? ['--large'] : []),
+      ...(values.row === undefined ? [] : [`--row=${values.row}`]),
       ...(values.keys === undefined ? [] : [`--keys=${values.keys}`]),
     ];
     const usual = Object.keys(BENCHMARKS).filter((name) => BENCHMARKS[name]?.isLong !== true);

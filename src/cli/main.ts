@@ -17,6 +17,7 @@ import type { DemoFlags } from './demo/command.js';
 import type { InviteFlags } from './invite.js';
 import type { MembersFlags } from './members.js';
 import type { PartitionsAction, PartitionsFlags } from './partitions.js';
+import type { PlanFlags } from './plan/command.js';
 import type { RedisFlags } from './redis/copy.js';
 import { SERVER_OPTIONS } from './settings/server-options.js';
 import { RELEASE } from '../node/package-folder.js';
@@ -138,6 +139,20 @@ withServerOptions(
 withServerOptions(program.command('config').description('show each setting of a node, and where it is set'))
   .option('--json', 'print JSON')
   .action(async (flags: Flags) => (await import('./config.js')).config(flags));
+
+program
+  .command('plan')
+  .description('estimate the nodes, memory and traffic for your data; exit status 1 if it exceeds a limit')
+  .requiredOption('--keys <n>', 'number of keys, like 500m')
+  .option('--regions <n>', 'number of regions (default: 1)')
+  .option('--copies <n>', 'copies of each key in each region (default: 2)')
+  .option('--type <type>', 'register or counter (default: register)')
+  .option('--key-size <size>', 'average size of a key (default: 18b)')
+  .option('--value-size <size>', 'average size of the value of a register (default: 100b)')
+  .option('--writes <n>', 'writes per second in all regions together (default: 10k)')
+  .option('--node-memory <size>', 'the --max-memory of a node (default: 16gb)')
+  .option('--json', 'print JSON')
+  .action(async (flags: PlanFlags) => (await import('./plan/command.js')).plan(flags));
 
 const service = program.command('service').description('run the node of this folder as a service of systemd');
 const NAME = ['--name <name>', 'the name of the service (default: merganser)'] as const;

@@ -22,6 +22,8 @@ export const DEFAULT_HOST = '127.0.0.1';
 export const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);
 /** Under load, the longest delay for collecting writes into one frame, in milliseconds. */
 export const DEFAULT_FLUSH_MS = 4;
+/** Each partition has frames of its own. Steps of 64 copies every 4 ms would take a third of the node's time. */
+export const PARTITIONED_FLUSH_MS = 25;
 /** How long a lost client's gauge shares and presences are kept. */
 export const DEFAULT_GRACE_MS = 10_000;
 /** How long a joining node waits for its seeds, the nodes in `join`, before it serves without them. */

@@ -11,6 +11,8 @@ import { foregroundNow, runAsBackground, shareOfLargeFrames } from './work-clock
 /** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
 const PAUSE_FACTOR = 20;
 const MIN_PAUSE_MS = 1;
+/** A group may owe this much pause. So only lasting load delays writes, and not a round for the heartbeats of a peer. */
+const BURST_MS = 100;
 /** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
 export const IDLE_MS = 100;
 /** A resting driver runs one of this many idle steps. */
@@ -42,6 +44,8 @@ export class DriverGroup {
   #ticks = 0;
   #measuredAt = 0;
   #nextRoundAt = 0;
+  /** When the next round would begin if no pause had been shortened. */
+  #pausesEndAt = 0;
   #cancelRound: (() => void) | undefined;
   #areSlicesScheduled = false;
 
@@ -109,7 +113,9 @@ export class DriverGroup {
     try {
       this.#runSteps();
     } finally {
-      this.#nextRoundAt = began + pauseAfter(performance.now() - began, this.#flushMs);
+      const pauseMs = pauseAfter(performance.now() - began, this.#flushMs);
+      this.#pausesEndAt = Math.max(this.#pausesEndAt, began) + pauseMs;
+      this.#nextRoundAt = Math.max(began + Math.min(pauseMs, MIN_PAUSE_MS), this.#pausesEndAt - BURST_MS);
       this.#unscheduleRound();
       this.#scheduleRound();
     }

@@ -18,6 +18,7 @@ import {
   DEFAULT_CLUSTER,
   DEFAULT_DROP_AFTER_MS,
   DEFAULT_FLUSH_MS,
+  PARTITIONED_FLUSH_MS,
   DEFAULT_FSYNC,
   DEFAULT_GRACE_MS,
   DEFAULT_JOIN_MS,
@@ -337,6 +338,7 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   const resolved = {
     ...DEFAULTS,
     ...(hasFixedPort(defined) && FIXED_PORT_DEFAULTS),
+    ...((defined.partitions ?? 1) > 1 && { flushMs: PARTITIONED_FLUSH_MS }),
     ...defined,
     ...(join !== undefined && { join: join.map(peerAddress) }),
     ...(allowOrigins !== undefined && { allowOrigins: allowOrigins.map(allowedOrigin) }),

@@ -20,6 +20,7 @@ import {
   DEFAULT_COPIES,
   DEFAULT_DROP_AFTER_MS,
   DEFAULT_FLUSH_MS,
+  PARTITIONED_FLUSH_MS,
   DEFAULT_FSYNC,
   DEFAULT_GRACE_MS,
   DEFAULT_HOST,
@@ -178,7 +179,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<time>',
     help: 'under load, how long a write waits for others to share its frame',
     details: 'A write after a pause is sent at once',
-    defaultText: `${DEFAULT_FLUSH_MS}`,
+    withoutValue: `${DEFAULT_FLUSH_MS}, with partitions ${PARTITIONED_FLUSH_MS}`,
     read: ([time]) => ({ flushMs: millisecondsIn(time, MAX_NODE_MS.flushMs) }),
   },
   {

@@ -1,0 +1,80 @@
+/** `merganser plan`: reads a workload from the flags, and prints what it needs. It contacts no node. */
+import { MerganserError } from '../../base/error.js';
+import { MAX_KEY_BYTES, MAX_MEMBERS, MAX_VALUE_BYTES } from '../../base/limits.js';
+import { parseBytes } from '../../node/config.js';
+import { bytes } from '../table.js';
+import { planFor, type Workload } from './sizing.js';
+
+export interface PlanFlags {
+  readonly keys: string;
+  readonly regions?: string;
+  readonly copies?: string;
+  readonly type?: string;
+  readonly keySize?: string;
+  readonly valueSize?: string;
+  readonly writes?: string;
+  readonly nodeMemory?: string;
+  readonly json?: boolean;
+}
+
+const EXPONENTS: Readonly<Record<string, number>> = { k: 3, m: 6, b: 9 };
+
+export function plan(flags: PlanFlags): void {
+  const workload = workloadOf(flags);
+  const result = planFor(workload);
+  const { keys, type, regions, copies, nodeBytes, writesPerSecond } = workload;
+  const lines = [
+    `${keys.toLocaleString('en')} ${type}s of ${bytes(result.bytesPerKey)} in memory, ${writesPerSecond.toLocaleString('en')} writes per second`,
+    `  nodes     ${result.nodesPerRegion} per region, ${result.nodesPerRegion * regions} in all`,
+    `  settings  --partitions ${result.partitions} --copies ${copies} --max-memory ${nodeBytes / 1e9}gb`,
+    `  memory    ${bytes(result.bytesPerNode)} in use at the fullest node`,
+    `  traffic   ${bytes(result.nodeBytesPerSecond)}/s to that node, ${bytes(result.regionBytesPerSecond)}/s to all nodes of a region, before compression`,
+    ...result.exceeded.map((text) => `Not supported: ${text}.`),
+    ...result.warnings.map((text) => `Note: ${text}.`),
+  ];
+  process.stdout.write(
+    `${flags.json === true ? JSON.stringify({ workload, ...result }, undefined, 2) : lines.join('\n')}\n`,
+  );
+  if (result.exceeded.length > 0) process.exitCode = 1;
+}
+
+/** Errors: BAD_ARGUMENT. */
+export function workloadOf(flags: PlanFlags): Workload {
+  const { type = 'register' } = flags;
+  if (type !== 'register' && type !== 'counter')
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      '--type must be register or counter; docs/sizing.md shows how to count other types',
+    );
+  if (type === 'counter' && flags.valueSize !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', '--value-size does not apply to counters; omit it');
+  return {
+    keys: countOf('--keys', flags.keys, 1, 1e15),
+    regions: countOf('--regions', flags.regions ?? '1', 1, MAX_MEMBERS),
+    copies: countOf('--copies', flags.copies ?? '2', 1, MAX_MEMBERS),
+    type,
+    keyBytes: sizeOf('--key-size', flags.keySize ?? '18', 1, MAX_KEY_BYTES),
+    valueBytes: type === 'counter' ? 0 : sizeOf('--value-size', flags.valueSize ?? '100', 0, MAX_VALUE_BYTES),
+    writesPerSecond: countOf('--writes', flags.writes ?? '10k', 0, 1e12),
+    nodeBytes: sizeOf('--node-memory', flags.nodeMemory ?? '16gb', 256e6, 1e13),
+  };
+}
+
+function countOf(flag: string, text: string, min: number, max: number): number {
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([kmb])?$/.exec(text.toLowerCase()) ?? [];
+  const count = Number(`${amount}e${EXPONENTS[unit] ?? 0}`);
+  if (Number.isInteger(count) && count >= min && count <= max) return count;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${flag} must be a whole number from ${min} to ${max}; k, m and b mean thousand, million and billion`,
+  );
+}
+
+function sizeOf(flag: string, text: string, min: number, max: number): number {
+  const size = parseBytes(text);
+  if (size !== undefined && size >= min && size <= max) return size;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${flag} must be a size from ${bytes(min)} to ${bytes(max)}, with a unit like b, kb or gb`,
+  );
+}

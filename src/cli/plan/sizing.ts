@@ -1,0 +1,130 @@
+/**
+ * Computes the nodes, partitions, memory and traffic that a workload needs (docs/sizing.md). The costs of keys and
+ * writes are fitted to measurements of real stores and replicators; test/cli/plan.test.ts repeats these measurements.
+ */
+import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONS } from '../../base/limits.js';
+
+export interface Workload {
+  readonly keys: number;
+  readonly regions: number;
+  /** The copies of each partition in each region. */
+  readonly copies: number;
+  readonly type: 'counter' | 'register';
+  readonly keyBytes: number;
+  /** 0 for counters. */
+  readonly valueBytes: number;
+  /** Of all regions together. */
+  readonly writesPerSecond: number;
+  /** The `--max-memory` of a node. */
+  readonly nodeBytes: number;
+}
+
+export interface Plan {
+  readonly nodesPerRegion: number;
+  readonly partitions: number;
+  readonly bytesPerKey: number;
+  /** The number of copies at the fullest node, its memory in use, and the bytes that it receives from peers. */
+  readonly partitionsPerNode: number;
+  readonly bytesPerNode: number;
+  readonly nodeBytesPerSecond: number;
+  /** The bytes that the nodes of one region receive from peers, inside the region and outside. */
+  readonly regionBytesPerSecond: number;
+  /** The limits of Merganser that the plan exceeds. It cannot work unless this is empty. */
+  readonly exceeded: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** A node reports a problem at 65 % of its memory, and refuses writes at 75 %. */
+const USABLE_SHARE = 0.6;
+const PROCESS_BYTES = 100e6;
+/** An empty copy, and the unused part of its last segments. */
+const COPY_BYTES = 1.5e6;
+/** A cautious assumption for the writes per second that a node executes or merges, besides serving reads. */
+const NODE_WRITES = 50_000;
+/** Heartbeats per second, in one direction of a link. */
+const IDLE_LINK_BYTES = 30;
+const FRAMES_PER_SECOND = 100;
+const USUAL_PARTITIONS = 64;
+/** With fewer copies per node, one copy more or less makes the shares uneven. */
+const COPIES_PER_NODE = 8;
+/** Larger clusters are not tested with real processes. */
+const TRIED_NODES = 9;
+/** Keys up to this length lie inside their cell. */
+const INLINE_KEY_BYTES = 32;
+
+/** The memory for one key in one copy, if one node of every region has written the key. */
+export function bytesPerKey({ type, keyBytes, valueBytes, regions }: Workload): number {
+  const cell = 78 + (keyBytes > INLINE_KEY_BYTES ? keyBytes - 22 : 0) + 20 * (regions - 1);
+  return type === 'counter' ? cell : Math.round(cell + (regions > 1 ? 45 : 12) + 1.06 * valueBytes);
+}
+
+/** The bytes per second that a copy receives, before compression. @param writes per second, to its partition */
+export function trafficOfCopy({ regions, copies, keyBytes, valueBytes }: Workload, writes: number): number {
+  const peers = regions * copies - 1;
+  const maxFrames = regions * FRAMES_PER_SECOND;
+  const frames = maxFrames * (1 - Math.exp(-writes / maxFrames));
+  const changes = ((writes * (keyBytes + valueBytes + 12) + 25 * frames) * peers) / (peers + 1);
+  // Each peer also reports which writes it has.
+  return changes + peers * (7 * Math.min(writes, 10) + 2.5 * writes);
+}
+
+export function planFor(workload: Workload): Plan {
+  const { keys, regions, copies, writesPerSecond } = workload;
+  const partitions = choosePartitions(workload);
+  const nodesPerRegion = nodesFor(workload, partitions);
+  const partitionsPerNode = Math.ceil((partitions * copies) / nodesPerRegion);
+  const nodes = nodesPerRegion * regions;
+  const ofCopy = trafficOfCopy(workload, writesPerSecond / partitions);
+  // While its data changes, each node writes its figures once a second to the store that all nodes share.
+  const figures = { ...workload, regions: nodes, copies: 1, keyBytes: 20, valueBytes: 60 + 9 * partitionsPerNode };
+  const ofLinks =
+    (nodes - 1) * IDLE_LINK_BYTES + trafficOfCopy(figures, partitions > 1 ? Math.min(nodes, writesPerSecond) : 0);
+  const exceeded: string[] = [];
+  const warnings: string[] = [];
+  if (nodes > MAX_MEMBERS)
+    exceeded.push(
+      `the plan needs ${nodes} nodes, but a cluster has at most ${MAX_MEMBERS}: use larger nodes, or several clusters`,
+    );
+  if (capacityOfNode(workload, partitions) < 1 || keys / partitions > MAX_CELLS)
+    exceeded.push(
+      `one of ${MAX_PARTITIONS} partitions has too much data or too many writes for a node: use several clusters`,
+    );
+  if (nodes > TRIED_NODES)
+    warnings.push(`each node links to all ${nodes - 1} others; a cluster of this size is untested, so try it first`);
+  if (copies === 1) warnings.push('with one copy, a region lacks the keys of a node while that node is down');
+  return {
+    nodesPerRegion,
+    partitions,
+    bytesPerKey: bytesPerKey(workload),
+    partitionsPerNode,
+    bytesPerNode: Math.round(PROCESS_BYTES + partitionsPerNode * bytesOfCopy(workload, partitions)),
+    nodeBytesPerSecond: Math.round(partitionsPerNode * ofCopy + ofLinks),
+    regionBytesPerSecond: Math.round(partitions * copies * ofCopy + nodesPerRegion * ofLinks),
+    exceeded,
+    warnings,
+  };
+}
+
+function choosePartitions(workload: Workload): number {
+  const hasRoomToDouble = (count: number): boolean => (2 * workload.keys) / count <= MAX_CELLS;
+  if (hasRoomToDouble(1) && capacityOfNode(workload, 1) >= 2) return 1;
+  for (let count = USUAL_PARTITIONS; count < MAX_PARTITIONS; count *= 2)
+    if (hasRoomToDouble(count) && capacityOfNode(workload, count) >= COPIES_PER_NODE) return count;
+  return MAX_PARTITIONS;
+}
+
+/** Includes a spare node, so that the others have room for the share of one that fails. */
+function nodesFor(workload: Workload, partitions: number): number {
+  const capacity = Math.max(1, capacityOfNode(workload, partitions));
+  return capacity >= partitions ? workload.copies : Math.ceil((partitions * workload.copies) / capacity) + 1;
+}
+
+/** The number of copies for which a node has the memory and the time. */
+function capacityOfNode(workload: Workload, partitions: number): number {
+  const byMemory = (USABLE_SHARE * workload.nodeBytes - PROCESS_BYTES) / bytesOfCopy(workload, partitions);
+  return Math.floor(Math.min(byMemory, (NODE_WRITES * partitions) / workload.writesPerSecond));
+}
+
+function bytesOfCopy(workload: Workload, partitions: number): number {
+  return COPY_BYTES + (workload.keys * bytesPerKey(workload)) / partitions;
+}
