@@ -45,7 +45,8 @@ describe('merganser plan', () => {
 
   it.each(['counter', 'register'])('agrees with real stores and replicators for a %s', (type) => {
     const workload = workloadOf({ keys: '1', regions: '3', type });
-    const measured = simulateKeyBytes({ ...workload, copies: 1 }, 16_000);
+    // This many keys fill their segments. The plan counts unused room per copy, not per key.
+    const measured = simulateKeyBytes({ ...workload, copies: 1 }, 2000);
     expect(Math.abs(bytesPerKey(workload) / measured - 1)).toBeLessThan(0.3);
     expect(Math.abs(trafficOfCopy(workload, 200) / simulateTraffic(workload, 200, 1) - 1)).toBeLessThan(0.3);
   });

@@ -260,3 +260,8 @@ it('docs/server.md lists all settings; `vitest -u` writes the list', async () =>
   const [before = '', after = ''] = text.split(/\| flag \| environment \|.*?(?=\n\n)/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
 });
+
+it('collects writes for longer with partitions, unless --flush is set', () => {
+  expect(readSettings({ partitions: '64' }, {}).node.flushMs).toBe(25);
+  expect(readSettings({ partitions: '64', flush: '4' }, {}).node.flushMs).toBe(4);
+});

@@ -11,6 +11,7 @@
  */
 import { existsSync } from 'node:fs';
 import { MerganserError } from '../../base/error.js';
+import { PARTITIONED_FLUSH_MS } from '../../node/config.js';
 import { nearestTo } from '../../base/known-options.js';
 import type { ListenAddress } from '../../node/config.js';
 import type { NodeOptions } from '../../node/node-options.js';
@@ -107,10 +108,14 @@ export function combineSettings(
   // `secret-file` if MERGANSER_SECRET is set.
   const hasSecretVariable = (environment[variable('secret')] ?? '') !== '';
   const fromFile = new Map([...file].filter(([name]) => !hasSecretVariable || name !== 'secret-file'));
-  return SERVER_OPTIONS.map((option) => {
+  const settings = SERVER_OPTIONS.map((option) => {
     const setting = findSetting(option, flags, environment, fromFile);
     return { ...setting, option, texts: option.isPath === true ? setting.texts?.map(withHomeFolder) : setting.texts };
   });
+  const hasPartitions = settings.some(({ option, texts }) => option.name === 'partitions' && Number(texts?.[0]) > 1);
+  const flush = settings.find(({ option, source }) => option.name === 'flush' && source === DEFAULT_SOURCE);
+  if (hasPartitions && flush !== undefined) flush.texts = [`${PARTITIONED_FLUSH_MS}`];
+  return settings;
 }
 
 /** Converts settings into the options of a node. Errors: BAD_CONFIG. */
