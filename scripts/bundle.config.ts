@@ -77,7 +77,7 @@ export default defineConfig({
     outDir: FOLDER,
     rolldownOptions: {
       checks: { pluginTimings: false },
-      input: { ...entries, cli: './dist/cli/main.js' },
+      input: { ...entries, cli: './dist/cli/main.js', thread: './dist/cli/threads/worker.js' },
       // Otherwise an entry also exports what other chunks need from it.
       preserveEntrySignatures: 'strict',
       external: (id) => /^[^./]/.test(id) && !INCLUDED.test(id),

@@ -9,6 +9,7 @@ import { DEFAULT_ADDRESS, post, postTo, readStatus } from './request.js';
 import { confirm } from './confirm.js';
 import { duration } from './duration.js';
 import { table } from './table.js';
+import { serverOf } from './threads/plan.js';
 
 export interface MembersFlags {
   /** The address of the node that receives the command. */
@@ -90,8 +91,10 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
 export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: MembersFlags): Promise<void> {
   const before = await readStatus(at);
   const { node, region, clients } = before;
+  const hasThreads = before.peers.some((peer) => serverOf(peer.node) === serverOf(node));
+  const threads = hasThreads ? ', with all threads of its server,' : '';
   const lost = force ? ' Writes and objects that no other member has will be lost.' : '';
-  const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
+  const consequence = `${node} in ${region}${threads} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
   let answer: HandoverAnswer;
   try {

@@ -24,13 +24,16 @@ const PROBE_TIMEOUT_MS = 2_000;
 export class ServerNode {
   readonly #settings: Settings;
   readonly #log: NodeLog;
+  readonly #onLeft: () => void;
   /** The address of the node, with its actual port once it has started. */
   #listen: ListenAddress;
   #isStopping = false;
   /** The running node; undefined until the first one has started. */
   node: MerganserNode | undefined;
 
-  constructor(settings: Settings, log: NodeLog) {
+  /** @param onLeft called once the node has left its cluster, and is closed */
+  constructor(settings: Settings, log: NodeLog, onLeft: () => void = () => exitProcess(0)) {
+    this.#onLeft = onLeft;
     this.#settings = settings;
     this.#log = log;
     this.#listen = settings.node.listen;
@@ -96,7 +99,7 @@ export class ServerNode {
     if (this.#isStopping) return;
     if (reason === 'left') {
       this.#log.info({}, 'this node has left its cluster for good');
-      return exitProcess(0);
+      return this.#onLeft();
     }
     this.#log.warn({ unsynced }, `restarting empty; ${unsynced} writes that no other node has are lost`);
     this.#restart().catch((error: unknown) => {

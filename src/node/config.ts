@@ -63,9 +63,11 @@ export function checkPartitions(count: number): number {
   throw new MerganserError('BAD_CONFIG', `the number of partitions must be a whole number from 1 to ${MAX_PARTITIONS}`);
 }
 
+export const MIN_WEIGHT = 0.001;
+
 /** Errors: BAD_CONFIG. */
 export function checkWeight(weight: number): number {
-  if (weight >= 0.001 && weight <= 1e6) return weight;
+  if (weight >= MIN_WEIGHT && weight <= 1e6) return weight;
   throw new MerganserError('BAD_CONFIG', 'the weight must be a number from 0.001 to 1000000');
 }
 
@@ -111,7 +113,7 @@ export function defaultName(region: string, hostName: string, { host, port }: Li
 }
 
 /** Heartbeats and acknowledgements need at least this much, in bytes per second. */
-const MIN_BANDWIDTH = 10_000;
+export const MIN_BANDWIDTH = 10_000;
 
 /** Returns the bandwidth if a link can work with it. Errors: BAD_CONFIG. */
 export function checkBandwidth(bytesPerSecond: number): number {
@@ -123,7 +125,7 @@ export function checkBandwidth(bytesPerSecond: number): number {
 }
 
 /** The lowest memory limit, in bytes. A node without data takes about half of it. */
-const MIN_MEMORY = 128e6;
+export const MIN_MEMORY = 128e6;
 
 /** Returns the memory limit if a node can work with it. Errors: BAD_CONFIG. */
 export function checkMemory(bytes: number): number {

@@ -26,6 +26,7 @@ import { Folder } from './storage/disk.js';
 import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
+import type { JointExit } from './this-thread.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -52,6 +53,11 @@ export async function replaceEvicted(evicted: MerganserNode, options: NodeOption
  */
 export function closeFailureOf(node: MerganserNode | undefined): Error | undefined {
   return node?.closeFailure;
+}
+
+/** The steps with which a node ends. The threads of a server take them together. */
+export function exitOf(node: MerganserNode): JointExit {
+  return node.exit;
 }
 
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {

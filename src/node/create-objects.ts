@@ -27,6 +27,8 @@ const SAVE_TIMEOUT_MS = 10_000;
 
 /** From node-parts.ts. The last three are created after the object storage, so only callbacks may read them. */
 interface Parts {
+  readonly isSibling: (node: string) => boolean;
+  readonly partitions: { machineOf(node: string): string | undefined } | undefined;
   readonly engine: Engine;
   readonly replicator: Replicator;
   readonly driver: Driver;
@@ -50,7 +52,9 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
         isNear: other.region === region,
         isJoining: !parts.replicator.membership.hasServed(other.node),
         mayEnd: mayEnd(parts, other),
+        isSibling: parts.isSibling(other.node),
       })),
+    machineOf: (name) => parts.partitions?.machineOf(name),
     addressesOf: (name) => addressesOf(parts, name),
     canUpload: (name, bucket) => parts.replicator.membership.hasServed(name) && hasBackingStore(parts, name, bucket),
     access: parts.access,
@@ -123,7 +127,8 @@ export function runningMembers(parts: Parts): Member[] {
 async function waitUntilSaved(parts: Parts, ownRegion: string, isBackground: boolean): Promise<boolean> {
   // `dot` is the number of this node's last write.
   const { dot, replica } = parts.engine;
-  const linked = (): Member[] => runningMembers(parts).filter(({ linkId }) => linkId !== undefined);
+  const linked = (): Member[] =>
+    runningMembers(parts).filter(({ node, linkId }) => linkId !== undefined && !parts.isSibling(node));
   const isSaved = (): boolean =>
     linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) || parts.driver.isOnDisk?.(dot) === true;
   // `isOnDisk` is undefined without a data folder. Members that are still joining do not count, because they

@@ -61,6 +61,8 @@ export interface DepartureOptions {
   readonly dropAfterMs: number;
   /** The copy of a partition needs no minimum stay, because it is deleted only after a staying copy has confirmed. */
   readonly isCopy?: boolean;
+  /** Whether a member is another thread of this process, and so cannot keep the data. */
+  readonly isSibling?: (node: string) => boolean;
 }
 
 export class Departure {
@@ -91,7 +93,7 @@ export class Departure {
     let isSafe = false;
     await waits.waitUntil(() => {
       // Divides the members into receivers and absent ones. `isDone` means that a receiver has confirmed all of `vv`.
-      const handover = replicator.handover(vv, isLeaving);
+      const handover = replicator.handover(vv, isLeaving, this.#options.isSibling);
       const isMinStayOver = this.#now() - timeouts.requestedAt >= minStayMs;
       isSafe = this.#hasNothingToLose || (handover.isDone && isMinStayOver);
       this.waitReason = isSafe ? undefined : this.#decideWait(handover, vv, timeouts);
@@ -112,7 +114,7 @@ export class Departure {
     const { members, table } = this.#options.replicator.membership;
     const { replica } = this.#options.store;
     const { cells, slots } = replica;
-    const others = [...members.others()];
+    const others = [...members.others()].filter(({ node }) => this.#options.isSibling?.(node) !== true);
     const expectsData = ({ node, stoppedAt }: Member): boolean =>
       !endsWithApplication(table.get(node) as MemberRow) && (stoppedAt === undefined || stoppedAt <= requestedAt);
     const confirmed = new VersionVector();

@@ -39,6 +39,7 @@ import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
 import { keepAlive, realTimers } from './timers.js';
+import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
@@ -272,16 +273,16 @@ export class NodeExit {
   }
 
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
-  async drain(timeoutMs: number): Promise<void> {
+  async drain(timeoutMs: number, meet?: Meet): Promise<void> {
     this.checkOpen();
     if (this.#draining !== undefined) return this.#draining;
     this.#requireServingPeer();
     const restoreLimit = this.#parts.endpoints.liftBandwidthLimit();
-    this.#draining = this.#drain(timeoutMs).finally(restoreLimit);
+    this.#draining = this.#drain(timeoutMs, meet).finally(restoreLimit);
     return this.#draining;
   }
 
-  async #drain(timeoutMs: number): Promise<void> {
+  async #drain(timeoutMs: number, meet?: Meet): Promise<void> {
     const { departure, driver, waits } = this.#parts;
     driver.changeMembership((membership, now) => membership.announceStopping(now));
     // Sleeps for the full time: two nodes that are drained at the same moment must learn of each other.
@@ -303,6 +304,7 @@ export class NodeExit {
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
       this.#requireServingPeer();
+      if (meet !== undefined) await meet(0);
     } catch (error) {
       this.#draining = undefined;
       this.#correctAnnouncement();
@@ -315,21 +317,23 @@ export class NodeExit {
   /** Whether some other member is neither down nor about to end. It need not be linked at this moment. */
   get #hasStayingPeer(): boolean {
     const { members, table } = this.#parts.replicator.membership;
-    return [...members.others()].some(({ node, down }) => !down && !isEnding(table.get(node) as MemberRow));
+    return [...members.others()].some(
+      ({ node, down }) => !down && !this.#parts.isSibling(node) && !isEnding(table.get(node) as MemberRow),
+    );
   }
 
   /** Whether a linked member can take this node's clients. A node that serves only its embedding application cannot. */
   get #hasServingPeer(): boolean {
     const { admin, replicator } = this.#parts;
     const takesClients = ({ node }: MemberStatus): boolean =>
-      !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
+      !this.#parts.isSibling(node) && !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
     return admin.members().some((member) => member.linked && member.state === 'alive' && takesClients(member));
   }
 
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
   #requireServingPeer(): void {
     if (this.#hasServingPeer) return;
-    const others = this.#parts.admin.members().filter(({ linked }) => linked);
+    const others = this.#parts.admin.members().filter(({ node, linked }) => linked && !this.#parts.isSibling(node));
     // A member that is `alive` but takes no clients is an embedded node without an address.
     const names = others
       .map(({ node, state }) => `${node} ${state === 'alive' ? 'has no address' : `is ${state}`}`)
@@ -345,8 +349,14 @@ export class NodeExit {
    * @param force whether to leave even if no other member has all data
    * @param onLeft called once the node has handed over everything, while its listener is still open. Receives the
    * number of slices that no other node has confirmed, which is 0 without `force`
+   * @param meet waits for the other threads of the server
    */
-  async leave(timeoutMs: number, force: boolean, onLeft?: (undeliveredSlices: number) => void): Promise<void> {
+  async leave(
+    timeoutMs: number,
+    force: boolean,
+    onLeft?: (undeliveredSlices: number) => void,
+    meet?: Meet,
+  ): Promise<void> {
     const { admin, driver, endpoints, objects, partitions, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
@@ -362,6 +372,8 @@ export class NodeExit {
       this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
     }
     await this.#awaitReceiverOfRights(force);
+    const failWithSibling = ({ message }: Error): never => this.#failLeave(message);
+    if (meet !== undefined) await meet(0).catch(failWithSibling);
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
     endpoints.liftBandwidthLimit();
@@ -373,6 +385,7 @@ export class NodeExit {
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');
     await waits.waitForPeers(timeoutMs);
+    if (meet !== undefined) undeliveredSlices = await meet(undeliveredSlices).catch(failWithSibling);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.(undeliveredSlices);
     await this.close();

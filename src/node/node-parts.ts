@@ -63,6 +63,7 @@ import { StoredData } from './storage/stored-data.js';
 import { realTimers } from './timers.js';
 import { describeTransfer } from './transfer-progress.js';
 import { Waits } from './waits.js';
+import { thisThread } from './this-thread.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -127,6 +128,8 @@ export class NodeParts {
   readonly host: CopyHost | undefined;
   /** Set by `createNode` for a node with partitions. */
   partitions: PartitionsPort | undefined;
+  /** Whether a member ends together with this node. Never for a copy, which can move to another thread. */
+  readonly isSibling = (node: string): boolean => this.host === undefined && thisThread.isSibling(node);
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
@@ -190,7 +193,7 @@ export class NodeParts {
     });
 
     // The parts behind the methods of the node, and behind its start and stop.
-    const { driver, replicator } = this;
+    const { driver, replicator, isSibling } = this;
     this.waits = new Waits(engine, driver);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
@@ -202,6 +205,7 @@ export class NodeParts {
       log,
       dropAfterMs,
       isCopy: host !== undefined,
+      isSibling,
     });
     this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
       this.internalErrors.reportRejection(this.endpoints.dialMembers(urls)),

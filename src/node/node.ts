@@ -62,9 +62,10 @@ import {
   type KeyedWaitOptions,
   type WaitOptions,
 } from './waits.js';
+import { thisThread } from './this-thread.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
-const HAND_OVER_MS = 30_000;
+export const HAND_OVER_MS = 30_000;
 /** The timeout for writing restored or imported data to disk. Below the five-minute timeout of a client's `fetch`. */
 const DISK_MS = 240_000;
 
@@ -527,6 +528,7 @@ export class MerganserNode {
       objects: this.#parts.objects,
       access: this.#parts.access,
       log: this.#log,
+      ...(this.#parts.host === undefined && thisThread.requests?.(this)),
     };
   }
 

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { MerganserError } from '../base/error.js';
+import { thisThread } from './this-thread.js';
 
 /** File descriptors reserved for other uses than incoming connections, such as the data folder and dialled peers. */
 const RESERVED_FILES = 64;
@@ -27,7 +28,7 @@ function openFileLimit(): number {
 
 /** The limit for incoming connections of all kinds. At most half of the descriptors are reserved for other uses. */
 function socketLimit(): number {
-  const files = openFileLimit();
+  const files = Math.floor(openFileLimit() / thisThread.count);
   return files - Math.min(RESERVED_FILES, Math.ceil(files / 2));
 }
 

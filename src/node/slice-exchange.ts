@@ -56,6 +56,7 @@ export interface SliceExchangeOptions {
   readonly addressesOf: (node: string) => readonly string[];
   /** Whether a node can upload to a bucket's backing store (external object storage). By default, no node can. */
   readonly canUpload?: Cluster['canUpload'];
+  readonly machineOf?: Cluster['machineOf'];
   readonly access: AccessControl;
   /** Called when an address is unreachable or refuses this node. Not called again until a request to it has worked. */
   readonly onFailure?: (address: string, cause: string) => void;
@@ -83,6 +84,10 @@ export class SliceExchange implements Cluster {
     this.self = options.self;
     this.others = options.others;
     this.#options = options;
+  }
+
+  machineOf(node: string): string | undefined {
+    return this.#options.machineOf?.(node);
   }
 
   hasAddress(node: string): boolean {

@@ -7,6 +7,7 @@
  * knows the owners without asking, and few blobs move when a node is added or lost. Example: `a` receives a blob in a
  * region with the nodes `a`, `b` and `c`, and its second owner is `c`. When `c` is lost, `b` becomes an owner and
  * copies the blob from `a`. If an owner has no room, the next node in the hash order keeps the copy instead.
+ * The owners are on different machines.
  *
  * A node that lacks a slice asks the owners in its region first, then the other nodes of its region, then the rest.
  *
@@ -26,6 +27,8 @@ export interface OtherNode {
   readonly isJoining?: boolean;
   /** Whether it is drained, stopping or leaving. */
   readonly mayEnd?: boolean;
+  /** Whether it is another thread of this process, and ends together with this node. */
+  readonly isSibling?: boolean;
 }
 
 /** The other nodes of the cluster, as far as the bytes of objects are concerned. */
@@ -34,6 +37,8 @@ export interface Cluster {
   readonly self: string;
   /** The other nodes that are up. */
   others(): readonly OtherNode[];
+  /** Nodes with the same machine fail together. By default, each node has its own. */
+  machineOf?(node: string): string | undefined;
   /** Whether slices can be sent to a node. An embedded node may have no listener. */
   hasAddress(node: string): boolean;
   /** Whether another node has the backing store of a bucket, has joined, and accepts writes. */
@@ -95,13 +100,30 @@ export class Copies {
     return this.#cluster.others().filter(({ name }) => this.#cluster.hasAddress(name));
   }
 
+  /** The reachable nodes that do not fail together with this one. */
+  #independent(): OtherNode[] {
+    const own = this.#machineOf(this.#cluster.self);
+    return this.#reachable().filter(({ name, isSibling }) => isSibling !== true && this.#machineOf(name) !== own);
+  }
+
+  #machineOf(node: string): string {
+    return this.#cluster.machineOf?.(node) ?? node;
+  }
+
+  /** Like `ownersFirst`, with only the first node of each machine. */
+  #onePerMachine(blob: Blob, names: readonly string[]): string[] {
+    const sorted = ownersFirst(blob, names);
+    const machines = sorted.map((name) => this.#machineOf(name));
+    return sorted.filter((_, at) => machines.indexOf(machines[at] as string) === at);
+  }
+
   /**
    * The nodes to which this node can hand a blob before it stops, best first. Responsive nodes are preferred, then
    * nodes that are not about to stop themselves, then nodes in this region.
    * @param mustStay whether to exclude the nodes that are about to stop (`mayEnd`)
    */
   receiversOf(blob: Blob, mustStay: boolean): string[] {
-    const others = this.#reachable();
+    const others = this.#reachable().filter(({ isSibling }) => isSibling !== true);
     const staying = others.filter(({ mayEnd }) => !mayEnd);
     const groups = mustStay ? [staying] : [staying, others.filter(({ mayEnd }) => mayEnd)];
     const nodes = groups.flatMap((group) => [
@@ -120,7 +142,7 @@ export class Copies {
       this.#cluster.self,
       ...namesInRegion(this.#reachable().filter(({ isJoining }) => isJoining !== true)),
     ];
-    return ownersFirst(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
+    return this.#onePerMachine(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
   }
 
   /**
@@ -129,10 +151,10 @@ export class Copies {
    */
   async send(blob: Blob, sliceName: string, bytes: Buffer): Promise<number> {
     const wanted = this.#ownerCount - 1;
-    const others = this.#reachable();
+    const others = this.#independent();
     const inRegion = namesInRegion(others);
     const candidates = inRegion.length > 0 ? inRegion : namesElsewhere(others);
-    return this.#sendTo(ownersFirst(blob, candidates), sliceName, bytes, wanted);
+    return this.#sendTo(this.#onePerMachine(blob, candidates), sliceName, bytes, wanted);
   }
 
   /**
@@ -141,7 +163,7 @@ export class Copies {
    * node is reachable. Errors: NO_SECOND_COPY.
    */
   async sendToOtherRegion(blob: Blob, sliceName: string, bytes: Buffer): Promise<void> {
-    const others = this.#reachable();
+    const others = this.#independent();
     if (this.#ownerCount === 1 || others.length === 0) return;
     // If this node is alone in its region, `send` has already tried the other regions.
     const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
@@ -156,7 +178,9 @@ export class Copies {
    * @param read supplies the bytes; called only if too few nodes have the slice already
    */
   async keepElsewhere(blob: Blob, sliceName: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
-    const nodes = ownersFirst(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
+    const nodes = this.#onePerMachine(blob, namesInRegion(this.#reachable())).filter(
+      (node) => !this.#cluster.isSilent(node),
+    );
     // First count the nodes that already have the slice. Then send the missing copies to the nodes that lack it.
     const lacking: string[] = [];
     let wanted = this.#ownerCount;
@@ -230,7 +254,7 @@ export class Copies {
   #sourcesOf(blob: Blob, search: Search): string[] {
     const others = this.#reachable();
     const inRegion = ownersFirst(blob, namesInRegion(others));
-    if (search === 'owners in this region') return inRegion.slice(0, this.#ownerCount);
+    if (search === 'owners in this region') return this.#onePerMachine(blob, inRegion).slice(0, this.#ownerCount);
     return [...inRegion, ...ownersFirst(blob, namesElsewhere(others))];
   }
 }

@@ -346,7 +346,7 @@ export class Objects implements ObjectStore {
    */
   async copyToOthers(options: HandoverOptions): Promise<number> {
     const countsIfAlone = options.countsIfAlone ?? options.isForGood ?? false;
-    if (this.#cluster.others().length === 0 && !countsIfAlone) return 0;
+    if (this.#cluster.others().every(({ isSibling }) => isSibling) && !countsIfAlone) return 0;
     const indexed = Promise.allSettled(this.#peerSliceWrites).then(() => this.#slices.findReturned());
     const isDiskSilent = (await within(Math.max(options.timeoutMs, MIN_DISK_WAIT_MS), indexed)) === 'timeout';
     const own: OwnSlice[] = [];

@@ -324,8 +324,14 @@ export class Replicator {
    * Reports which members can keep the data if this node stops, and whether one of them has all writes up to `vv`.
    * @param isLeaving whether this node leaves the cluster for good
    */
-  handover(vv: VersionVector, isLeaving: boolean): Handover {
-    return planHandover(vv, isLeaving || this.membership.own.announced === 'leaving', this.membership, this.#links);
+  handover(vv: VersionVector, isLeaving: boolean, isSibling?: (node: string) => boolean): Handover {
+    return planHandover(
+      vv,
+      isLeaving || this.membership.own.announced === 'leaving',
+      this.membership,
+      this.#links,
+      isSibling,
+    );
   }
 
   /** The status of every other member in the member table. */

@@ -47,11 +47,12 @@ import {
   prefixIn,
 } from './option-values.js';
 
-/** The options of the node, plus the logging options of the process that runs it. */
+/** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
   readonly listen?: ListenAddress;
   readonly jsonLogs?: boolean;
   readonly logLevel?: string;
+  readonly threads?: number | 'auto';
 }
 
 export interface ServerOption {
@@ -250,6 +251,14 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     details: 'Give all nodes the same. It cannot be changed later; see [partitions](partitions.md)',
     withoutValue: 'every node holds all keys',
     read: ([text]) => ({ partitions: checkPartitions(Number(text)) }),
+  },
+  {
+    name: 'threads',
+    value: '<number>',
+    help: 'with --partitions, how many cores to use, or auto; each thread takes the next port',
+    details: 'See [threads](#threads)',
+    withoutValue: 'one',
+    read: ([text]) => ({ threads: text === 'auto' ? text : countIn(text) }),
   },
   {
     name: 'weight',

@@ -27,6 +27,7 @@ export interface Settings {
   readonly node: ListeningOptions;
   readonly jsonLogs: boolean;
   readonly logLevel: string;
+  readonly threads?: ServerOptions['threads'];
 }
 
 /** Flags as commander returns them: text, several texts, or a switch. */
@@ -121,8 +122,8 @@ export function combineSettings(
 /** Converts settings into the options of a node. Errors: BAD_CONFIG. */
 export function resolveSettings(settings: readonly Setting[]): Settings {
   const options: ServerOptions = Object.assign({}, ...settings.map(parseSetting));
-  const { jsonLogs = false, logLevel = 'info', ...node } = options;
-  return { node: node as ListeningOptions, jsonLogs, logLevel };
+  const { jsonLogs = false, logLevel = 'info', threads, ...node } = options;
+  return { node: node as ListeningOptions, jsonLogs, logLevel, threads };
 }
 
 /** Parses one setting, and adds its source to any error. Errors: BAD_CONFIG. */

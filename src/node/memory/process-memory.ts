@@ -23,6 +23,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm';
 import { oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
+import { publishNeed, thisThread } from '../this-thread.js';
 
 /** Memory use, measured against one limit. */
 export interface MemoryUse {
@@ -107,7 +108,8 @@ export class ProcessMemory implements MemorySource {
       // V8 offers `gc` only to contexts that are created while this flag is set.
       setFlagsFromString('--expose-gc');
       this.#gc = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
-      setFlagsFromString('--no-expose-gc');
+      // Flags apply to the whole process, and another thread may be between these two lines.
+      if (thisThread.needs === undefined) setFlagsFromString('--no-expose-gc');
       // Otherwise V8 aborts the process after several collections that leave more than 80 % of the heap in use.
       setFlagsFromString('--no-detect-ineffective-gcs-near-heap-limit');
     }
@@ -121,8 +123,9 @@ export class ProcessMemory implements MemorySource {
   }
 
   measureProcess(): MemoryUse {
-    const { processBytes, availableBytes: available } = systemMemory();
     const needed = this.#neededBytes;
+    publishNeed(needed);
+    const { processBytes, availableBytes: available } = systemMemory();
     const isOperatorLimit = this.#maxBytes < available;
     const limit = isOperatorLimit ? this.#maxBytes : available;
     const earlierFootprint = Math.min(this.#snapshotFootprint, MAX_FOOTPRINT_SHARE * limit);

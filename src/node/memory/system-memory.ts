@@ -8,9 +8,12 @@
  * node, and the system kills a process that outgrows its container. Without the reserve, failures would cascade: the
  * killed node restarts and needs a transfer itself, which kills the next node.
  *
+ * With `--threads`, each thread sees its part of the process, and an equal share of the limits.
+ *
  * Cost: 20 µs.
  */
 import { freemem, platform, totalmem } from 'node:os';
+import { ownPartOf, thisThread } from '../this-thread.js';
 
 export interface SystemMemory {
   /** Memory of this process. */
@@ -39,7 +42,8 @@ export function systemMemory(): SystemMemory {
     const processBytes = process.memoryUsage.rss();
     const limit = totalBytes();
     const available = Math.min(limit, processBytes + unusedBytes());
-    last = { processBytes, limitBytes: withoutReserve(limit), availableBytes: withoutReserve(available) };
+    const shareOf = (bytes: number): number => Math.floor(withoutReserve(bytes) / thisThread.count);
+    last = { processBytes: ownPartOf(processBytes), limitBytes: shareOf(limit), availableBytes: shareOf(available) };
   } catch (error) {
     if (last === undefined) throw error;
   }

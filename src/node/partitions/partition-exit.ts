@@ -87,7 +87,7 @@ export class PartitionExit {
   #others(): { isLinked: boolean; isStopping: boolean }[] {
     const { host, map, options } = this.#partitions;
     return [...host.replicator.membership.members.others()]
-      .filter((member) => !isDownFor(member, options.dropAfterMs, host.driver.now()))
+      .filter((member) => !host.isSibling(member.node) && !isDownFor(member, options.dropAfterMs, host.driver.now()))
       .map(({ node, linkId, stoppedAt }) => {
         const known = map.nodes.get(node);
         const isStopping = stoppedAt !== undefined || (known?.isUp === true && known.ending !== undefined);
@@ -105,7 +105,9 @@ export class PartitionExit {
         if (copy === undefined) return true;
         const { members } = copy.parts.replicator.membership;
         const vv = written.get(copy) ?? copy.parts.engine.replica.vv;
-        return !partitions.map.keepers(partition).some(({ node }) => members.get(node)?.acknowledged.covers(vv));
+        return !partitions.map
+          .keepers(partition)
+          .some(({ node }) => !partitions.host.isSibling(node) && members.get(node)?.acknowledged.covers(vv));
       }).length;
   }
 

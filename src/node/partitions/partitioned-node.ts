@@ -82,6 +82,10 @@ export class PartitionedNode implements PartitionsPort {
     return this.waits.copyOf(key).node.store;
   }
 
+  machineOf(node: string): string | undefined {
+    return this.partitions.map.nodes.get(node)?.machine;
+  }
+
   step(): void {
     this.partitions.host.internalErrors.run(() => {
       this.partitions.step();

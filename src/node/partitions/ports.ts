@@ -47,6 +47,8 @@ export interface PartitionsPort {
   route(handlers: ListenerHandlers): ListenerHandlers;
   /** The store of this node's copy of the key's partition. Errors: WRONG_NODE. */
   storeOf(key: string): Store;
+  /** The `machine` that a node has reported. */
+  machineOf(node: string): string | undefined;
   /** Called at the end of each step of the node's driver. */
   step(): void;
   /** Messages of partitions have arrived on a link. */

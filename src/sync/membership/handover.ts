@@ -42,8 +42,15 @@ export interface Handover {
  * Determines which members could keep the data, and whether one of them has all of it.
  * @param vv the writes that another member must have
  * @param isLeaving whether this node leaves for good
+ * @param isSibling whether a member runs in the same process. Such a member is ignored
  */
-export function planHandover(vv: VersionVector, isLeaving: boolean, membership: Membership, links: Links): Handover {
+export function planHandover(
+  vv: VersionVector,
+  isLeaving: boolean,
+  membership: Membership,
+  links: Links,
+  isSibling?: (node: string) => boolean,
+): Handover {
   const { members, own, table, gossip } = membership;
   const receivers: Member[] = [];
   const absent: Member[] = [];
@@ -51,6 +58,7 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
   const hasPermanentMember = [...members.others()].some(({ node }) => table.get(node)?.temporary === false);
   const refusesEmbedded = !own.temporary && (isLeaving || hasPermanentMember);
   for (const member of members.others()) {
+    if (isSibling?.(member.node) === true) continue;
     const link = links.to(member);
     const row = table.get(member.node) as MemberRow;
     const { announced } = row;

@@ -44,6 +44,6 @@ export function soleCopiesOf({ nodes }: PartitionsStatus, name: string): number[
 }
 
 /** The flags with which a further node takes a share of this region. */
-export function flagsToShare({ count, copies }: PartitionsStatus, region: string): string {
+export function flagsToShare({ count, copies }: Pick<PartitionsStatus, 'count' | 'copies'>, region: string): string {
   return `--region ${region} --partitions ${count} --copies ${copies}`;
 }

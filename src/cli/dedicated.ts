@@ -1,0 +1,26 @@
+/** Starts the node of a server, with the settings of Node.js that are right only where no application runs beside it. */
+import { permitMoreInlining } from '../node/compiler.js';
+import type { NodeLog } from '../node/log.js';
+import type { MerganserNode } from '../node/node.js';
+import { collectSmallHeapLessOften } from './collector.js';
+import type { ServerNode } from './server-node.js';
+
+/** Errors: as `createNode`. */
+export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
+  permitMoreInlining();
+  const node = await server.start();
+  // `uploads` has one entry for each bucket with a backing store.
+  const hasBackingStore = Object.keys(node.status().objects.uploads).length > 0;
+  // Streaming from a backing store such as S3 allocates many buffers, which would trigger constant full GCs.
+  if (hasBackingStore) collectSmallHeapLessOften();
+  // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
+  // steps, so a rejected promise cannot leave it half changed.
+  process.on('unhandledRejection', (error) =>
+    log.error({ code: 'INTERNAL_ERROR', error: stackOf(error) }, 'unexpected error'),
+  );
+  return node;
+}
+
+function stackOf(error: unknown): string {
+  return error instanceof Error ? (error.stack ?? error.message) : String(error);
+}

@@ -1,0 +1,52 @@
+/**
+ * What a node must know if it is one of several threads of a server (`--threads`, cli/threads/). Each thread loads its
+ * own instance of this module. Everywhere else, the defaults apply: the node has its process for itself.
+ */
+import type { NodeStatus } from './status.js';
+
+/** The requests of an operator that concern a whole process. */
+export interface ProcessRequests {
+  isReady(this: void): boolean;
+  status(this: void): NodeStatus;
+  leave(this: void, force: boolean): Promise<number>;
+  drain(this: void): Promise<void>;
+}
+
+/**
+ * Waits until all threads have reached the same step of a drain or leave. Resolves with the sum of their undelivered
+ * slices, and rejects if one of them has failed.
+ */
+export type Meet = (slices: number) => Promise<number>;
+
+/** The methods of node-exit.ts that the threads call together. */
+export interface JointExit {
+  drain(timeoutMs: number, meet: Meet): Promise<void>;
+  leave(timeoutMs: number, force: boolean, onLeft: (slices: number) => void, meet: Meet): Promise<void>;
+}
+
+interface ThisThread {
+  /** The number of threads that divide the memory and the open files of the process. */
+  count: number;
+  /** The bytes that each thread needs, in memory that all threads share, and the position of this thread in it. */
+  needs: { readonly bytes: Float64Array; readonly index: number } | undefined;
+  /** Whether a member ends together with this node, so that it is no safe place for this node's data. */
+  isSibling(node: string): boolean;
+  /** Replaces the requests to this node with requests to all threads. */
+  requests: ((node: { readonly isReady: boolean; status(): NodeStatus }) => ProcessRequests) | undefined;
+}
+
+export const thisThread: ThisThread = { count: 1, needs: undefined, isSibling: () => false, requests: undefined };
+
+/** Tells the other threads how much memory this one needs. */
+export function publishNeed(bytes: number): void {
+  const { needs } = thisThread;
+  if (needs !== undefined) needs.bytes[needs.index] = bytes;
+}
+
+/** This thread's part of the size of the process. The system measures only the sum, so it is divided by need. */
+export function ownPartOf(processBytes: number): number {
+  const { needs, count } = thisThread;
+  const own = needs?.bytes[needs.index] ?? 0;
+  if (needs === undefined || own <= 0) return processBytes / count;
+  return (processBytes * own) / needs.bytes.reduce((sum, bytes) => sum + bytes, 0);
+}
