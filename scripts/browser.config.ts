@@ -7,7 +7,7 @@
  * test/client/browser-build.test.ts compares the result with the client for Node.js.
  */
 import { resolve } from 'node:path';
-import { defineConfig, type Plugin } from 'vite';
+import { build, defineConfig, type ESTree, minifySync, type Plugin } from 'vite';
 import { ItemCode, Op } from '../src/protocol/methods.js';
 import { packedSchema } from './packed-schema.js';
 
@@ -42,6 +42,13 @@ function withShortStrings(code: string): string {
   );
 }
 
+/** Inserts the numbers of operations, so that their tables can be dropped. */
+function withCodes(code: string): string {
+  return code
+    .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
+    .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]));
+}
+
 /** Modules that pages have in a smaller form. Only that form may import the original. */
 const REPLACED: Readonly<Record<string, string>> = {
   [resolve('src/base/bytes.js')]: resolve('src/base/small-bytes.ts'),
@@ -56,14 +63,11 @@ const forPages: Plugin = {
   },
   load: (id) => (id === resolve('src/crdt/schema.ts') ? packedSchema() : undefined),
   transform: (code, id) =>
-    (id.startsWith(resolve('src/client')) ? withShortStrings(code) : code)
+    withCodes(id.startsWith(resolve('src/client')) ? withShortStrings(code) : code)
       .replace('IN_PAGE: boolean = false', 'IN_PAGE = true')
       .replace(/^const STORE = \{.*?^\} as const;/ms, "import { STORE } from '../crdt/schema.js';")
       // Shorter than its digits in the table of types.
       .replace(String(Number.MAX_SAFE_INTEGER), 'Number.MAX_SAFE_INTEGER')
-      // The numbers themselves, so that their tables can be dropped.
-      .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
-      .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]))
       // The reader for pages has no limits for texts.
       .replaceAll(/\breader\.string\(MAX_\w+\)/g, 'reader.string()')
       // Only exported constants are replaced by their values.
@@ -79,10 +83,39 @@ function shapeOf(code: string): string {
   return code.replaceAll(parts, (part, name?: string) => (name === undefined ? part.trim() : 'x'));
 }
 
+/** Orders pieces of code so that each one shares as much as possible with the few before it. */
+function bySimilarity(pieces: readonly string[]): string[] {
+  const [runLength, lookBack] = [8, 3];
+  const left = pieces.map((text) => {
+    const shape = shapeOf(text);
+    return { text, runs: new Set(Array.from(shape, (_, i) => shape.slice(i, i + runLength))) };
+  });
+  const ordered = left.splice(0, 1);
+  while (left.length > 0) {
+    const recent = new Set(ordered.slice(-lookBack).flatMap(({ runs }) => [...runs]));
+    const scores = left.map(({ runs }) => [...runs].filter((run) => recent.has(run)).length / Math.sqrt(runs.size));
+    ordered.push(...left.splice(scores.indexOf(Math.max(...scores)), 1));
+  }
+  return ordered.map(({ text }) => text);
+}
+
+/** The code of a statement. If it declares a class, its methods follow its fields, ordered by similarity. */
+function withOrderedMethods(code: string, node: ESTree.Node): string {
+  const textOf = ({ start, end }: ESTree.Node): string => code.slice(start, end);
+  const value = node.type === 'VariableDeclaration' ? node.declarations[0]?.init : undefined;
+  if (value?.type !== 'ClassExpression') return textOf(node);
+  const { body, start, end } = value.body;
+  const fields = body.filter(({ type }) => type !== 'MethodDefinition').map(textOf);
+  const methods = body.filter(({ type }) => type === 'MethodDefinition').map(textOf);
+  return [code.slice(node.start, start + 1), ...fields, ...bySimilarity(methods), code.slice(end - 1, node.end)].join(
+    '\n',
+  );
+}
+
 /**
  * Turns the functions of the module into arrow functions, and puts them first, where they exist before any code runs.
  * They then compress about 180 bytes better than between the classes. Similar code compresses best side by side,
- * so the functions are sorted by their shape, and the table of types comes before all code.
+ * so the functions are ordered by similarity, and the table of types comes before all code.
  */
 const arrowFunctions: Plugin = {
   name: 'arrow functions',
@@ -93,32 +126,84 @@ const arrowFunctions: Plugin = {
       if (/^\w+ tables = /.test(text)) table.push(text);
       // Arrow functions cannot yield, and have no `this` or `arguments`.
       else if (node.type !== 'FunctionDeclaration' || node.generator || /\b(?:this|arguments)\b/.test(text))
-        others.push(text);
+        others.push(withOrderedMethods(code, node));
       else {
         const head = code.slice(node.id?.end, node.body?.start);
         const body = code.slice(node.body?.start, node.end);
         functions.push(`var ${node.id?.name} = ${node.async ? 'async ' : ''}${head.trim()} => ${body};`);
       }
     }
-    functions.sort((a, b) => (shapeOf(a) < shapeOf(b) ? -1 : 1));
-    return [...table, ...functions, ...others].join('\n');
+    return [...table, ...bySimilarity(functions), ...others].join('\n');
+  },
+};
+
+const PARTITIONS_FILE = 'browser-partitions.js';
+const MINIFY = { compress: true, mangle: false, codegen: { removeWhitespace: false } };
+
+/**
+ * Shortens the internal names, and builds the code for partitions with the same short names. That code shares no module
+ * with the client, so pages that never load it do not pay for the functions that it needs.
+ */
+const shortNames: Plugin = {
+  name: 'short names',
+  async generateBundle(_, bundle) {
+    const client = bundle['browser-sdk.js'] as { code: string };
+    const include = new RegExp(`^(?:${INTERNAL_NAMES.trim().split(/\s+/).join('|')})$`);
+    const { code, mangleCache: cache = {} } = minifySync('sdk.js', client.code, {
+      ...MINIFY,
+      module: true,
+      mangleProps: { include },
+    });
+    // Vite wraps a dynamic import in this function. Unless one is in scope, it adds 600 bytes for preloading the
+    // dependencies of the imported module, which has none.
+    client.code = code.replace(/let \w+ = await import\(/, 'const __vitePreload = (load) => load(); $&');
+    await build({
+      configFile: false,
+      logLevel: 'warn',
+      publicDir: false,
+      plugins: [
+        {
+          name: 'short strings',
+          enforce: 'pre',
+          transform: (source, id) =>
+            withCodes(id.startsWith(resolve('src/client')) ? withShortStrings(source) : source),
+        },
+      ],
+      build: {
+        target: 'es2022',
+        outDir: 'dist/client',
+        emptyOutDir: false,
+        rolldownOptions: {
+          input: 'src/client/partitions/index.ts',
+          preserveEntrySignatures: 'strict',
+          checks: { pluginTimings: false },
+          treeshake: { moduleSideEffects: false },
+          output: {
+            entryFileNames: PARTITIONS_FILE,
+            comments: { jsdoc: false },
+            minify: { ...MINIFY, mangleProps: { include, cache } },
+          },
+        },
+      },
+    });
   },
 };
 
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [forPages, arrowFunctions],
+  plugins: [forPages, arrowFunctions, shortNames],
   // Otherwise tsconfig.json decides how class fields are compiled.
   oxc: false,
   build: {
     target: 'es2022',
     outDir: 'dist/client',
     emptyOutDir: false,
+    // Only a library keeps its dynamic import as it is.
+    lib: { entry: 'src/client/sdk.ts', formats: ['es'] },
     rolldownOptions: {
-      input: 'src/client/sdk.ts',
       // Only code for Node.js loads these. It is dropped, but they would still become chunks.
-      external: ['ws', /handshake-failure/],
+      external: ['ws', /handshake-failure/, /partitions\/index/],
       preserveEntrySignatures: 'strict',
       checks: { pluginTimings: false },
       tsconfig: false,
@@ -131,12 +216,8 @@ export default defineConfig({
       output: {
         entryFileNames: 'browser-sdk.js',
         comments: { jsdoc: false },
-        minify: {
-          compress: true,
-          mangle: false,
-          mangleProps: { include: new RegExp(`^(?:${INTERNAL_NAMES.trim().split(/\s+/).join('|')})$`) },
-          codegen: { removeWhitespace: false },
-        },
+        paths: (id) => (id.includes('partitions') ? `./${PARTITIONS_FILE}` : id),
+        minify: MINIFY,
       },
     },
   },

@@ -30,7 +30,7 @@ export interface ConnectionEvents {
   disconnected(reason: string): void;
   reconnecting(url: string, attempt: number, delayMs: number): void;
   /** Called when no further attempt is made. */
-  failed(error: MerganserError): void;
+  failed(error: MerganserError): unknown;
 }
 
 /**

@@ -20,7 +20,7 @@ import { retryWhileRightsLack } from './bounded-handle.js';
 import { type CallOptions, checkCallOptions, isFulfilledWithin, limitCall } from './call-options.js';
 import { Collection } from './collection.js';
 import { resolveConnectOptions, type ConnectOptions } from './connect-options.js';
-import { Connection } from './connection.js';
+import { Connection, type ConnectionEvents } from './connection.js';
 import { Emitter } from './emitter.js';
 import { Calls, throwWithNewStack, withCallerErrors } from './calls.js';
 import type { Handle } from './handle.js';
@@ -92,8 +92,9 @@ export class Database extends KeyWrites {
     else this.#reportError(error);
   });
   protected override readonly calls: Calls;
-  readonly #session: Session;
-  readonly #connection: Connection;
+  /** Both are replaced if the cluster has partitions. */
+  #session: Session;
+  #connection: Connection;
   /** The timeout and the abort signal of `start`. */
   readonly #connectLimits: CallOptions;
   /** Handles by type, then by key and options. */
@@ -127,15 +128,34 @@ export class Database extends KeyWrites {
     });
     this.calls = new Calls(this.#session);
     this.#connectLimits = { timeout: settings.connectTimeout, signal: settings.signal };
-    this.#connection = new Connection(addresses, this.#session, settings, {
+    const events: ConnectionEvents = {
       connected: (url, welcome, missing) => this.#onWelcome(url, welcome, missing),
       disconnected: (reason) => {
         this.#state = 'connecting';
         this.#emitter.emit('disconnected', { reason });
       },
       reconnecting: (url, attempt, delayMs) => this.#emitter.emit('reconnecting', { url, attempt, delayMs }),
-      failed: (error) => this.#endAndReport(error),
-    });
+      failed: async (error) => {
+        try {
+          if (error.code !== 'UNSUPPORTED_VERSION') throw error;
+          // A node with partitions refuses a plain session with this code.
+          const partitions = await import('./partitions/index.js');
+          if (this.#state !== 'closed')
+            [this.#session, this.#connection] = partitions.connect(
+              error,
+              this.#session,
+              this.#connection,
+              addresses,
+              settings,
+              events,
+              (problem) => this.#reportError(problem),
+            );
+        } catch {
+          this.#endAndReport(error);
+        }
+      },
+    };
+    this.#connection = new Connection(addresses, this.#session, settings, events);
   }
 
   /** Starts connecting. Resolves when a node accepts the session; rejects after the timeout or an abort. */

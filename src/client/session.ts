@@ -90,7 +90,7 @@ export class Session implements NodeMessageHandler {
   readonly #timeouts: CallTimeouts;
   readonly #writes = new PendingWrites();
   /** A read-only view of the write numbers, for `Database.status`. */
-  readonly position: Readonly<Pick<PendingWrites, 'lastId' | 'answeredUpTo'>> = this.#writes;
+  readonly position: Readonly<Pick<PendingWrites, 'lastId' | 'answeredUpTo' | 'highestAnswered'>> = this.#writes;
   readonly #reads = new PendingCalls();
   /** With `read: 'session'`, holds back reads until a new node has all data that this session has seen. */
   readonly #sessionReads: SessionReads;
@@ -391,6 +391,11 @@ export class Session implements NodeMessageHandler {
     this.#id = randomId();
     this.#nodeProcess = undefined;
     this.#writes.beginSession();
+  }
+
+  /** All open calls and subscriptions. */
+  all(): (Call | Subscription)[] {
+    return [...this.#subscriptions.all(), ...this.#unanswered()];
   }
 
   #unanswered(): Call[] {

@@ -156,6 +156,15 @@ export function encodeBye(): Uint8Array {
   return Uint8Array.of(BYE);
 }
 
+export function isBye(message: Uint8Array): boolean {
+  return message[0] === BYE;
+}
+
+/** Decodes a HELLO; undefined for another kind of message. Errors: MALFORMED_MESSAGE, UNSUPPORTED_VERSION. */
+export function helloIn(message: Uint8Array): ClientHello | undefined {
+  return message[0] === HELLO ? readHello(new Reader(message.subarray(1))) : undefined;
+}
+
 /** Builds a batch item by item. `ClientMessageHandler` explains the header fields and the items. */
 export class BatchWriter {
   readonly #writer: Writer = new Writer();

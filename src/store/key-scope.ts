@@ -11,16 +11,16 @@ import { isReservedName } from './cells.js';
 
 export class KeyScope {
   readonly #partition: number;
-  readonly #count: number;
+  readonly count: number;
 
   constructor(partition: number, count: number) {
     this.#partition = partition;
-    this.#count = count;
+    this.count = count;
   }
 
   /** Errors: CROSS_PARTITION. */
   check(key: string): void {
-    const partition = partitionOfKey(key, this.#count);
+    const partition = partitionOfKey(key, this.count);
     if (partition === this.#partition || isReservedName(key)) return;
     throw new MerganserError(
       'CROSS_PARTITION',
@@ -42,7 +42,7 @@ export class KeyScope {
     if (hasHashTag(prefix)) return candidate(0);
     for (let n = 0; ; n++) {
       const id = candidate(n);
-      if (partitionOfKey(prefix + id, this.#count) === this.#partition) return id;
+      if (partitionOfKey(prefix + id, this.count) === this.#partition) return id;
     }
   }
 }

@@ -62,6 +62,14 @@ export interface ConnectionGateway extends RequestGateway {
   requestPush(connection: ClientConnection): void;
 }
 
+/** With partitions, receives the messages of a connection first (partitions/clients/client-channels.ts). */
+export interface MessageRouter {
+  /** Returns the message that the connection itself must execute, if any. An error ends the connection. */
+  receive(message: Uint8Array): Uint8Array | undefined;
+  usedBytes(): number;
+  close(): void;
+}
+
 /** Interval of keep-alive pongs during long work. The SDK drops a connection that is silent for seconds. */
 const SIGN_OF_LIFE_MS = 200;
 
@@ -86,6 +94,7 @@ export class ClientConnection implements RequestConnection {
   onCredentials: (() => void) | undefined;
   /** Like `onCredentials`, but called when the credentials have expired or were revoked. */
   onCredentialsEnd: (() => void) | undefined;
+  router: MessageRouter | undefined;
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
@@ -148,10 +157,12 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Executes a message from the socket, or queues it if the connection must wait. */
-  receive(bytes: Uint8Array, isBinary: boolean): void {
+  receive(received: Uint8Array, isBinary: boolean): void {
     if (this.#isClosed) return;
     this.isActive = true;
     this.#lastSignOfLifeAt = performance.now();
+    const bytes = this.router === undefined ? received : this.#route(this.router, received);
+    if (bytes === undefined) return this.#outlet.noteReceived(received.length);
     const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
     this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
@@ -159,6 +170,15 @@ export class ClientConnection implements RequestConnection {
     else this.#runAndAnswer(() => this.#execute(message));
     // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
+  }
+
+  #route(router: MessageRouter, message: Uint8Array): Uint8Array | undefined {
+    try {
+      return router.receive(message);
+    } catch (error) {
+      this.fail(this.#gateway.internalErrors.report(error));
+      return undefined;
+    }
   }
 
   /**
@@ -383,7 +403,7 @@ export class ClientConnection implements RequestConnection {
 
   /** Memory used for this connection beyond the socket's buffers. */
   usedBytes(): number {
-    const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, this.router?.usedBytes() ?? 0);
     return this.#outlet.usedBytes + waiting + this.#requests.bytes + (this.#longOperation?.usedBytes?.() ?? 0);
   }
 
@@ -489,6 +509,7 @@ export class ClientConnection implements RequestConnection {
    */
   #closeAndDropWork(): void {
     this.#isClosed = true;
+    this.router?.close();
     this.#waitingMessages = [];
     const operation = this.#longOperation;
     if (operation !== undefined && this.#mayContinue(operation)) return;

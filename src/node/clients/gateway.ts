@@ -23,7 +23,7 @@ import type { Engine } from '../../store/engine.js';
 import { CODES, methodWithCode } from '../../protocol/methods.js';
 import type { ClientHello } from '../../protocol/request.js';
 import type { MethodCount } from '../http/metrics.js';
-import { ClientConnection, type ConnectionGateway } from './connection.js';
+import { ClientConnection, type ConnectionGateway, type MessageRouter } from './connection.js';
 import { LongWrites } from './long-writes.js';
 import type { GatewayIdentity } from './requests.js';
 import type { ClientSession, SessionConnection } from './session.js';
@@ -91,6 +91,8 @@ export class Gateway implements ConnectionGateway {
   /** The Yjs docs that are edited over /doc/KEY. Their connections are called editors. */
   readonly rooms: Rooms;
   readonly sessions: ClientSessions;
+  /** Set at a node with partitions, whose own store serves no client. */
+  newRouter: ((socket: WebSocket, connection: ClientConnection) => MessageRouter) | undefined;
   readonly #options: GatewayOptions;
   readonly #durability: DurabilityQueue;
   readonly #connections = new Set<ClientConnection>();
@@ -175,6 +177,7 @@ export class Gateway implements ConnectionGateway {
    */
   accept(socket: WebSocket, refusal?: MerganserError, from = ''): ClientConnection {
     const connection = new ClientConnection(this, socket, from);
+    connection.router = this.newRouter?.(socket, connection);
     this.#connections.add(connection);
     socket.on('message', (data, isBinary) => {
       this.checkSuspension();

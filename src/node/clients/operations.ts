@@ -15,6 +15,7 @@ import type { Register } from '../../store/handles/register.js';
 import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
+import { commonPartition } from '../../protocol/partitions/scope.js';
 import { readTransaction } from '../../protocol/transaction.js';
 import {
   declareCollection,
@@ -113,6 +114,9 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   const prepared: Write[] = [];
   const createdKeys = new Set<string>();
   const documentKeys: string[] = [];
+  const { scope } = store.replica;
+  if (scope !== undefined)
+    commonPartition([...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)], scope.count);
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options);
     checkType(target, operation.code);

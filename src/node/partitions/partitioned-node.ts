@@ -9,6 +9,9 @@ import { EmbeddedWaits } from './embedded-waits.js';
 import { DataRouter } from './http/data-router.js';
 import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
 import { linkedMachines } from './founding.js';
+import type { Gateway } from '../clients/gateway.js';
+import { ClientChannels } from './clients/client-channels.js';
+import { routeEditors } from './clients/editors.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
@@ -72,9 +75,12 @@ export class PartitionedNode implements PartitionsPort {
 
   route(handlers: ListenerHandlers): ListenerHandlers {
     serveRedisCluster(this.partitions);
+    (this.partitions.host.endpoints.gateway as Gateway).newRouter = (socket, connection) =>
+      new ClientChannels(this.partitions, socket, connection);
     return {
       ...handlers,
       data: new DataRouter(this.partitions, handlers).answer,
+      doc: routeEditors(this.partitions, handlers),
     };
   }
 

@@ -1,0 +1,143 @@
+/** Decides which partitions a read concerns, and how their answers are merged. */
+import { Reader, Writer } from '../../base/bytes.js';
+import { documentKey, documentPrefix } from '../../base/collection-name.js';
+import type { EncodedValue } from '../../base/encoded-value.js';
+import { MerganserError } from '../../base/error.js';
+import { partitionOfKey } from '../../base/hash-slot.js';
+import { MAX_CLIENT_MESSAGE_BYTES } from '../../base/limits.js';
+import type { CollectionOperand } from '../../protocol/collections.js';
+import { Op } from '../../protocol/methods.js';
+import type { Operation } from '../../protocol/operands.js';
+import { joinTokens, splitToken } from '../../protocol/partitions/compound-token.js';
+import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
+import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
+import { restoreQuery } from '../../protocol/query-codec.js';
+import { COLLECTION_READS, readSnapshotRead, STORE_READS } from '../../protocol/snapshot-read.js';
+
+export interface ReadPlan {
+  readonly partitions: readonly number[];
+  /** Receives the answers in the order of `partitions`. By default, the first one is the result. */
+  readonly merge?: (answers: never[]) => unknown;
+  /** The operand for a partition, if it differs from that of the caller. */
+  readonly operandFor?: (partition: number) => unknown;
+}
+
+/** Joins the ids of the partitions' snapshots. */
+const SEPARATOR = '\n';
+
+export function operandOf({
+  value,
+}: Operation): CollectionOperand & { readonly id?: string; readonly method?: string } {
+  return (value as EncodedValue).decode() as CollectionOperand;
+}
+
+/** Returns undefined for a read of its target's key. Errors: BAD_TOKEN, BAD_KEY, CROSS_PARTITION. */
+export function planRead(operation: Operation, count: number): ReadPlan | undefined {
+  return PLANS[operation.code]?.(operation, count);
+}
+
+const PLANS: Readonly<Record<number, (operation: Operation, count: number) => ReadPlan>> = {
+  [Op.store.version]: planKeyOperand,
+  [Op.store.ttl]: planKeyOperand,
+  [Op.store.keys]: ({ value, n }, count) => ({
+    partitions: partitionsOfPrefix(value as string, count),
+    merge: (pages) => mergeKeys(pages, n),
+  }),
+  [Op.store.token]: (_, count) => ({ partitions: all(count), merge: (tokens) => joinTokens(tokens.entries()) }),
+  [Op.store.waitFor]: ({ value }, count) => {
+    const tokens = splitToken(value as string, count);
+    return { partitions: [...tokens.keys()], operandFor: (partition) => tokens.get(partition) };
+  },
+  [Op.store.fresh]: (_, count) => ({
+    partitions: all(count),
+    merge: (answers: { unreachable: string[] }[]) => ({
+      unreachable: [...new Set(answers.flatMap(({ unreachable }) => unreachable))].sort(),
+    }),
+  }),
+  [Op.store.snapshot]: (_, count) => ({
+    partitions: all(count),
+    merge: (taken: { id: string; time: number }[]) => ({
+      id: taken.map(({ id }) => id).join(SEPARATOR),
+      time: Math.max(...taken.map(({ time }) => time)),
+    }),
+  }),
+  [Op.store.closeSnapshot]: ({ value }, count) => {
+    const ids = (value as string).split(SEPARATOR);
+    return { partitions: all(count), operandFor: (partition) => ids[partition] };
+  },
+  [Op.store.snapshotRead]: planSnapshotRead,
+  [Op.store.find]: planQuery,
+  [Op.store.findUnique]: planQuery,
+  [Op.store.count]: planQuery,
+  [Op.store.explain]: planQuery,
+  [Op.store.ids]: planQuery,
+  [Op.store.policy]: planQuery,
+  [Op.store.backing]: planBacking,
+};
+
+function all(count: number): number[] {
+  return partitionsOfPrefix('', count);
+}
+
+function planKeyOperand({ value }: Operation, count: number): ReadPlan {
+  return { partitions: [partitionOfKey(value as string, count)] };
+}
+
+function planQuery(operation: Operation, count: number): ReadPlan {
+  const { name, query = {}, options } = operandOf(operation);
+  const partitions = partitionsOfCollection(name, count);
+  if (partitions.length === 1) return { partitions };
+  restoreQuery(query);
+  const page = query as { order?: string; limit?: number };
+  switch (operation.code) {
+    case Op.store.find:
+      return { partitions, merge: (results) => mergeEntries(results, page) };
+    case Op.store.count:
+      return { partitions, merge: mergeCounts };
+    case Op.store.explain:
+      return { partitions, merge: (plans) => mergeExplanations(plans, page.limit) };
+    case Op.store.ids:
+      return { partitions, merge: (pages) => mergeKeys(pages, options?.limit) };
+    case Op.store.findUnique:
+      throw needsHashTag('a unique index', name);
+    default:
+      return { partitions: [partitionOfKey(name, count)] };
+  }
+}
+
+function planBacking(operation: Operation, count: number): ReadPlan {
+  const { name, method, id } = operandOf(operation);
+  if (id !== undefined) return { partitions: [partitionOfKey(documentKey(documentPrefix(name), id), count)] };
+  const partitions = partitionsOfCollection(name, count);
+  if (method === 'load' && partitions.length > 1) throw needsHashTag('load()', name);
+  return { partitions };
+}
+
+/** Plans the read within the operand (protocol/snapshot-read.ts), and gives each partition the id of its snapshot. */
+function planSnapshotRead({ value }: Operation, count: number): ReadPlan {
+  const reader = new Reader(value as Uint8Array);
+  const ids = reader.string(MAX_CLIENT_MESSAGE_BYTES).split(SEPARATOR);
+  const read = (value as Uint8Array).subarray(reader.position);
+  const operandFor = (partition: number): Uint8Array => {
+    const writer = new Writer();
+    writer.string(ids[partition] as string);
+    writer.rest(read);
+    return writer.finish();
+  };
+  const [_tag, key, _options, code] = [
+    reader.byte(),
+    reader.string(MAX_CLIENT_MESSAGE_BYTES),
+    reader.any(),
+    reader.byte(),
+  ];
+  const isOfStore = STORE_READS.includes(code) || COLLECTION_READS.includes(code);
+  const plan = isOfStore ? planRead(readSnapshotRead(operandFor(0)).operation, count) : undefined;
+  return { partitions: [partitionOfKey(key, count)], ...plan, operandFor };
+}
+
+export function needsHashTag(feature: string, name: string): MerganserError {
+  return new MerganserError(
+    'CROSS_PARTITION',
+    `${feature} needs all documents in one partition; give the name of the collection a hash tag, as in {${name}}`,
+  );
+}

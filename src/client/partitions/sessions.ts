@@ -1,0 +1,206 @@
+/**
+ * The sessions of a client of a cluster with partitions, each created when its partition is first used. To the database
+ * and its connection, they appear as one session.
+ */
+import type { MerganserError } from '../../base/error.js';
+import type { Welcome } from '../../protocol/answer.js';
+import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames } from '../../protocol/partitions/frames.js';
+import { CLIENT_PROTOCOL, encodeBye, encodeHello } from '../../protocol/request.js';
+import { randomId, type Settings } from '../connect-options.js';
+import type { Connection, ConnectionEvents } from '../connection.js';
+import type { Session, SessionEvents } from '../session.js';
+import type { Socket } from '../socket.js';
+import { afterThisTurn } from '../turn.js';
+import { type Link, PartitionSession, type SessionOwner } from './partition-session.js';
+
+/** How often the sessions of unused partitions learn that their connection is alive. */
+const ALIVE_MS = 1000;
+
+export class Sessions implements SessionOwner {
+  readonly count: number;
+  readonly name: string;
+  readonly connection: Connection;
+  link: Link | undefined;
+  /** For each subscription, the functions that end its parts. */
+  readonly subscriptions: Set<readonly (() => void)[]> = new Set();
+  /** The calls that take several round trips. */
+  readonly longCalls: Set<Promise<unknown>> = new Set();
+  /** The session with which the client has begun. No node has accepted it. */
+  readonly #first: Session;
+  readonly #settings: Settings;
+  readonly #report: (error: Error) => void;
+  readonly #id = randomId();
+  readonly #sessions = new Map<number, PartitionSession>();
+  #socket: Socket | undefined;
+  #token: string | undefined;
+  #aliveAt = 0;
+  #closeError: MerganserError | undefined;
+  noteMissing: (writes: number) => void = () => undefined;
+
+  constructor(count: number, [first, connection, urls, settings, events, report]: Client) {
+    this.count = count;
+    this.name = first.name;
+    this.#first = first;
+    this.#settings = settings;
+    this.#report = report;
+    this.connection = new (connection.constructor as typeof Connection)(urls, this as unknown as Session, settings, {
+      ...events,
+      connected: (url, welcome) => {
+        this.noteMissing = (missing) => events.connected(url, { ...welcome, isKnown: false }, missing);
+        events.connected(url, welcome, 0);
+      },
+    });
+  }
+
+  of(partition: number): Session {
+    let found = this.#sessions.get(partition);
+    if (found === undefined) {
+      this.#sessions.set(partition, (found = new PartitionSession(this, partition)));
+      if (this.#closeError !== undefined) found.session.close(this.#closeError);
+    }
+    return found.session;
+  }
+
+  newSession(events: SessionEvents): Session {
+    return new (this.#first.constructor as typeof Session)(this.#settings, events);
+  }
+
+  connectionProblem(): string {
+    return this.connection.lastProblem;
+  }
+
+  problem(error: Error): void {
+    this.#removeEndedSubscriptions();
+    this.#report(error);
+  }
+
+  /** A subscription ends with its first part, because its values would be incomplete. */
+  #removeEndedSubscriptions(): void {
+    for (const parts of this.subscriptions) {
+      if (!parts.some(hasEnded)) continue;
+      this.subscriptions.delete(parts);
+      for (const end of parts) end();
+    }
+  }
+
+  #all(): Session[] {
+    return Array.from(this.#sessions.values(), ({ session }) => session);
+  }
+
+  #sum(countOf: (session: Session) => number): number {
+    return this.#all().reduce((sum, session) => sum + countOf(session), 0);
+  }
+
+  // The members of `Session` that the database uses.
+
+  get position(): Omit<Session['position'], 'highestAnswered'> {
+    return {
+      lastId: this.#sum(({ position }) => position.lastId),
+      answeredUpTo: this.#sum(({ position }) => position.answeredUpTo),
+    };
+  }
+
+  get queuedCount(): number {
+    return this.#sum(({ queuedCount }) => queuedCount);
+  }
+
+  get subscriptionCount(): number {
+    return this.subscriptions.size;
+  }
+
+  async whenIdle(): Promise<void> {
+    do await Promise.allSettled([...this.longCalls, ...this.#all().map((session) => session.whenIdle())]);
+    while (this.queuedCount > 0);
+  }
+
+  flush(): void {
+    this.link?.frames.flush();
+  }
+
+  sendBye(): void {
+    for (const session of this.#all()) session.sendBye();
+    this.flush();
+    if (this.link !== undefined) this.#socket?.send(encodeBye());
+  }
+
+  close(error: MerganserError): void {
+    this.#closeError = error;
+    for (const session of [...this.#all(), this.#first]) session.close(error);
+    this.#removeEndedSubscriptions();
+  }
+
+  // The members of `Session` that the connection uses.
+
+  attach(socket: Socket, token?: string): void {
+    this.#socket = socket;
+    this.#token = token;
+    const { events } = socket;
+    const received = (message: Uint8Array): void => {
+      if (message[0] !== FRAMES) return events.received(message);
+      // An empty message tells the heartbeat that the node is alive.
+      events.received(message.subarray(0, 0));
+      try {
+        readFrames(message, (kind, id, bytes) => this.#sessions.get(id % this.count)?.receive(kind, id, bytes));
+      } catch {
+        // The connection cannot read the message either, and so abandons the socket.
+        events.received(message);
+      }
+    };
+    socket.events = { ...events, received };
+    const hello = encodeHello({ version: CLIENT_PROTOCOL, session: this.#id, acked: 0, isResumed: false, token });
+    socket.send(Uint8Array.of(CLIENT_HELLO, ...hello));
+  }
+
+  welcome(welcome: Welcome): void {
+    const socket = this.#socket;
+    if (socket === undefined || this.link !== undefined) return;
+    this.link = { frames: new FrameWriter((message) => socket.send(message), afterThisTurn), token: this.#token };
+    for (const session of this.#sessions.values()) session.open();
+    this.connection.welcomed(welcome, 0);
+  }
+
+  detach(): void {
+    this.#socket = this.link = undefined;
+    for (const session of this.#sessions.values()) session.detach();
+  }
+
+  closingError(code: string, message: string): void {
+    this.#first.closingError(code, message);
+  }
+
+  noteReceived(): void {
+    if (Math.abs(Date.now() - this.#aliveAt) < ALIVE_MS) return;
+    this.#aliveAt = Date.now();
+    for (const session of this.#all()) session.noteReceived();
+  }
+
+  ping(): void {
+    if (this.link !== undefined) this.#socket?.send(Uint8Array.of(FRAMES));
+  }
+
+  /** The client stays at its node while that node answers. */
+  prepareMove(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
+  unpause(): void {}
+
+  pong(): void {}
+
+  ready(): void {}
+}
+
+/** The parts of a database that a node with partitions has refused. */
+export type Client = readonly [
+  session: Session,
+  connection: Connection,
+  urls: readonly string[],
+  settings: Settings,
+  events: ConnectionEvents,
+  report: (error: Error) => void,
+];
+
+/** @param end a result of `Session.subscribe` */
+export function hasEnded(end: () => void): boolean {
+  return (end as { hasEnded?(): boolean | undefined }).hasEnded?.() === true;
+}

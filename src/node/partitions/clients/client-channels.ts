@@ -1,0 +1,213 @@
+/**
+ * Serves one SDK connection at a node with partitions (protocol/partitions/frames.ts). It connects each channel with the
+ * local copy of its partition, or relays it to a node that has one. A channel never changes its copy: when the copy
+ * ends, so does the channel, and the client resumes its session on a new one.
+ *
+ * The node's own gateway authenticates, probes and ends the connection. It receives only HELLO and BYE, so no operation
+ * of a client reaches the cluster store.
+ */
+import type { WebSocket } from 'ws';
+import { MerganserError } from '../../../base/error.js';
+import {
+  CLIENT_HELLO,
+  CLOSE,
+  DATA,
+  FRAMES,
+  FrameWriter,
+  OPEN,
+  type Opening,
+  partitionsRefusal,
+  PING,
+  PONG,
+  readFrames,
+  readOpening,
+  RELAY_HELLO,
+} from '../../../protocol/partitions/frames.js';
+import { helloIn, isBye } from '../../../protocol/request.js';
+import type { ClientConnection, MessageRouter } from '../../clients/connection.js';
+import { UnsentMessages } from '../../memory/unsent-messages.js';
+import type { Partitions } from '../partitions.js';
+import { LocalChannel } from './local-channel.js';
+import { Relay } from './relay.js';
+
+/** Nothing is read from relays while the client's socket has so many unsent bytes. */
+const FULL_BYTES = 256 << 10;
+/** Limits the work for one message. A client's message of 64 KiB has fewer frames. */
+const MAX_FRAMES = 16_384;
+
+interface Channel {
+  readonly id: number;
+  readonly end: LocalChannel | Relay;
+}
+
+export class ClientChannels implements MessageRouter {
+  readonly #partitions: Partitions;
+  readonly #socket: WebSocket;
+  readonly #connection: ClientConnection;
+  readonly #unsent: UnsentMessages;
+  readonly #frames = new FrameWriter((message) => this.#send(message), queueMicrotask);
+  /** By partition. */
+  readonly #channels = new Map<number, Channel>();
+  /** By the name of the other node. */
+  readonly #relays = new Map<string, Relay>();
+  /** The callbacks of the frames in `#frames`, and those of each unsent message. */
+  #onFlushed: (() => void)[] = [];
+  readonly #onSent: (() => void)[][] = [];
+  /** The pings of channels that wait for the next ping of the WebSocket, and those that wait for its pong. */
+  readonly #nextPings: [id: number, content: Uint8Array][] = [];
+  #sentPings: [id: number, content: Uint8Array][] = [];
+  #pingCount = 0;
+  #caller: { readonly token: string | undefined; readonly isRelay: boolean } | undefined;
+
+  constructor(partitions: Partitions, socket: WebSocket, connection: ClientConnection) {
+    this.#partitions = partitions;
+    this.#socket = socket;
+    this.#connection = connection;
+    this.#unsent = new UnsentMessages(socket, () => this.#sent());
+    socket.on('pong', (content) => this.#receivePong(String(content)));
+  }
+
+  usedBytes(): number {
+    let bytes = this.#unsent.overheadBytes;
+    for (const { end } of this.#channels.values()) if (end instanceof LocalChannel) bytes += end.usedBytes();
+    for (const relay of this.#relays.values()) bytes += relay.usedBytes();
+    return bytes;
+  }
+
+  receive(message: Uint8Array): Uint8Array | undefined {
+    const [kind] = message;
+    if (this.#caller === undefined) {
+      const hello = kind === CLIENT_HELLO || kind === RELAY_HELLO ? helloIn(message.subarray(1)) : undefined;
+      if (hello === undefined) throw partitionsRefusal(this.#partitions.count);
+      this.#caller = { token: hello.token, isRelay: kind === RELAY_HELLO };
+      return message.subarray(1);
+    }
+    if (isBye(message)) return message;
+    if (kind !== FRAMES || !this.#connection.hasSession) throw malformed('only frames may follow the welcome');
+    if (message.length === 1) {
+      this.#frames.flush();
+      this.#send(Uint8Array.of(FRAMES));
+    }
+    let [frames, openings] = [0, 0];
+    readFrames(message, (frame, id, bytes) => {
+      if (++frames > MAX_FRAMES || (frame === OPEN && ++openings > this.#partitions.count))
+        throw malformed('too many frames');
+      if (frame === OPEN) this.#open(id, bytes);
+      else if (frame === DATA && helloIn(bytes) !== undefined) throw malformed('a second hello');
+      else this.#toCopy(frame, id, bytes);
+    });
+    return undefined;
+  }
+
+  close(): void {
+    this.#frames.flush();
+    const channels = [...this.#channels.values()];
+    this.#channels.clear();
+    for (const { end } of channels) if (end instanceof LocalChannel) end.close();
+    for (const relay of this.#relays.values()) relay.close();
+    this.#relays.clear();
+  }
+
+  #open(id: number, bytes: Uint8Array): void {
+    const { count, self } = this.#partitions;
+    const partition = id % count;
+    const opening = readOpening(bytes);
+    if (opening.count !== count) throw partitionsRefusal(count);
+    const hello = helloIn(opening.hello);
+    // Channels must not serve for guessing access tokens.
+    if (hello === undefined || hello.token !== this.#caller?.token)
+      throw malformed('a channel needs a hello with the token of its connection');
+    if (this.#channels.has(partition)) throw malformed(`a second channel for partition ${partition}`);
+    const node = this.#caller?.isRelay === true ? self : this.#chooseNode(partition, opening);
+    const copy = this.#partitions.local(partition);
+    if (node !== self) {
+      const end = this.#relayTo(node);
+      this.#channels.set(partition, { id, end });
+      end.frames.add(OPEN, id, bytes);
+    } else if (copy === undefined) {
+      const { code, message } = this.#partitions.unavailable(partition);
+      this.#frames.add(CLOSE, id, Buffer.from(`${code}: ${message}`));
+    } else {
+      const end = new LocalChannel((kind, content, onFlushed) => this.#toClient(kind, id, content, onFlushed));
+      this.#channels.set(partition, { id, end });
+      end.connect(copy.gateway, this.#connection.address, opening.hello);
+    }
+  }
+
+  /** Prefers the session's last node, because another one may still lack its last writes, and would repeat them. */
+  #chooseNode(partition: number, { lastNode, attempt }: Opening): string {
+    const { self, options } = this.#partitions;
+    const local = this.#partitions.local(partition) === undefined ? [] : [{ node: self, region: options.region }];
+    const servers = [...local, ...this.#partitions.remote(partition)];
+    const nearest = servers.filter(({ region }) => region === servers[0]?.region).map(({ node }) => node);
+    return nearest.includes(lastNode) ? lastNode : (nearest[attempt % nearest.length] ?? self);
+  }
+
+  #relayTo(node: string): Relay {
+    const relay: Relay =
+      this.#relays.get(node) ??
+      new Relay(this.#partitions.requests, node, this.#caller?.token, {
+        frame: (kind, id, bytes) => this.#toClient(kind, id, bytes),
+        closed: (reason) => {
+          this.#relays.delete(node);
+          for (const { id, end } of this.#channels.values())
+            if (end === relay) this.#toClient(CLOSE, id, Buffer.from(reason));
+        },
+      });
+    this.#relays.set(node, relay);
+    return relay;
+  }
+
+  #endOf(id: number): Channel['end'] | undefined {
+    const channel = this.#channels.get(id % this.#partitions.count);
+    return channel?.id === id ? channel.end : undefined;
+  }
+
+  #toCopy(kind: number, id: number, bytes: Uint8Array): void {
+    const end = this.#endOf(id);
+    if (end instanceof Relay) end.frames.add(kind, id, bytes);
+    else end?.receive(kind, bytes);
+  }
+
+  #toClient(kind: number, id: number, bytes: Uint8Array = new Uint8Array(), onFlushed?: () => void): void {
+    if (this.#endOf(id) === undefined) return;
+    if (kind === CLOSE) this.#channels.delete(id % this.#partitions.count);
+    if (kind === PING && this.#caller?.isRelay === false) {
+      this.#nextPings.push([id, Uint8Array.from(bytes)]);
+      return this.#ping();
+    }
+    this.#frames.add(kind, id, bytes);
+    if (onFlushed !== undefined) this.#onFlushed.push(onFlushed);
+  }
+
+  /** Uses a ping of the WebSocket, which a browser answers even while the scripts of its tab are suspended. */
+  #ping(): void {
+    if (this.#sentPings.length > 0 || this.#nextPings.length === 0) return;
+    this.#sentPings = this.#nextPings.splice(0);
+    this.#frames.flush();
+    this.#socket.ping(`channels ${++this.#pingCount}`);
+  }
+
+  #receivePong(content: string): void {
+    if (content !== `channels ${this.#pingCount}`) return;
+    for (const [id, bytes] of this.#sentPings.splice(0)) this.#toCopy(PONG, id, bytes);
+    this.#ping();
+  }
+
+  #send(message: Uint8Array): void {
+    this.#onSent.push(this.#onFlushed);
+    this.#onFlushed = [];
+    this.#unsent.send(message);
+    if (this.#unsent.usedBytes >= FULL_BYTES) for (const { socket } of this.#relays.values()) socket?.pause();
+  }
+
+  #sent(): void {
+    for (const callback of this.#onSent.shift() ?? []) callback();
+    if (this.#unsent.usedBytes >= FULL_BYTES) return;
+    for (const { socket } of this.#relays.values()) if (socket?.isPaused === true) socket.resume();
+  }
+}
+
+function malformed(reason: string): MerganserError {
+  return new MerganserError('MALFORMED_MESSAGE', `${reason}; use the SDK`);
+}

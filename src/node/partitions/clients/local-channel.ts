@@ -1,0 +1,94 @@
+/** A channel (protocol/partitions/frames.ts) that ends at a copy of this node. To the copy's gateway, it is a WebSocket. */
+import { EventEmitter } from 'node:events';
+import type { WebSocket } from 'ws';
+import { MerganserError } from '../../../base/error.js';
+import { CLOSE, CREDIT, CREDIT_BYTES, DATA, PING, PONG } from '../../../protocol/partitions/frames.js';
+import type { ClientConnection } from '../../clients/connection.js';
+import type { Gateway } from '../../clients/gateway.js';
+
+/** A client that sends so much to a paused channel ignores its credit. */
+const MAX_UNCREDITED_BYTES = 16 << 20;
+/** A waiting message takes about this much memory besides its bytes. */
+const MESSAGE_BYTES = 200;
+const CLOSED = 3;
+
+/** Sends a frame to the client. @param onFlushed is called once the frame has left this process */
+type Output = (kind: number, bytes?: Uint8Array, onFlushed?: () => void) => void;
+
+export class LocalChannel extends EventEmitter {
+  readonly OPEN = 1;
+  readyState = 1;
+  bufferedAmount = 0;
+  readonly #output: Output;
+  #connection: ClientConnection | undefined;
+  #isPaused = false;
+  #uncreditedBytes = 0;
+  #messagesInPause = 0;
+
+  constructor(output: Output) {
+    super();
+    this.#output = output;
+  }
+
+  connect(gateway: Gateway, from: string, hello: Uint8Array): void {
+    this.#connection = gateway.accept(this as unknown as WebSocket, undefined, from);
+    this.emit('message', hello, true);
+  }
+
+  usedBytes(): number {
+    return (this.#connection?.usedBytes() ?? 0) + this.#messagesInPause * MESSAGE_BYTES;
+  }
+
+  /** Handles a frame from the client's side. Errors: MALFORMED_MESSAGE. */
+  receive(kind: number, bytes: Uint8Array): void {
+    if (kind === PONG) return void this.emit('pong', Buffer.from(bytes));
+    if (kind !== DATA) return this.close();
+    if (this.#uncreditedBytes > MAX_UNCREDITED_BYTES)
+      throw new MerganserError('MALFORMED_MESSAGE', 'the client sends more than its credit allows');
+    this.#uncreditedBytes += bytes.length;
+    this.emit('message', bytes, true);
+    if (this.#isPaused) this.#messagesInPause += 1;
+    else this.resume();
+  }
+
+  // The methods of a WebSocket.
+
+  send(bytes: Uint8Array, _options: unknown, onFlushed: () => void): void {
+    const { length } = bytes;
+    this.bufferedAmount += length;
+    this.#output(DATA, bytes, () => {
+      this.bufferedAmount -= length;
+      onFlushed();
+    });
+  }
+
+  ping(content: string): void {
+    this.#output(PING, Buffer.from(content));
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#messagesInPause = 0;
+    for (; this.#uncreditedBytes >= CREDIT_BYTES; this.#uncreditedBytes -= CREDIT_BYTES) this.#output(CREDIT);
+  }
+
+  close(): void {
+    if (this.readyState === CLOSED) return;
+    this.readyState = CLOSED;
+    this.#output(CLOSE);
+    process.nextTick(() => {
+      this.emit('close');
+      // A callback of an unsent frame must not keep a dropped copy alive.
+      this.removeAllListeners();
+      this.#connection = undefined;
+    });
+  }
+
+  terminate(): void {
+    this.close();
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * The client protocol with partitions. A client has one session per partition, and each session has a *channel*: a
+ * virtual connection that carries the usual messages (../request.ts, ../answer.ts). All channels share one WebSocket.
+ *
+ *   1. The node refuses a plain HELLO with `partitionsRefusal`. An older client ends with that error.
+ *   2. The client connects again, and sends CLIENT_HELLO, followed by a HELLO. The node checks the access token.
+ *   3. After the welcome, both sides send only FRAMES: any number of (kind, channel, bytes). An empty one is a ping.
+ *
+ * The number of a channel, modulo the number of partitions, is its partition. A client never reuses a number, so a late
+ * frame cannot reach a later channel.
+ */
+import { Reader, Writer } from '../../base/bytes.js';
+import { MerganserError } from '../../base/error.js';
+import { MAX_NAME_BYTES } from '../../base/limits.js';
+
+// The first byte of a message.
+export const CLIENT_HELLO = 64;
+/** Like CLIENT_HELLO, from a node that relays channels. They are never relayed again. */
+export const RELAY_HELLO = 65;
+export const FRAMES = 66;
+
+// The kinds of frames.
+/** From the client: an `Opening`. */
+export const OPEN = 1;
+export const DATA = 2;
+/** From the node: the channel has ended. The bytes are the reason. */
+export const CLOSE = 3;
+/** From the node: it has consumed another CREDIT_BYTES of DATA. So a busy partition does not delay the others. */
+export const CREDIT = 4;
+/** Between nodes only. The relay answers a PING once the client has answered a ping of its WebSocket. */
+export const PING = 5;
+export const PONG = 6;
+
+export const CREDIT_BYTES: number = 16 << 10;
+/** Several frames share a message up to this size. */
+const MESSAGE_BYTES = 64 << 10;
+const MAX_FRAME_BYTES = 2 ** 30;
+
+export interface Opening {
+  /** The number of partitions that the client assumes. */
+  readonly count: number;
+  /** The node that has served the session last, and so has all of its writes; or empty. */
+  readonly lastNode: string;
+  /** The number of failed attempts before this one. */
+  readonly attempt: number;
+  readonly hello: Uint8Array;
+}
+
+export function encodeOpening({ count, lastNode, attempt, hello }: Opening): Uint8Array {
+  const writer = new Writer();
+  writer.uint(count);
+  writer.string(lastNode);
+  writer.uint(attempt);
+  writer.rest(hello);
+  return writer.finish();
+}
+
+export function readOpening(bytes: Uint8Array): Opening {
+  const reader = new Reader(bytes);
+  const [count, lastNode, attempt] = [reader.uint(), reader.string(MAX_NAME_BYTES), reader.uint()];
+  return { count, lastNode, attempt, hello: bytes.subarray(reader.position) };
+}
+
+export function partitionsRefusal(count: number): MerganserError {
+  const message = `this cluster has ${count} partitions; connect again, with a version of the SDK that supports them`;
+  return new MerganserError('UNSUPPORTED_VERSION', message);
+}
+
+/** The number of partitions in a `partitionsRefusal`; 0 for any other error. */
+export function partitionsIn({ message }: Error): number {
+  return Number(/^this cluster has (\d+) partitions;/.exec(message)?.[1] ?? 0);
+}
+
+export type FrameHandler = (kind: number, channel: number, bytes: Uint8Array) => void;
+
+/** Reads a message that begins with FRAMES. Errors: MALFORMED_MESSAGE. */
+export function readFrames(message: Uint8Array, onFrame: FrameHandler): void {
+  const reader = new Reader(message.subarray(1));
+  while (!reader.done) onFrame(reader.byte(), reader.uint(), reader.bytes(MAX_FRAME_BYTES));
+}
+
+/** Collects the frames of one turn of the event loop in one message. */
+export class FrameWriter {
+  readonly #send: (message: Uint8Array) => void;
+  readonly #schedule: (task: () => void) => void;
+  #writer: Writer | undefined;
+
+  constructor(send: (message: Uint8Array) => void, schedule: (task: () => void) => void) {
+    this.#send = send;
+    this.#schedule = schedule;
+  }
+
+  add(kind: number, channel: number, bytes: Uint8Array = new Uint8Array()): void {
+    if ((this.#writer?.length ?? 0) + bytes.length > MESSAGE_BYTES) this.flush();
+    if (this.#writer === undefined) {
+      this.#writer = new Writer();
+      this.#writer.byte(FRAMES);
+      this.#schedule(() => this.flush());
+    }
+    this.#writer.byte(kind);
+    this.#writer.uint(channel);
+    this.#writer.bytes(bytes);
+  }
+
+  flush(): void {
+    const writer = this.#writer;
+    this.#writer = undefined;
+    if (writer !== undefined) this.#send(writer.finish());
+  }
+}

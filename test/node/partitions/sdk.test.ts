@@ -1,0 +1,118 @@
+/** The SDK and Yjs editors at any node of a cluster with partitions. */
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import * as forNode from '../../../src/client/index.js';
+import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
+import { root } from '../../example-code.js';
+import { aClient, atTheEnd, urlOf } from '../nodes.js';
+import { anEditor, textOf, until } from '../yjs/editors.js';
+import { aHolder, aKeyAt, aRegion, settled, storesOf } from './region.js';
+
+const forPages = (await import(join(root, 'dist/client/browser-sdk.js'))) as typeof forNode;
+const KEYS = Array.from({ length: 20 }, (_, i) => `k${i + 10}`);
+
+beforeAll(() => void vi.stubGlobal('WebSocket', WebSocket));
+afterAll(() => void vi.unstubAllGlobals());
+
+describe.each([
+  ['Node.js', forNode],
+  ['pages', forPages],
+])('the client for %s', (_, { createClient, MerganserError }) => {
+  it('serves the keys of all partitions, also in calls that precede the connection', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    const db = createClient(urlOf(a), { read: 'session' });
+    atTheEnd(() => db.close());
+    const far = aKeyAt(b, 'far');
+    const seen: unknown[] = [];
+    const end = db.register(far).subscribe((value) => seen.push(value));
+    await Promise.all(KEYS.map((key) => db.counter(key).increment(2, { ttl: 60_000 })));
+    for (const key of KEYS) expect(storesOf([a, b], key)[0]?.counter(key).value()).toBe(2);
+    expect(await db.ttl('k11')).toBeLessThanOrEqual(60_000);
+    await Promise.all(KEYS.map((key) => db.register(far).set(key.repeat(100_000))));
+    await vi.waitFor(() => expect(seen.at(-1) === 'k29'.repeat(100_000)).toBe(true));
+    end();
+    expect(db.status()).toMatchObject({ state: 'connected', subscriptions: 0, queued: 0, ackedWrite: 40 });
+    expect(await db.keys('k', { after: 'k11', limit: 5 })).toEqual(KEYS.slice(2, 7));
+    await db.waitFor(await db.token());
+    await expect(db.waitFor('nonsense')).rejects.toBeInstanceOf(MerganserError);
+    expect(await db.fresh()).toEqual({ unreachable: [] });
+
+    const snapshot = await db.snapshot();
+    await db.transaction((tx) => {
+      tx.delete('k10');
+      tx.counter('{k10}:deleted').increment();
+    });
+    expect([await db.counter('k10').value(), await snapshot.counter('k10').value()]).toEqual([0, 2]);
+    expect(await snapshot.keys('k')).toEqual(KEYS);
+    await snapshot.close();
+    const near = aKeyAt(a);
+    await expect(db.transaction((tx) => tx.delete(far), { if: { [near]: '0' } })).rejects.toMatchObject({
+      code: 'CROSS_PARTITION',
+      message: expect.stringContaining(`"${near}" and "${far}"`),
+    });
+  });
+
+  it('merges the documents of all partitions', async () => {
+    const [a] = await aRegion(['a', 'b']);
+    const db = createClient(urlOf(a));
+    atTheEnd(() => db.close());
+    const jobs = db.collection<{ at: number }>('jobs', { indexes: ['at'] });
+    await Promise.all(KEYS.map((id, at) => jobs.set(id, { at })));
+    const seen: string[] = [];
+    jobs.subscribe((entries) => seen.push(entries.map(({ id }) => id).join()), { order: 'at', limit: 2 });
+    expect(await jobs.count()).toBe(20);
+    expect(await jobs.keys('', { limit: 3 })).toEqual(KEYS.slice(0, 3));
+    expect(await jobs.find({ order: '-at', limit: 2 })).toMatchObject([{ id: 'k29' }, { id: 'k28' }]);
+    expect(await (await db.snapshot()).collection('jobs').count()).toBe(20);
+    expect(await jobs.take({ order: 'at' })).toMatchObject({ id: 'k10' });
+    await vi.waitFor(() => expect(seen).toEqual(['k10,k11', 'k11,k12']));
+    const taken = await Promise.all(KEYS.map(() => jobs.take()));
+    expect(taken.flatMap((entry) => entry?.id ?? []).sort()).toEqual(KEYS.slice(1));
+
+    await expect(db.collection('users', { unique: ['mail'] }).set('u', { mail: 'm' })).rejects.toThrow('hash tag');
+    const users = db.collection('{users}', { unique: ['mail'] });
+    await users.set('u', { mail: 'm' });
+    expect(await users.findUnique({ mail: 'm' })).toMatchObject({ id: 'u' });
+  });
+});
+
+it('counts each write once, and keeps gauges, while a node joins and the connected node leaves', async () => {
+  const [a, b] = await aRegion(['a', 'b']);
+  const db = await aClient([urlOf(a), urlOf(b)]);
+  await Promise.all(KEYS.map((key) => db.gauge(`g${key}`).set(1)));
+  const stop = new AbortController();
+  const writers = KEYS.map(async (key) => {
+    let count = 0;
+    for (; !stop.signal.aborted; count++) await db.counter(key).increment();
+    return count;
+  });
+  await settled([a, b, await aHolder('c', a)]);
+  await (db.status().connected?.node === 'a' ? a : b).leave();
+  stop.abort();
+  const counts = await Promise.all(writers);
+  expect(await Promise.all(KEYS.map((key) => db.counter(key).value()))).toEqual(counts);
+  await vi.waitFor(async () =>
+    expect(await Promise.all(KEYS.map((key) => db.gauge(`g${key}`).value()))).toEqual(KEYS.map(() => 1)),
+  );
+});
+
+it('refuses a client that knows no partitions', async () => {
+  const socket = new WebSocket(`${urlOf(await aHolder('a'))}/client`);
+  await once(socket, 'message');
+  socket.send(encodeHello({ version: CLIENT_PROTOCOL, session: 's'.repeat(16), acked: 0, isResumed: false }));
+  expect(String(await once(socket, 'message'))).toMatch(/UNSUPPORTED_VERSION.*6 partitions/s);
+});
+
+it('connects the editors of a doc at any node, also after a move', async () => {
+  const [a, b, c] = await aRegion(['a', 'b', 'c']);
+  const key = aKeyAt(c, 'notes/ä');
+  const [one, other] = [anEditor(urlOf(a), key), anEditor(urlOf(b), key)];
+  one.doc.getText('body').insert(0, 'one');
+  await until(other.doc, () => textOf(other) === 'one');
+  await c.leave();
+  other.doc.getText('body').insert(3, ' two');
+  await until(one.doc, () => textOf(one) === 'one two');
+  expect(storesOf([a, b], key)[0]?.keys('notes')).toEqual([key]);
+});
