@@ -59,13 +59,14 @@ export function bytesPerKey({ type, keyBytes, valueBytes, regions }: Workload): 
 }
 
 /** The bytes per second that a copy receives, before compression. @param writes per second, to its partition */
-export function trafficOfCopy({ regions, copies, keyBytes, valueBytes }: Workload, writes: number): number {
+export function trafficOfCopy({ type, regions, copies, keyBytes, valueBytes }: Workload, writes: number): number {
   const peers = regions * copies - 1;
   const maxFrames = regions * FRAMES_PER_SECOND;
   const frames = maxFrames * (1 - Math.exp(-writes / maxFrames));
-  const changes = ((writes * (keyBytes + valueBytes + 12) + 25 * frames) * peers) / (peers + 1);
+  const payload = writes * (keyBytes + (type === 'counter' ? 7 : valueBytes + 12));
+  const changes = ((payload + 25 * frames) * peers) / (peers + 1);
   // Each peer also reports which writes it has.
-  return changes + peers * (7 * Math.min(writes, 10) + 2.5 * writes);
+  return changes + peers * (7 * Math.min(writes, 10) + payload / 52);
 }
 
 export function planFor(workload: Workload): Plan {
