@@ -633,7 +633,7 @@ export class RedisConnection implements ClientConnection {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#blocked?.unblock !== unblock || this.#socket.destroyed) return false;
       // A copy that is being handed over must not pop. The client is about to be redirected.
-      if (giveUp === undefined && keyspace !== server.keyspace && !keyspace.gateway.isServing) return false;
+      if (giveUp === undefined && this.#isBeingRedirected) return false;
       if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;
@@ -678,6 +678,13 @@ export class RedisConnection implements ClientConnection {
     };
     this.#blocked = { unblock, interrupt, bytes: waitBytes(command.wait) };
     if (this.#blocked.bytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
+  }
+
+  get #isBeingRedirected(): boolean {
+    const { keyspace, server } = this.#context;
+    return (
+      keyspace !== server.keyspace && (!keyspace.gateway.isServing || this.client.id <= keyspace.lastRedirectedClient)
+    );
   }
 
   #pauseIfSliceUsed(): void {

@@ -13,6 +13,12 @@ export class Keyspace {
   /** The clients that are blocked in commands such as BLPOP. */
   readonly waiting: WaitingClients;
   readonly keyEvents: KeyEvents;
+  /** Whether commands wait, because the partition is getting another master (cluster/master-changes.ts). */
+  isPaused = false;
+  /** Clients up to this ID get MOVED, because they have connected before this copy ceased to be the master. */
+  lastRedirectedClient = 0;
+  /** Whether a Redis client has used this copy of a partition. */
+  wasUsed = false;
 
   constructor(gateway: Gateway, keyEvents: KeyEvents) {
     this.gateway = gateway;

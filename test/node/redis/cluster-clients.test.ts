@@ -41,10 +41,10 @@ it('ioredis, node-redis and BullMQ lose and repeat no write while nodes join and
   nodeRedis.on('error', () => undefined);
   await nodeRedis.connect();
   atTheEnd(() => nodeRedis.destroy());
-  const done = new Set<unknown>();
+  const done = [] as unknown[];
   const options = { connection: aCluster(a), prefix: '{bull}' };
   const queue = new Queue('mail', options);
-  const worker = new Worker('mail', async ({ data }) => void done.add(data.round), options);
+  const worker = new Worker('mail', async ({ data }) => void done.push(data.round), options);
   const end = new AbortController();
   let rounds = 0;
   const write = async (): Promise<void> => {
@@ -59,13 +59,13 @@ it('ioredis, node-redis and BullMQ lose and repeat no write while nodes join and
     const b = await aHolder('b', a);
     const c = await aHolder('c', a);
     await settled([a, b, c]);
-    await a.leave();
-    await settled([b, c]);
+    await b.leave();
+    await settled([a, c]);
     end.abort();
   };
   await Promise.all([write(), move()]);
   await expect.poll(() => Promise.all(KEYS.map((key) => ioredis.get(key)))).toEqual(KEYS.map(() => `${3 * rounds}`));
-  await expect.poll(() => done.size).toBe(rounds);
+  await expect.poll(() => done.length).toBe(rounds);
   await Promise.all([worker.close(true), queue.close()]);
 });
 

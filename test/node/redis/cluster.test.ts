@@ -3,8 +3,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nameOf } from '../../../src/node/redis/names.js';
+import { place } from '../../../src/sync/partitions/placement.js';
 import { aFolder, aNode, urlOf } from '../nodes.js';
-import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from '../partitions/region.js';
+import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from '../partitions/region.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key${i}`).sort();
@@ -28,7 +29,7 @@ async function beforeMove() {
   partitions.pause(true);
   const b = await aHolder('b', a);
   await expect.poll(() => partitions.map.nodes.size).toBe(2);
-  const key = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.includes('b')) as string;
+  const key = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'b') as string;
   const move = (): Promise<void> => {
     partitions.pause(false);
     return settled([a, b]);
@@ -153,6 +154,32 @@ describe('the move of a partition', () => {
     expect(await waited).toMatch(/^ERR WRONG_NODE/);
     expect(await send(client, 'MULTI', `INCR ${key}`, 'EXEC')).toEqual(['OK', 'QUEUED', null]);
     expect(await errorOf(client.call('SCAN', cursor))).toMatch(/partitions have moved/);
+  });
+
+  it.each([1, 2])('never lets the old and the new master count at once, with %i copies', async (copies) => {
+    const a = await aHolder('a', undefined, { copies });
+    const placement = place(
+      ['a', 'b'].map((node) => ({ node, machine: node, weight: 1 })),
+      PARTITIONS,
+      copies,
+    );
+    const key = KEYS.find((one) => placement[partitionsOf(a).of(one)]?.[0] === 'b') as string;
+    const client = await clientOf(a);
+    await client.call('PING');
+    const counts: Reply[] = [];
+    const count = async (at: RawClient): Promise<boolean> => {
+      const reply = await at.call('INCR', key);
+      return typeof reply === 'number' && counts.push(reply) > 0;
+    };
+    const countAtB = async (): Promise<void> => {
+      const atB = await clientOf(await aHolder('b', a, { copies }));
+      while (!(await count(atB)));
+    };
+    const counted = countAtB();
+    while (await count(client));
+    await counted;
+    expect(new Set(counts).size).toBe(counts.length);
+    expect(await count(await clientOf(a))).toBe(copies === 2);
   });
 
   it('ends shares together with their connection', async () => {

@@ -21,7 +21,7 @@ import type { Keyspaces, KeyspaceUser } from './keyspaces.js';
 const NO_HASH_SLOT = -1;
 const MAX_QUOTED_CHARACTERS = 128;
 const USE_HASH_TAG = 'give them the same hash tag, as in {user:7}:name and {user:7}:calls';
-/** Replaces the watch of a key whose partition has left this node. */
+/** Replaces the watch of a key whose partition has another master now. */
 const MOVED_WATCH: KeyWatch = { hasChanged: () => true, end: () => undefined };
 
 export class ConnectionRoute implements Route, KeyspaceUser {
@@ -79,7 +79,10 @@ export class ConnectionRoute implements Route, KeyspaceUser {
   useMastered(): Map<number, Keyspace> {
     this.#keyspaces.checkCoverage();
     const mastered = this.#keyspaces.mastered();
-    for (const partition of mastered.keys()) this.#used[partition] = 1;
+    for (const [partition, keyspace] of mastered) {
+      this.#used[partition] = 1;
+      keyspace.wasUsed = true;
+    }
     this.#usesOthers = true;
     return mastered;
   }
@@ -105,24 +108,28 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     return this.#context.client.connection.hasLongCommand && (this.#usesOthers || this.#context.keyspace === keyspace);
   }
 
+  redirect(partition: number, keyspace: Keyspace): void {
+    const { client } = this.#context;
+    for (const [key, watch] of client.watched) {
+      if (partitionOfKey(key, this.#keyspaces.count) !== partition) continue;
+      watch.end();
+      client.watched.set(key, MOVED_WATCH);
+    }
+    // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
+    if (client.dropSharesAt(keyspace.gateway)) client.connection.end();
+    else if (this.#context.keyspace === keyspace)
+      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
+  }
+
   leave(partition: number, keyspace: Keyspace): void {
     if (this.#used[partition] === 0) return;
     this.#used[partition] = 0;
     const { client } = this.#context;
     const { gateway, store } = keyspace;
-    const hasMoved = (key: string): boolean => partitionOfKey(key, this.#keyspaces.count) === partition;
     this.#regionsOfMoved = Math.min(this.#regionsOfMoved, gateway.countRegionsWith(store.dot));
-    for (const [key, watch] of client.watched) {
-      if (!hasMoved(key)) continue;
-      watch.end();
-      client.watched.set(key, MOVED_WATCH);
-    }
-    client.streamReaders.end(hasMoved);
-    // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-    if (client.dropSharesAt(gateway)) client.connection.end();
-    else if (this.#context.keyspace === keyspace)
-      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
-    else client.onUsedCopyEnd?.();
+    this.redirect(partition, keyspace);
+    client.streamReaders.end((key) => partitionOfKey(key, this.#keyspaces.count) === partition);
+    client.onUsedCopyEnd?.();
   }
 
   #select(hashSlot: number): boolean {
@@ -132,8 +139,10 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
       if (keyspace === undefined) throw this.#keyspaces.redirection(hashSlot);
-      this.mustRepeat = !keyspace.gateway.isServing;
+      this.mustRepeat = keyspace.isPaused || !keyspace.gateway.isServing;
       if (this.mustRepeat) return false;
+      if (context.client.id <= keyspace.lastRedirectedClient) throw this.#keyspaces.redirection(hashSlot);
+      keyspace.wasUsed = true;
       this.#used[partition] = 1;
     }
     this.#hashSlot = hashSlot;
@@ -154,7 +163,8 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       if (this.#queued !== undefined) throw crossSlot(this.#queued.quoted, quoted);
       this.#queued = { hashSlot, quoted };
     }
-    const isHere = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count)) !== undefined;
+    const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
+    const isHere = keyspace !== undefined && this.#context.client.id > keyspace.lastRedirectedClient;
     return !isHere && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
   }
 

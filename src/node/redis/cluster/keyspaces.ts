@@ -11,12 +11,15 @@ import type { Partitions } from '../../partitions/partitions.js';
 import { Keyspace } from '../keyspace.js';
 import { RedisError } from '../redis-error.js';
 import type { Server } from '../server.js';
+import { MasterChanges } from './master-changes.js';
 import { addressOf, mastersOf } from './masters.js';
 import type { ClusterView, Master } from './ports.js';
 
 export interface KeyspaceUser {
   /** Whether a long command uses the keyspace now. */
   isBusyIn(keyspace: Keyspace): boolean;
+  /** Ends the watches, the shares and the blocked command in a partition that has another master now. */
+  redirect(partition: number, keyspace: Keyspace): void;
   /** Must drop all references to a keyspace that was removed. */
   leave(partition: number, keyspace: Keyspace): void;
 }
@@ -27,6 +30,7 @@ export class Keyspaces implements ClusterView {
   readonly users: Set<KeyspaceUser> = new Set();
   readonly #partitions: Partitions;
   readonly #server: Server;
+  readonly #changes: MasterChanges;
   readonly #open: (Keyspace | undefined)[];
 
   constructor(partitions: Partitions, server: Server) {
@@ -34,8 +38,21 @@ export class Keyspaces implements ClusterView {
     this.#partitions = partitions;
     this.#server = server;
     this.#open = Array.from({ length: this.count }, () => undefined);
+    this.#changes = new MasterChanges(partitions, {
+      isBusyIn: (keyspace) => this.#isBusyIn(keyspace),
+      redirect: (partition, keyspace) => {
+        for (const user of this.users) user.redirect(partition, keyspace);
+        return server.lastClientId;
+      },
+    });
     // Open keyspaces before their first command, because they report expired keys.
-    partitions.onChange.add(() => void this.served());
+    partitions.onChange.add(() => {
+      for (let partition = 0; partition < this.count; partition++) {
+        const keyspace = this.of(partition);
+        if (keyspace !== undefined) this.#changes.update(partition, keyspace);
+      }
+      this.#changes.publish();
+    });
   }
 
   /** The keyspace of a partition at this node. In stages 1 and 2, its gateway does not serve. */
@@ -85,6 +102,10 @@ export class Keyspaces implements ClusterView {
     return new RedisError(`CLUSTERDOWN ${others[0].node} has the key, but no address: start it with --advertise`);
   }
 
+  #isBusyIn(keyspace: Keyspace): boolean {
+    return [...this.users].some((user) => user.isBusyIn(keyspace));
+  }
+
   #unavailable(partition: number): RedisError {
     const { code, message } = this.#partitions.unavailable(partition);
     const isBrief = code === 'NOT_READY' || this.#partitions.map.holders(partition).some(({ isUp }) => isUp);
@@ -97,20 +118,22 @@ export class Keyspaces implements ClusterView {
     const { gateway, parts } = copy;
     const keyEvents = this.#server.keyEvents.forCopy(gateway.store, () => this.#reportsExpiry(partition));
     const keyspace = new Keyspace(gateway, keyEvents);
-    const { users } = this;
+    const isBusy = (): boolean => this.#isBusyIn(keyspace);
     const remove = (): void => {
       parts.endpoints.redis = this.#open[partition] = undefined;
       keyEvents.close();
-      for (const user of users) user.leave(partition, keyspace);
+      this.#changes.remove(partition, keyspace);
+      for (const user of this.users) user.leave(partition, keyspace);
     };
     parts.endpoints.redis = {
       get isWriting() {
-        return [...users].some((user) => user.isBusyIn(keyspace));
+        return isBusy();
       },
       stop: remove,
       destroy: remove,
     };
     this.#open[partition] = keyspace;
+    this.#changes.update(partition, keyspace);
     return keyspace;
   }
 
