@@ -101,10 +101,10 @@ export class MasterChanges {
       this.#removed.has(keyspace) ? undefined : this.#partitions.remote(partition)[0]?.node;
     const asked = next();
     if (asked === undefined) return;
-    let isOver = false;
-    const saved = peers.requestSave([asked], partition, keyspace.store.token());
-    await Promise.race([saved, host.waits.waitUntil(() => isOver || next() !== asked, MAX_WAIT_MS)]);
-    isOver = true;
+    const end = new AbortController();
+    const saved = peers.requestSave([asked], partition, keyspace.store.token(), end.signal);
+    await Promise.race([saved, host.waits.waitUntil(() => end.signal.aborted || next() !== asked, MAX_WAIT_MS)]);
+    end.abort();
     if (next() !== asked) await this.#passOnWrites(partition, keyspace);
   }
 }
