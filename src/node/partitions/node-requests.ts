@@ -133,8 +133,8 @@ export class NodeRequests {
     const known = this.#pools.get(node);
     if (known !== undefined) return known;
     const pool: Pool = { agent: new Agent({ keepAlive: true, timeout: IDLE_MS }), sockets: new Map() };
-    const createConnection = (_: unknown, done: (error: unknown, socket?: Socket) => void): void =>
-      void this.#connect(node, pool).then((socket) => done(null, socket), done);
+    const createConnection = (_: unknown, settle: (error: unknown, socket?: Socket) => void): void =>
+      void this.#connect(node, pool).then((socket) => settle(null, socket), settle);
     Object.assign(pool.agent, { createConnection });
     this.#pools.set(node, pool);
     return pool;

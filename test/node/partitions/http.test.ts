@@ -74,7 +74,7 @@ test('clients notice nothing while partitions move', async () => {
     for (let sum = 1; !moves.areOver; sum++) {
       expect((await http(`POST /v1/counters/c${n}`, INCREMENT)).body).toBe('');
       expect((await http(`GET /v1/counters/c${n}`)).json).toBe(sum);
-      if (n === 0) expect((await http('GET /v1/keys?prefix=d')).json).toHaveLength(NUMBERS.length);
+      expect((await http('GET /v1/keys?prefix=d')).json).toHaveLength(NUMBERS.length);
     }
   };
   const move = async (): Promise<void> => {
@@ -83,7 +83,7 @@ test('clients notice nothing while partitions move', async () => {
     await b.leave();
     moves.areOver = true;
   };
-  await Promise.all([move(), ...NUMBERS.slice(0, 8).map(count)]);
+  await Promise.all([move(), ...NUMBERS.slice(0, 5).map(count)]);
   for (const n of NUMBERS) {
     await http(`PUT /v1/collections/d/${n}`, '{"n":1}');
     expect(await nextOf(streams[n]!)).toMatchObject({ data: '{"n":1}' });

@@ -138,7 +138,7 @@ export class FanOut {
 export function mergeResults(address: Address, results: readonly unknown[]): unknown {
   const { resource, parameters } = address;
   const limit = limitIn(address);
-  if (resource === 'keys') return mergeKeys(results as string[][], Math.min(limit ?? PAGE_KEYS, PAGE_KEYS));
+  if (resource === 'keys') return mergeKeys(results as string[][], limit ?? PAGE_KEYS);
   if (parameters.has('keys')) return mergeKeys(results as string[][], limit);
   if (parameters.has('count')) return mergeCounts(results as number[]);
   if (parameters.has('explain')) return mergeExplanations(results as Explanation[], limit);
