@@ -17,7 +17,7 @@ import { GREETING_HEADER, GREETING_PATH, greetingProofs } from './node-connectio
 import type { Partitions } from './partitions.js';
 
 /** The status for a request to a copy that this node lacks. */
-export const MISDIRECTED = 421;
+const MISDIRECTED = 421;
 const COPY_PATH = /^\/v1\/partitions\/(\d+)(\/.*)$/s;
 
 /** The connections of other nodes. */
