@@ -18,6 +18,7 @@ import type { InternalErrors } from './internal-errors.js';
 import { backingRequestLimit } from './memory/budgets.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { OpenedStorage } from './object-storage.js';
+import type { CopyHost } from './partitions/ports.js';
 import type { Readiness } from './readiness.js';
 import { SliceExchange } from './slice-exchange.js';
 import type { Waits } from './waits.js';
@@ -29,6 +30,7 @@ const SAVE_TIMEOUT_MS = 10_000;
 interface Parts {
   readonly isSibling: (node: string) => boolean;
   readonly partitions: { machineOf(node: string): string | undefined } | undefined;
+  readonly host: CopyHost | undefined;
   readonly engine: Engine;
   readonly replicator: Replicator;
   readonly driver: Driver;
@@ -62,34 +64,40 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
   });
   // `freshWait.wait` waits until this node has all writes that the reachable members have now, or until a timeout.
   const freshWait = new SharedFreshWait({ catchUp: (wait) => parts.waits.catchUp(wait) });
-  return new Objects({
-    store: parts.engine,
-    ...storage,
-    cluster,
-    copies,
-    // The name of any other member that has a backing store for the bucket.
-    memberBacking: (bucket) =>
-      [...parts.replicator.membership.members.others()].find((other) => hasBackingStore(parts, other.node, bucket))
-        ?.node,
-    maxBackingRequests: backingRequestLimit(),
-    now: Date.now,
-    saved: (urgency) => waitUntilSaved(parts, region, urgency === 'background'),
-    hasMembers: () => [...parts.replicator.membership.members.others()].length > 0,
-    isReady: () => parts.readiness.isReady,
-    // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
-    caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
-    caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
-    // Returns a function that tells whether all members have received the writes that this node has now.
-    trackDelivery: () => {
-      const vv = parts.engine.replica.vv.clone();
-      return () => parts.replicator.membership.members.membersLacking(vv).length === 0;
+  return new Objects(
+    {
+      store: parts.engine,
+      ...storage,
+      cluster,
+      copies,
+      // The name of any other member that has a backing store for the bucket.
+      memberBacking: (bucket) =>
+        [...parts.replicator.membership.members.others()].find((other) => hasBackingStore(parts, other.node, bucket))
+          ?.node,
+      maxBackingRequests: backingRequestLimit(),
+      now: Date.now,
+      saved: (urgency) => waitUntilSaved(parts, region, urgency === 'background'),
+      hasMembers: () => [...parts.replicator.membership.members.others()].length > 0,
+      isReady: () => parts.readiness.isReady,
+      // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
+      caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
+      caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
+      // Returns a function that tells whether all members have received the writes that this node has now.
+      trackDelivery: () => {
+        const vv = parts.engine.replica.vv.clone();
+        return () => parts.replicator.membership.members.membersLacking(vv).length === 0;
+      },
+      recordFailed: (error) => parts.internalErrors.reportTask(error),
+      uploadFailed: (bucket, key, { code, message }) =>
+        log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
+      orderUnprotected: (bucket, key, cause) =>
+        log.warn(
+          { bucket, key, cause },
+          'changes go to a backing store without a condition, and can replace later ones',
+        ),
     },
-    recordFailed: (error) => parts.internalErrors.reportTask(error),
-    uploadFailed: (bucket, key, { code, message }) =>
-      log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
-    orderUnprotected: (bucket, key, cause) =>
-      log.warn({ bucket, key, cause }, 'changes go to a backing store without a condition, and can replace later ones'),
-  });
+    parts.host,
+  );
 }
 
 function hasBackingStore(parts: Parts, node: string, bucket: string): boolean {

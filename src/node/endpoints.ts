@@ -20,6 +20,7 @@ import { limitStranger } from './access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
 import type { ClientTally } from './clients/tally.js';
+import type { SessionQuota } from './clients/session-quota.js';
 import type { TurnQueue } from './clients/turn-queue.js';
 import { peerAddress } from './config.js';
 import type { Driver } from './driver.js';
@@ -72,6 +73,7 @@ export interface EndpointsHost {
   readonly tally: ClientTally;
   /** Whether these are the endpoints of a partition's copy. */
   readonly isCopy: boolean;
+  readonly quotas: Set<SessionQuota>;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
@@ -202,6 +204,7 @@ export class Endpoints implements Transport {
       slowMs,
       tally: this.#host.tally,
       turns: this.#host.turns,
+      quotas: this.#host.quotas,
     };
   }
 

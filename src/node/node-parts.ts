@@ -32,6 +32,7 @@ import { Tokens } from './access/tokens.js';
 import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
 import { ClientTally } from './clients/tally.js';
+import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
 import { checkName, type ListenAddress, qualifiedCluster } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
@@ -124,6 +125,8 @@ export class NodeParts {
   /** The work of clients that was postponed to later turns of the event loop. */
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
+  /** The quotas of sessions of the node and its copies of partitions, which count together. */
+  readonly quotas: Set<SessionQuota>;
   /** Set for the copy of a partition. */
   readonly host: CopyHost | undefined;
   /** Set by `createNode` for a node with partitions. */
@@ -154,6 +157,7 @@ export class NodeParts {
     this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
     this.turns = host?.turns ?? new TurnQueue();
     this.tally = host?.tally ?? new ClientTally();
+    this.quotas = host?.quotas ?? new Set();
     this.host = host;
 
     // The data, in memory and on disk.
@@ -189,6 +193,7 @@ export class NodeParts {
       turns: this.turns,
       tally: this.tally,
       isCopy: resources.host !== undefined,
+      quotas: this.quotas,
       readyForMs: () => this.readiness.readyForMs,
     });
 
@@ -274,7 +279,7 @@ export class NodeParts {
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
-      buckets: storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
+      buckets: (host ?? storage).backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
       hasChannels: partitions > 1 && host === undefined,
       ...(host && { scrubMs: COPY_SCRUB_MS }),
@@ -310,7 +315,8 @@ export class NodeParts {
       hasSeeds: join.length > 0 || this.host?.hasOtherHolders === true,
       acceptDamage,
       checkMemory: () => this.memory.checkWhileLoading(),
-      ghostBytes: ghostBudget(maxMemory),
+      // The copies of partitions read their journals at the same time.
+      ghostBytes: ghostBudget(maxMemory) / this.#options.partitions,
     });
   }
 
@@ -412,9 +418,10 @@ export class NodeParts {
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
-      // A lack of memory delays the start only if no other member is full too.
+      // A lack of memory delays the start only if no other member is full too. A copy of a partition may be the
+      // last one, so it serves anyway.
       soleMemoryShortage: () =>
-        this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
+        !this.host && this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
       ready: (missingSeeds) => {

@@ -46,7 +46,7 @@ import type { ResolvedOptions } from './node-options.js';
 import { NodeParts, type NodeResources } from './node-parts.js';
 import type { NodeStatus, StorageStatus } from './status.js';
 import { runObjectStorage } from './object-storage.js';
-import type { PartitionAdminPort } from './partitions/ports.js';
+import type { PartitionAdminPort, WholeRegionPort } from './partitions/ports.js';
 import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
@@ -141,18 +141,19 @@ export class MerganserNode {
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
-    if (host === undefined) this.#startBackgroundWork();
-    else this.#parts.readiness.begin();
+    this.#startBackgroundWork();
     // A node that is alone becomes ready in its first step.
     driver.step();
   }
 
   #startBackgroundWork(): void {
-    const { access, history, internalErrors, objects, readiness } = this.#parts;
-    access.watch();
-    this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
+    const { access, history, host, internalErrors, objects, readiness } = this.#parts;
+    if (host === undefined) access.watch();
+    // The copy of a partition has no objects, but saves its documents in the buckets of its node.
+    if (host === undefined || host.backed.length > 0)
+      this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
     readiness.begin();
-    history.start();
+    if (host === undefined) history.start();
   }
 
   /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
@@ -295,6 +296,7 @@ export class MerganserNode {
   backing<T = AnyDocument>(collection: string, options?: NoOptions): CollectionBacking<T> {
     refuseOptions(options);
     checkCollectionName(collection);
+    if (this.#wholeRegion !== undefined) return this.#wholeRegion.backing(collection);
     const { collections } = this.#parts.objects;
     return {
       save: (id) => keepAlive(collections.save(collection, id)),
@@ -309,7 +311,7 @@ export class MerganserNode {
    */
   async verify(options: VerifyOptions = NO_OPTIONS): Promise<Verification[]> {
     const { repair = false, ...wait } = checkKnown(options, { ...WAIT_OPTION_KEYS, repair: true });
-    return auditCall(this.#log, 'verify', () => this.#parts.waits.verify(repair, wait));
+    return auditCall(this.#log, 'verify', () => (this.#wholeRegion ?? this.#parts.waits).verify(repair, wait));
   }
 
   /**
@@ -320,7 +322,7 @@ export class MerganserNode {
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
     refuseOptions(options);
-    return auditCall(this.#log, 'backup', () => this.#parts.backups.write());
+    return auditCall(this.#log, 'backup', () => this.#wholeRegion?.backup() ?? this.#parts.backups.write());
   }
 
   /**
@@ -436,7 +438,7 @@ export class MerganserNode {
    */
   async digest(options?: NoOptions): Promise<ExactDigest> {
     refuseOptions(options);
-    return this.#parts.digests.compute();
+    return this.#wholeRegion?.digest() ?? this.#parts.digests.compute();
   }
 
   /**
@@ -452,6 +454,10 @@ export class MerganserNode {
   /** Set by `close` if writes or objects may be lost, or an evicted node's data is still in its folder. @internal */
   get closeFailure(): Error | undefined {
     return this.#exit.closeFailure;
+  }
+
+  get #wholeRegion(): WholeRegionPort | undefined {
+    return this.#parts.partitions?.wholeRegion;
   }
 
   /** The members that this evicted node knew. The table is not complete, because others may have joined since. */
@@ -495,6 +501,7 @@ export class MerganserNode {
   /** The data and functions behind the HTTP endpoints. */
   #httpSource(): EndpointsSource {
     const { backups, driver, engine, internalErrors, waits } = this.#parts;
+    const region = this.#wholeRegion;
     const exportLimit = new DownloadLimit('exports');
     return {
       node: engine.replica.node,
@@ -504,15 +511,16 @@ export class MerganserNode {
       digest: () => this.digest(),
       history: () => this.#parts.history.report(),
       vv: () => engine.vv(),
-      verify: (repair) => waits.verify(repair, {}),
+      verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
       joining: () => this.joiningReason,
-      backup: () => backups.write(),
+      backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
-      exportKeys: (prefix) => exportLimit.admit(exportKeys(engine, prefix)),
-      importKeys: (lines, options) => this.#importKeys(lines, options),
       evict: (node, force) => this.#evict(node, force),
       partitionAdmin: () => this.#partitionAdmin(),
+      exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? exportKeys(engine, prefix)),
+      importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
+      ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
       evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
@@ -576,7 +584,7 @@ export class MerganserNode {
 
   async #restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary> {
     this.#exit.checkOpen();
-    const summary = await this.#parts.backups.restore(backup, options);
+    const summary = await (this.#wholeRegion ?? this.#parts.backups).restore(backup, options);
     await this.#waitForDisk();
     return summary;
   }

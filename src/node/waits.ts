@@ -81,7 +81,7 @@ export const RIGHTS_RETRY_MS = 10;
 /** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
 const BARRIER_INTERVAL_MS = 500;
 /** The number of different cells that a verification lists. */
-const MAX_NAMES = 100;
+export const MAX_NAMES = 100;
 const UNFINISHED: ComparisonResult = {
   compared: false,
   reason: 'the comparison has not finished',

@@ -92,6 +92,12 @@ interface Storage extends Replication {
   readonly backed: ReadonlyMap<string, BackedBucket>;
   /** Whether the cluster has other members than this node. */
   readonly hasMembers: () => boolean;
+  /** Set if `store` has only one partition. The records of the buckets are then in another store. */
+  readonly partition?: {
+    hasKey(key: string): boolean;
+    /** Resolves once the present records of the buckets would survive a crash. */
+    awaitBucket(): Promise<void>;
+  };
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. */
   change(bucket: string, key: string, object: StoredObject | undefined, save: DocumentSave): Promise<void>;
@@ -312,7 +318,9 @@ export class BackedCollections {
     let count = 0;
     for (let after: string | undefined = ''; after !== undefined;) {
       const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE_SIZE });
-      const keys = page.objects.flatMap(({ key }) => documentKeyOf(collection, key) ?? []);
+      const keys = page.objects
+        .flatMap(({ key }) => documentKeyOf(collection, key) ?? [])
+        .filter((key) => this.#storage.partition?.hasKey(key) !== false);
       await inParallel(keys, (key) => this.#loadDocument(collection, key.slice(idStart)), signal);
       count += keys.length;
       after = page.next;
@@ -538,13 +546,24 @@ export class BackedCollections {
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
     const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
-    await this.#storage.change(bucket, objectKeyOf(key), object, {
-      madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, content)),
-      otherChanges: () =>
-        object === undefined
-          ? this.#savedRecords.writeDeletionMarker(bucket, key)
-          : this.#savedRecords.write(bucket, key, object, expires, origin()),
-    });
+    const { partition, records } = this.#storage;
+    const writeRecord = (from: SavedOrigin): void =>
+      object === undefined
+        ? this.#savedRecords.writeDeletionMarker(bucket, key)
+        : this.#savedRecords.write(bucket, key, object, expires, from);
+    // No transaction spans two stores. So in a partition the saved record comes last: a crash then only repeats a save.
+    const postponed: SavedOrigin[] = [];
+    try {
+      await this.#storage.change(bucket, objectKeyOf(key), object, {
+        madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, content)),
+        otherChanges: () => (partition === undefined ? writeRecord(origin()) : void postponed.push(origin())),
+      });
+    } finally {
+      for (const from of postponed) {
+        await partition?.awaitBucket();
+        records.write(() => writeRecord(from));
+      }
+    }
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 

@@ -101,8 +101,17 @@ export class Objects implements ObjectStore {
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
   readonly #peerSliceWrites = new Set<Promise<void>>();
+  /** The storage whose buckets receive the documents: this one, except in the copy of a partition. */
+  readonly #host: Objects;
+  /** The collections that save their documents here: `collections`, and those of the node's copies of partitions. */
+  readonly #allCollections = new Set<BackedCollections>();
 
-  constructor(options: ObjectsOptions) {
+  /** @param host for the copy of a partition: the storage of its node, and the keys of the partition */
+  constructor(
+    options: ObjectsOptions,
+    host?: { readonly objects: Objects; readonly hasKey: (key: string) => boolean },
+  ) {
+    this.#host = host?.objects ?? this;
     this.#options = options;
     this.#slices = options.slices;
     this.#records = new Records(options.store);
@@ -116,9 +125,11 @@ export class Objects implements ObjectStore {
     this.collections = new BackedCollections({
       ...storage,
       store: options.store,
-      backed: this.#backed,
-      change: (bucket, key, object, save) => this.#changeDocument(bucket, key, object, save),
+      backed: this.#host.#backed,
+      change: (bucket, key, object, save) => this.#host.#changeDocument(bucket, key, object, save),
+      ...(host && { partition: { hasKey: host.hasKey, awaitBucket: () => this.#awaitHost() } }),
     });
+    this.#allCollections.add(this.collections);
     const shared = {
       options,
       cluster: this.#cluster,
@@ -169,7 +180,7 @@ export class Objects implements ObjectStore {
       records: this.#records,
       read: (record: ObjectRecord, blob: Blob, signal: AbortSignal) =>
         joinSlices([blob], 0, blob.size, signal, (_, index) => this.#finder.read(record, blob, index), this.#readers),
-      readDocument: (bucket: string, key: string) => this.collections.bytesOf(bucket, key),
+      readDocument: (bucket: string, key: string) => this.#readDocument(bucket, key),
       fetch: (blob: Blob, source: BlobSource) => this.#fetches.begin(blob, source),
       release: (blobs: readonly Blob[]) => this.#keeper.release(blobs),
       cluster: this.#cluster,
@@ -182,6 +193,17 @@ export class Objects implements ObjectStore {
       maxRequests: Math.max(MIN_BACKING_REQUESTS, (options.maxBackingRequests ?? Infinity) / bucketCount),
       maxKnown: Math.ceil(options.maxCached / bucketCount),
     };
+  }
+
+  async #readDocument(bucket: string, key: string): Promise<Buffer | undefined> {
+    const found = await Promise.all([...this.#allCollections].map((one) => one.bytesOf(bucket, key)));
+    return found.find((bytes) => bytes !== undefined);
+  }
+
+  /** Waits until the records of the node are saved, or that has failed. Later timestamps here exceed theirs. */
+  async #awaitHost(): Promise<void> {
+    await this.#host.#options.saved('background').catch(() => undefined);
+    this.#options.store.replica.clock.observe(this.#host.#records.nextTimestamp());
   }
 
   get #cluster(): Cluster {
@@ -251,6 +273,7 @@ export class Objects implements ObjectStore {
 
   /** Begins to watch the records for changes. Call it once the node has read its disk. */
   async start(): Promise<void> {
+    this.#host.#allCollections.add(this.collections);
     this.#records.watchObjects((kind, bucket, key) => {
       try {
         this.#recordChanged(kind, bucket, key);
@@ -369,6 +392,7 @@ export class Objects implements ObjectStore {
     for (const backed of this.#backed.values()) backed.stop();
     this.#stopped.abort();
     this.collections.stop();
+    if (this.#host !== this) this.#host.#allCollections.delete(this.collections);
     this.#fetches.close();
     this.#keeper.copyQueue.clear();
     this.#copies.close();
@@ -386,7 +410,7 @@ export class Objects implements ObjectStore {
 
   get status(): ObjectsStatus {
     const { failure } = this.#keeper.copyQueue;
-    const { storeProblem } = this.collections;
+    const [storeProblem] = [...this.#allCollections].flatMap((one) => one.storeProblem ?? []);
     return {
       bytesInMemory: this.#slices.bytesInMemory,
       bytesOnDisk: this.#slices.bytesOnDisk,
@@ -425,7 +449,8 @@ export class Objects implements ObjectStore {
   }
 
   get #queues(): (readonly [bucket: string, queue: QueueState])[] {
-    return [...[...this.#backed].map(([bucket, { queue }]) => [bucket, queue] as const), ...this.collections.queues];
+    const ofDocuments = [...this.#allCollections].flatMap(({ queues }) => [...queues]);
+    return [...[...this.#backed].map(([bucket, { queue }]) => [bucket, queue] as const), ...ofDocuments];
   }
 
   /** The changes that this node fails to write to backing stores. In each bucket, the oldest failures come first. */

@@ -171,7 +171,7 @@ export class Replica {
   /** The states that open snapshots need. `save` must be called before a cell's state changes. */
   readonly beforeImages: BeforeImages;
   /** The copies that snapshots have made of the keys that they read. */
-  readonly snapshotCopies: SnapshotCopies = new SnapshotCopies();
+  snapshotCopies: SnapshotCopies = new SnapshotCopies();
   /** Cells of bounded counters whose rights are rebalanced in the next step (escrow/rights.ts). */
   readonly countersToRebalance: Set<number> = new Set();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */

@@ -27,7 +27,7 @@ import { ClientConnection, type ConnectionGateway, type MessageRouter } from './
 import { LongWrites } from './long-writes.js';
 import type { GatewayIdentity } from './requests.js';
 import type { ClientSession, SessionConnection } from './session.js';
-import { ClientSessions, type FoundSession, type SessionTimes } from './sessions.js';
+import { ClientSessions, type FoundSession, type SessionTimes, type SessionsOptions } from './sessions.js';
 import { Rooms } from '../yjs/rooms.js';
 import { type Copies, DurabilityQueue, type DurabilityWaiter, unreachableDurability } from './durability.js';
 import type { InternalErrors } from '../internal-errors.js';
@@ -44,7 +44,7 @@ import { SuspensionDetector } from './suspension.js';
 import { Topics } from './topics.js';
 import { TURN_MS, TurnQueue } from './turn-queue.js';
 
-export interface GatewayOptions {
+export interface GatewayOptions extends Pick<SessionsOptions, 'quotas'> {
   readonly store: Engine;
   readonly identity: GatewayIdentity;
   readonly timers: Timers;

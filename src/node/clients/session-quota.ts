@@ -7,7 +7,7 @@
  * the session. A lost session still counts.
  */
 import { MerganserError } from '../../base/error.js';
-import { exactlyOnceLimit } from '../memory/budgets.js';
+import { exactlyOnceLimit, sumOver } from '../memory/budgets.js';
 import type { ClientSession } from './session.js';
 
 /** The lower limit for new sessions while memory is full. It is not 0, because clients must connect to delete data. */
@@ -17,16 +17,27 @@ export class SessionQuota {
   /** The name of an access token (`ClientSession.owner`) → the ids of its sessions. */
   readonly #sessions = new Map<string, Set<string>>();
   readonly #limit = exactlyOnceLimit();
+  readonly #group: Set<SessionQuota>;
+
+  /** @param group the quotas that count together: each copy of a partition has one */
+  constructor(group: Set<SessionQuota> = new Set()) {
+    this.#group = group.add(this);
+  }
+
+  close(): void {
+    this.#group.delete(this);
+  }
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
   add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
     // A session that is already in the store (`isStored`) is being resumed, so the lower limit does not apply.
     const limit = isMemoryFull && !isStored ? Math.min(SESSIONS_WHILE_FULL, this.#limit) : this.#limit;
     const sessions = this.#sessions.get(owner) ?? new Set();
-    if (sessions.size >= limit && !sessions.has(id))
+    const count = sumOver(this.#group, (one) => one.#sessions.get(owner)?.size ?? 0);
+    if (count >= limit && !sessions.has(id))
       throw new MerganserError(
         'TOO_MANY_SESSIONS',
-        `the access token has ${sessions.size} sessions with exactlyOnce at this node${isMemoryFull ? ', whose memory is full' : ''}`,
+        `the access token has ${count} sessions with exactlyOnce at this node${isMemoryFull ? ', whose memory is full' : ''}`,
       );
     this.#sessions.set(owner, sessions.add(id));
   }

@@ -50,6 +50,8 @@ export interface SessionsOptions {
   readonly times: SessionTimes;
   readonly log: NodeLog;
   readonly internalErrors: InternalErrors;
+  /** The quotas of the node's other stores. */
+  readonly quotas?: Set<SessionQuota>;
   /** Wall clock in milliseconds since 1970. */
   readonly wall: () => number;
 }
@@ -71,7 +73,7 @@ export class ClientSessions {
   readonly #shareRemoval: ShareRemoval;
   readonly #closing: SessionClosing;
   /** Limits the number of `exactlyOnce` sessions per access token. */
-  readonly #quota = new SessionQuota();
+  readonly #quota: SessionQuota;
   /** Connected and lost sessions, by id. */
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
@@ -93,6 +95,7 @@ export class ClientSessions {
     this.#options = options;
     this.#connectedTabs = new ConnectedTabs(timers);
     this.#shareRemoval = new ShareRemoval(timers, log, internalErrors);
+    this.#quota = new SessionQuota(options.quotas);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
     this.#context = {
       store,
@@ -241,6 +244,7 @@ export class ClientSessions {
     this.#stopSweeping();
     this.#shareRemoval.stop();
     this.#closing.stop();
+    this.#quota.close();
     for (const session of this.#sessions.values()) session.snapshots.end();
     for (const cleanUp of this.#stateCleanups.values()) cleanUp();
     this.#stateCleanups.clear();

@@ -31,6 +31,8 @@ export interface BackupSource {
    * writes.
    */
   importKeys(lines: AsyncIterable<Uint8Array>, options: ImportOptions): Promise<ImportSummary>;
+  /** With partitions: does one partition's part of such work for another node (partitions/whole-region/parts.ts). */
+  servePart?(partition: number, task: object, body: AsyncIterable<Uint8Array>): Promise<AsyncIterable<Uint8Array>>;
 }
 
 /** Errors that are caused by the state of the node, not by the request. They are answered with 503. */
@@ -41,6 +43,9 @@ const UNAVAILABLE: ReadonlySet<string> = new Set([
   'SHUTTING_DOWN',
   'LEAVING',
   'EVICTED',
+  'NOT_READY',
+  'PARTITION_UNAVAILABLE',
+  'WRONG_NODE',
 ]);
 
 /**
@@ -73,7 +78,30 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
       source.importKeys(body, { replace: hasOption(c, 'replace'), dryRun: hasOption(c, 'dry-run') }),
     ),
   );
+  app.post('/parts/:action', sameOrigin, async (c) => {
+    try {
+      const task = { ...parseTask(c.req.query('task')), action: c.req.param('action') };
+      const answer = await source.servePart?.(Number(c.req.query('partition')), task, bodyOf(c));
+      return answer === undefined ? await c.notFound() : answerDownload(c, () => answer, 'application/octet-stream');
+    } catch (error) {
+      return answerRefusal(error);
+    }
+  });
   return app;
+}
+
+function parseTask(text = ''): object {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    throw new MerganserError('BAD_ARGUMENT', 'the parameter task must be JSON');
+  }
+}
+
+function bodyOf(c: Context): AsyncIterable<Uint8Array> {
+  return detectDisconnect(
+    c.req.raw.body ?? new ReadableStream<Uint8Array>({ start: (controller) => controller.close() }),
+  );
 }
 
 /**
@@ -92,9 +120,8 @@ function answerDownload(c: Context, begin: () => AsyncIterable<Uint8Array>, type
 
 /** Answers with the result of `read`, which receives the body of the request. */
 async function answerUpload(c: Context, read: (body: AsyncIterable<Uint8Array>) => Promise<object>): Promise<Response> {
-  const body = c.req.raw.body ?? new ReadableStream<Uint8Array>({ start: (controller) => controller.close() });
   try {
-    return c.json(await read(detectDisconnect(body)));
+    return c.json(await read(bodyOf(c)));
   } catch (error) {
     return answerRefusal(error);
   }

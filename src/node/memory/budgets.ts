@@ -143,3 +143,10 @@ export function connectionLimit(maxMemory: number, isEncrypted: boolean): Connec
 export function processLimit(maxMemory: number): number {
   return Math.min(maxMemory, systemMemory().limitBytes);
 }
+
+/** Adds up the memory of the parts that share a budget, such as a node's copies of partitions. */
+export function sumOver<T>(parts: Iterable<T>, bytesOf: (part: T) => number): number {
+  let sum = 0;
+  for (const part of parts) sum += bytesOf(part);
+  return sum;
+}

@@ -14,8 +14,12 @@
  *
  * Example without a data folder: the limit is 1,000 MB, and 660 MB are in use, 100 MB of them outside the store. The
  * allowance is 600 − 100 = 500 MB, so values of 60 MB are evicted.
+ *
+ * With partitions, all stores of the node have one allowance together, and the largest cache evicts first.
  */
+import type { Caches } from '../../store/caches.js';
 import type { Engine } from '../../store/engine.js';
+import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';
 
@@ -28,6 +32,8 @@ const WRITE_MS = 0.25;
 const TURN_MS = 4;
 
 export class CacheEviction {
+  /** The stores of the node. The set changes as partitions move. */
+  readonly #engines: ReadonlySet<Engine>;
   readonly #engine: Engine;
   readonly #memory: MemoryLimit;
   /** Evictions begin when this share of the limit is in use. */
@@ -37,7 +43,8 @@ export class CacheEviction {
   /** The allowance: values are evicted while the store uses more bytes than this. */
   #allowedBytes = Number.POSITIVE_INFINITY;
 
-  constructor(engine: Engine, memory: MemoryLimit, hasDisk: boolean) {
+  constructor(engine: Engine, memory: MemoryLimit, hasDisk: boolean, engines: ReadonlySet<Engine> = new Set([engine])) {
+    this.#engines = engines;
     this.#engine = engine;
     this.#memory = memory;
     this.#startShare = hasDisk ? NEARLY_FULL + MARGIN : NEARLY_FULL;
@@ -55,17 +62,29 @@ export class CacheEviction {
 
   /** Evicts values until the store is within its allowance, for at most about `ms`. */
   #run(ms: number): void {
-    const { caches } = this.#engine.replica;
-    if (caches === undefined) return;
+    const hasCaches = this.#engine.replica.caches !== undefined || this.#largestCache() !== undefined;
+    if (!hasCaches) return;
     const { use } = this.#memory;
     if (use !== this.#lastMeasurement) this.#updateAllowance(use);
+    if (this.#allowedBytes === Number.POSITIVE_INFINITY) return;
     const end = performance.now() + ms;
-    let excess = this.#engine.usedBytes - this.#allowedBytes;
-    while (excess > 0) {
-      const hasEvicted = caches.evict(Math.min(excess, BATCH_BYTES));
-      if (!hasEvicted || performance.now() >= end) return;
-      excess = this.#engine.usedBytes - this.#allowedBytes;
+    const exhausted: Caches[] = [];
+    do {
+      const excess = sumOver(this.#engines, ({ usedBytes }) => usedBytes) - this.#allowedBytes;
+      const caches = excess > 0 ? this.#largestCache(exhausted) : undefined;
+      if (caches === undefined) return;
+      if (!caches.evict(Math.min(excess, BATCH_BYTES))) exhausted.push(caches);
+    } while (performance.now() < end);
+  }
+
+  #largestCache(except?: readonly Caches[]): Caches | undefined {
+    let largest: Caches | undefined;
+    for (const { replica } of this.#engines) {
+      const { caches } = replica;
+      if (caches === undefined || except?.includes(caches) === true) continue;
+      if (largest === undefined || caches.bytes > largest.bytes) largest = caches;
     }
+    return largest;
   }
 
   /**
@@ -81,8 +100,7 @@ export class CacheEviction {
       return;
     }
     // The store has allocated `bytes`. Of these, `reusableBytes` were freed by deletions, and do not count as used.
-    const { bytes, reusableBytes } = this.#engine;
-    const bytesOutsideStore = use.usedBytes - (bytes - reusableBytes);
+    const bytesOutsideStore = use.usedBytes - sumOver(this.#engines, (one) => one.bytes - one.reusableBytes);
     const allowed = (this.#startShare - MARGIN) * use.limitBytes - bytesOutsideStore;
     // Below `#startShare`, the allowance only grows: the measurement may include garbage, so `allowed` may be too low.
     if (shareOf(use) >= this.#startShare || allowed > this.#allowedBytes) this.#allowedBytes = allowed;

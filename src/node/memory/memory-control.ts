@@ -10,12 +10,14 @@
  * Connections have a separate budget (connection-memory.ts). Snapshots copy the keys that they read, and these copies
  * only borrow free memory: they do not count as used, and are released when data needs the room
  * (store/snapshots/snapshot-copies.ts).
+ *
+ * Each copy of a partition has a control of its own, which shares the measurements and all budgets of its node's.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../log.js';
 import { DiskSpillFile } from '../storage/spill-file.js';
-import { documentCacheBudget, leastSnapshotBudget, snapshotBudget } from './budgets.js';
+import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
@@ -42,6 +44,10 @@ export class MemoryControl {
   readonly #engine: Engine;
   /** The stores that share the memory of the node: its own, and its copies of partitions. */
   readonly #engines: Set<Engine>;
+  readonly #controls: Set<MemoryControl>;
+  readonly #isCopy: boolean;
+  /** The budget for the document caches of all stores. */
+  readonly #documentCacheBytes: number;
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
   readonly #eviction: CacheEviction;
@@ -53,13 +59,15 @@ export class MemoryControl {
   constructor(engine: Engine, { maxBytes, folder, log, fullMember, host }: MemoryControlOptions) {
     this.#engine = engine;
     this.#engines = (host ? host.#engines : new Set<Engine>()).add(engine);
+    this.#controls = (host ? host.#controls : new Set<MemoryControl>()).add(this);
+    this.#isCopy = host !== undefined;
     this.#log = log;
     // `ProcessMemory` corrects the statistics of V8 by three amounts: free room that the store will reuse, memory that
     // V8 does not count, and memory that snapshots have only borrowed.
     const storeMemory = {
-      reusable: () => this.#sum((one) => one.reusableBytes),
-      uncounted: () => this.#sum((one) => one.replica.cells.recordBytes),
-      borrowed: () => this.#sum((one) => one.replica.snapshotCopies.bytes),
+      reusable: () => sumOver(this.#engines, (one) => one.reusableBytes),
+      uncounted: () => sumOver(this.#engines, (one) => one.replica.cells.recordBytes),
+      borrowed: () => engine.replica.snapshotCopies.bytes,
     };
     this.limit = new MemoryLimit(
       {
@@ -77,14 +85,20 @@ export class MemoryControl {
       host?.limit,
     );
     // `missingBytes(n)` is how much must be freed before `n` more bytes fit. Only `checkWhileLoading` needs this.
-    this.#hadRoomAtStart = folder === undefined || this.limit.missingBytes(0) === 0;
+    this.#hadRoomAtStart = host ? host.#hadRoomAtStart : folder === undefined || this.limit.missingBytes(0) === 0;
     const hasDisk = folder !== undefined;
-    this.#eviction = new CacheEviction(engine, this.limit, hasDisk);
-    this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
+    this.#eviction = host ? host.#eviction : new CacheEviction(engine, this.limit, hasDisk, this.#engines);
+    this.#spill =
+      folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder), host && host.#spill);
     engine.admitWrites = this.#admit;
     this.#installMemoryChecks();
-    engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
+    this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
+    this.#divideDocumentCache();
     this.#limitSnapshots(maxBytes);
+    if (host === undefined) return;
+    const { beforeImages, snapshotCopies } = host.#engine.replica;
+    engine.replica.snapshotCopies = snapshotCopies;
+    engine.replica.beforeImages.group = beforeImages.group.add(engine.replica.beforeImages);
   }
 
   /**
@@ -92,14 +106,25 @@ export class MemoryControl {
    * larger amount counts, because one value can be both.
    */
   get releasableBytes(): number {
+    return sumOver(this.#controls, (one) => one.#ownReleasableBytes);
+  }
+
+  /** The memory of this store that cannot be released. */
+  get residentBytes(): number {
+    return Math.max(0, this.#engine.usedBytes - this.#ownReleasableBytes);
+  }
+
+  get #ownReleasableBytes(): number {
     return Math.max(this.#spill?.movableBytes ?? 0, this.#engine.replica.caches?.bytes ?? 0);
   }
 
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(mayMeasure = true): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    this.#releaseCopiesIfDue();
+    if (!this.#isCopy) this.#releaseCopiesIfDue();
     this.limit.check(mayMeasure);
+    // Many copies can step in one turn of the event loop, so each takes only as much time as a write.
+    if (this.#isCopy) return this.#releaseSome();
     this.#spill?.step();
     this.#eviction.step();
     if (!this.limit.isFull) return;
@@ -115,6 +140,10 @@ export class MemoryControl {
    */
   checkWhileLoading(): void {
     this.check();
+    if (this.#isCopy) {
+      this.#spill?.step();
+      this.#eviction.step();
+    }
     const { limit } = this;
     // Room for 0 more bytes means that the node's safety reserve is still free.
     if (limit.hasRoomFor(0)) return;
@@ -141,13 +170,22 @@ export class MemoryControl {
 
   close(): void {
     this.#spill?.close();
+    if (!this.#isCopy) return;
+    const { beforeImages, snapshotCopies } = this.#engine.replica;
     this.#engines.delete(this.#engine);
+    this.#controls.delete(this);
+    this.#divideDocumentCache();
+    beforeImages.group.delete(beforeImages);
+    snapshotCopies.releaseOf((owner) => beforeImages.open.some((images) => images === owner));
   }
 
-  #sum(bytesOf: (engine: Engine) => number): number {
-    let sum = 0;
-    for (const engine of this.#engines) sum += bytesOf(engine);
-    return sum;
+  #divideDocumentCache(): void {
+    for (const { replica } of this.#engines) replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
+  }
+
+  #releaseSome(): void {
+    this.#spill?.admit();
+    this.#eviction.admit();
   }
 
   /**
@@ -156,9 +194,9 @@ export class MemoryControl {
    */
   readonly #admit = (): number => {
     // If memory is short, first move and evict some values. Only `limit` decides whether the write is refused.
-    this.#spill?.admit();
-    this.#eviction.admit();
-    return this.limit.admit();
+    this.#releaseSome();
+    // All stores of the node write into the same free memory.
+    return Math.floor(this.limit.admit() / this.#engines.size);
   };
 
   /** The store cannot measure memory itself, so it calls these hooks. */

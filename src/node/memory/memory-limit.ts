@@ -189,6 +189,12 @@ export class MemoryLimit {
     return (bytes + this.#gauge.grownBytes) * HEAP_FACTOR + reserveBytes <= roomBytes;
   }
 
+  /** Whether the node would use less than `share` of its limits with `bytes` of further data. */
+  staysBelow(share: number, bytes: number, collects = false): boolean {
+    if (collects) this.#gauge.collectAndUpdate();
+    return this.#excessOver(share, bytes) === 0 && shareOf(this.#source.measureHeap()) < share;
+  }
+
   // Indexes
 
   /** Whether V8 may end the process if the heap grows further. Also checked while the data folder is loaded. */

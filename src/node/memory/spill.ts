@@ -7,10 +7,12 @@
  *   from 75 %    the node refuses writes (memory-limit.ts), until enough has moved or was deleted
  *
  * Each write moves at least as much as it adds, so a fast writer becomes as slow as the disk instead of being refused.
+ * With partitions, each store of the node moves the same share of its values.
  */
 import { SpilledBytes } from '../../crdt/spilled-bytes.js';
 import type { Engine } from '../../store/engine.js';
 import type { DiskSpillFile } from '../storage/spill-file.js';
+import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';
 
@@ -28,7 +30,12 @@ export class Spill {
   /** The measurement that `#updateExcess` has last seen. Each new measurement is a new object. */
   #lastMeasurement: MemoryUse | undefined;
 
-  constructor(engine: Engine, memory: MemoryLimit, file: DiskSpillFile) {
+  /** The spills of all stores of the node, including this one. */
+  readonly #all: Set<Spill>;
+
+  /** @param host for the copy of a partition: the spill of its node */
+  constructor(engine: Engine, memory: MemoryLimit, file: DiskSpillFile, host?: Spill) {
+    this.#all = (host ? host.#all : new Set<Spill>()).add(this);
     this.#engine = engine;
     this.#memory = memory;
     this.#file = file;
@@ -61,14 +68,23 @@ export class Spill {
   /** Moves values to disk until the target is reached, for at most about `ms`. */
   #run(ms: number): void {
     const { use } = this.#memory;
-    if (use !== this.#lastMeasurement) this.#updateExcess(use);
+    if (use !== this.#lastMeasurement) {
+      const valueBytes = sumOver(this.#all, (one) => one.#engine.replica.slots.arena.bytes);
+      for (const one of this.#all) one.#updateExcess(use, valueBytes);
+    }
+    if (!this.#spilledBytes.isMemoryShort) return;
+    const end = performance.now() + ms;
+    for (const one of this.#all) one.#moveUntil(end);
+  }
+
+  #moveUntil(end: number): void {
     const { slots } = this.#engine.replica;
-    const began = performance.now();
     // The arena is the memory for values. While its `excessBytes` is positive, `compact` moves values to disk.
-    while (slots.arena.excessBytes > 0 && performance.now() - began < ms) slots.compact();
+    while (slots.arena.excessBytes > 0 && performance.now() < end) slots.compact();
   }
 
   close(): void {
+    this.#all.delete(this);
     this.#file.close();
   }
 
@@ -76,12 +92,15 @@ export class Spill {
    * Computes from a new measurement how many bytes must move. The node has several memory limits, and `use` describes
    * the one that is closest to being reached. If that is the JavaScript heap, nothing moves, because values live
    * outside the heap.
+   * @param valueBytes the memory of the values in all stores
    */
-  #updateExcess(use: MemoryUse): void {
+  #updateExcess(use: MemoryUse, valueBytes: number): void {
     this.#lastMeasurement = use;
     const isShort = use.kind !== 'heap' && shareOf(use) >= NEARLY_FULL;
     // While this flag is set, the arena adds the size of each new value to `excessBytes`.
     this.#spilledBytes.isMemoryShort = isShort;
-    this.#engine.replica.slots.arena.excessBytes = isShort ? use.usedBytes - TARGET_SHARE * use.limitBytes : 0;
+    const { arena } = this.#engine.replica.slots;
+    const share = valueBytes === 0 ? 1 : arena.bytes / valueBytes;
+    arena.excessBytes = isShort ? share * (use.usedBytes - TARGET_SHARE * use.limitBytes) : 0;
   }
 }

@@ -8,6 +8,7 @@
  * earlier one whose data it has read; or the partition is new.
  */
 import { KeyScope } from '../../store/key-scope.js';
+import { partitionOfKey } from '../../base/hash-slot.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { Gateway } from '../clients/gateway.js';
@@ -69,7 +70,7 @@ export class Copy {
    */
   static async open(context: CopyContext, partition: number, isComplete: boolean, previous?: Copy): Promise<Copy> {
     const { folders, options, resources, host } = context;
-    const folder = folders && (await Folder.open(folders.pathOf(partition)));
+    const folder = folders && (await Folder.open(folders.pathOf(partition), resources.folder));
     let copy: Copy | undefined;
     try {
       const saved = folder && (await MemberFile.read(folder));
@@ -89,6 +90,7 @@ export class Copy {
     } catch (error) {
       copy?.parts.driver.stop();
       copy?.parts.memory.close();
+      copy?.node.exit.stopObjects();
       await folder?.close();
       throw error;
     }
@@ -154,6 +156,10 @@ export class Copy {
       turns,
       drivers: this.#context.drivers,
       tally: host.tally,
+      quotas: host.quotas,
+      objects: host.objects,
+      backed: resources.storage.backed,
+      hasKey: (key) => partitionOfKey(key, this.#context.options.partitions) === this.partition,
       transport: this.transport,
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,

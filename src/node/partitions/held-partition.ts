@@ -11,6 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
 import type { CopyState } from '../../sync/partitions/partition-map.js';
 import { Copy, type CopyContext } from './copy.js';
+import { Pins } from './pins.js';
 
 /** How long a copy that is dropped waits until another one has acknowledged its writes. */
 const LEAVE_MS = 5_000;
@@ -25,6 +26,7 @@ export class HeldPartition {
   copy: Copy | undefined;
   /** Why the copy cannot be opened or saved. */
   failure: MerganserError | undefined;
+  readonly pins: Pins = new Pins();
   readonly #context: CopyContext;
   readonly #changed: () => void;
   readonly #closing = new AbortController();
@@ -109,6 +111,7 @@ export class HeldPartition {
   async #drop(copy: Copy): Promise<void> {
     const { folders, map, options, peers } = this.#context;
     const { partition } = this;
+    await this.pins.released(this.#closing.signal);
     let token: string | undefined;
     try {
       // Nodes that start together each create the partition, and their copies may not have met yet.

@@ -16,11 +16,13 @@ import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from './ports.js';
 import { PartitionAdmin } from './status/partition-admin.js';
+import { WholeRegion } from './whole-region/whole-region.js';
 
 export class PartitionedNode implements PartitionsPort {
   readonly admin: PartitionAdmin;
   readonly partitions: Partitions;
   readonly waits: EmbeddedWaits;
+  readonly wholeRegion: WholeRegion;
   readonly #exit: PartitionExit;
   #hasShare = false;
 
@@ -29,6 +31,7 @@ export class PartitionedNode implements PartitionsPort {
     this.admin = new PartitionAdmin(partitions);
     this.waits = new EmbeddedWaits(partitions);
     this.#exit = new PartitionExit(partitions, () => this.admin.progress);
+    this.wholeRegion = new WholeRegion(partitions);
   }
 
   static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources): Promise<PartitionedNode> {
@@ -108,7 +111,9 @@ export class PartitionedNode implements PartitionsPort {
   }
 
   problems(): string[] {
-    return [...this.partitions.held.values()].flatMap(({ problem }) => problem ?? []);
+    return [...this.partitions.held.values()]
+      .flatMap(({ problem }) => problem ?? [])
+      .concat(this.partitions.room.problems());
   }
 
   drain(timeoutMs: number): Promise<void> {

@@ -32,6 +32,7 @@ import { HeldPartition } from './held-partition.js';
 import { NodeRequests } from './node-requests.js';
 import { PeerChannels } from './peer-channels.js';
 import { Reports } from './reports.js';
+import { Room } from './room.js';
 
 /** The interval of the control loop while nothing changes. */
 const UPDATE_MS = 90;
@@ -47,6 +48,7 @@ export class Partitions {
   readonly peers: PeerChannels;
   readonly reports: Reports;
   readonly requests: NodeRequests;
+  readonly room: Room;
   /** The partitions of which this node has a copy, in any state. */
   readonly held: Map<number, HeldPartition> = new Map();
   /** Called after `map` was replaced. */
@@ -76,6 +78,7 @@ export class Partitions {
     this.reports = new Reports(host.engine, count);
     this.requests = new NodeRequests(host);
     this.onChange.add(() => this.requests.keepOnly((node) => this.map.nodes.get(node)?.isUp === true));
+    this.room = new Room(host, this.held);
     const users = {
       endOf: (partition: number) => {
         const copy = this.held.get(partition)?.copy;
@@ -220,7 +223,7 @@ export class Partitions {
     if (this.#rebuildMap(now)) {
       if (mayWrite && !this.#isClosing) this.#move();
       for (const listener of this.onChange) listener();
-    }
+    } else if (this.room.isRetryDue && mayWrite && !this.#isClosing) this.#move();
     if (mayWrite && !this.#isClosing) this.#found();
     this.peers.update(this.map, now);
     this.writableChanged();
@@ -236,6 +239,7 @@ export class Partitions {
 
   #publish(): void {
     const { engine, replicator } = this.host;
+    this.room.publish(this.map);
     this.reports.publish({
       incarnation: engine.replica.incarnation,
       machine: this.options.machine ?? this.self,
@@ -245,7 +249,9 @@ export class Partitions {
     });
     for (const row of replicator.membership.table.all()) {
       const isObsolete = hasLeftOrWasEvicted(row) && this.reports.of(row.node)?.incarnation === row.incarnation;
-      if (isObsolete) this.reports.remove(row.node);
+      if (!isObsolete) continue;
+      this.reports.remove(row.node);
+      this.room.forget(row.node);
     }
   }
 
@@ -274,7 +280,9 @@ export class Partitions {
 
   #move(): void {
     const { map } = this;
-    this.moves = planMoves(map, map.nodes.get(this.self) as MapNode, this.isPaused);
+    this.moves = planMoves(map, map.nodes.get(this.self) as MapNode, this.isPaused, (missing) =>
+      this.room.select(map, missing),
+    );
     for (const partition of this.moves.fetch) this.#hold(partition, /* isComplete */ false);
     for (const partition of this.moves.drop) this.held.get(partition)?.drop();
   }

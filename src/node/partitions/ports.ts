@@ -2,12 +2,17 @@
  * The interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
  * partitions uses none.
  */
+import type { Objects } from '../../objects/objects.js';
+import type { ExactDigest } from '../../store/exact-digest.js';
 import type { Store } from '../../store/store.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { ClientTally } from '../clients/tally.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { DriverGroup } from '../driver-group.js';
+import type { SessionQuota } from '../clients/session-quota.js';
+import type { CollectionBacking } from '../collection-backing.js';
+import type { BackupSource } from '../http/backup.js';
 import type { ListenerHandlers } from '../http/listener.js';
 import type { PartitionOrders } from '../http/partition-routes.js';
 import type { InternalErrors } from '../internal-errors.js';
@@ -16,6 +21,7 @@ import type { MemoryControl } from '../memory/memory-control.js';
 import type { Transport } from '../peers/transport.js';
 import type { DialledPeer, NodeStatus } from '../status.js';
 import type { StatusSource } from '../status-report.js';
+import type { Verification, WaitOptions } from '../waits.js';
 
 /** What operators see of the partitions, and do with them. */
 export interface PartitionAdminPort extends PartitionOrders {
@@ -33,10 +39,20 @@ export interface PartitionWaits extends Pick<Waits, 'fresh' | 'waitForToken' | '
   acquire<T>(work: (store: Store) => T, options: KeyedWaitOptions): Promise<T>;
 }
 
+/** The operations on all data. They replace those of the node's own store. */
+export interface WholeRegionPort extends Required<Pick<BackupSource, 'restore' | 'importKeys' | 'servePart'>> {
+  backup(): AsyncGenerator<Uint8Array, void, undefined>;
+  exportKeys(prefix: string): AsyncGenerator<Uint8Array, void, undefined>;
+  digest(): Promise<ExactDigest>;
+  verify(repair: boolean, options: WaitOptions): Promise<Verification[]>;
+  backing<T>(collection: string): CollectionBacking<T>;
+}
+
 /** What a node calls on its partitions. */
 export interface PartitionsPort {
   readonly admin: PartitionAdminPort;
   readonly waits: PartitionWaits;
+  readonly wholeRegion: WholeRegionPort;
   /** Why the starting node does not have its share yet; undefined from the moment that it has. */
   readonly joiningReason: string | undefined;
   /** What a stopping or leaving node waits for. */
@@ -78,6 +94,12 @@ export interface CopyHost {
   readonly drivers: DriverGroup;
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
+  readonly quotas: Set<SessionQuota>;
+  /** The object storage of the node, and its buckets with a backing store. The copy saves its documents there. */
+  readonly objects: Objects;
+  readonly backed: readonly { readonly bucket: string }[];
+  /** Whether a key belongs to the partition. */
+  hasKey(this: void, key: string): boolean;
   /** The channels to the other copies. */
   readonly transport: Transport;
   /** Whether other nodes hold the partition, so that they can replace a damaged data folder. */

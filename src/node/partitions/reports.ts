@@ -6,6 +6,7 @@
  *   partitions/created     all partitions have existed. From then on, a partition without a holder is lost, not new
  *   partitions/paused      an operator has paused the moves
  */
+import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../base/argument.js';
 import type { Engine } from '../../store/engine.js';
 import { COPY_STATES, type CopyState, type Ending, ENDINGS } from '../../sync/partitions/partition-map.js';
@@ -79,6 +80,26 @@ export class Reports {
 
   turn(name: 'created' | 'paused', isOn: boolean): void {
     this.#write(PREFIX + name, isOn);
+  }
+
+  /**
+   * Undoes the changes of `merge` to reports and switches, before any node can see them. Those in a backup describe
+   * other nodes, even if the names are the same.
+   */
+  keepDuring(merge: () => void): void {
+    const store = this.#store;
+    const read = (name: string): unknown => {
+      if (!name.startsWith(NODE_PREFIX)) return store.reservedRegister(name).get();
+      this.#parsed.delete(name);
+      const report = this.of(name.slice(NODE_PREFIX.length));
+      return report && { ...encodeReport(report), at: report.at };
+    };
+    const before = new Map([`${PREFIX}paused`, ...store.reservedNames(PREFIX)].map((name) => [name, read(name)]));
+    merge();
+    for (const name of new Set([...before.keys(), ...store.reservedNames(PREFIX)])) {
+      const value = before.get(name);
+      if (!isDeepStrictEqual(read(name), value)) this.#write(name, value ?? null);
+    }
   }
 
   /** Also writes while memory is full, because moving partitions away is the remedy for that. */

@@ -13,7 +13,7 @@ import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
-import { FORMAT } from './backup.js';
+import { FORMAT, PARTITIONED_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from './turn.js';
@@ -22,6 +22,7 @@ import { Turn } from './turn.js';
 const BRACE = 0x7b;
 
 export interface BackupVisitor {
+  header?(header: BackupHeader): void;
   /** Called with the share of the backup that was read, from 0 to 1. */
   progress?(share: number): void;
   /** Called with each message. */
@@ -52,6 +53,7 @@ async function readAndClose(
 /** Reads a backup to its end. The visitor receives the last message only after everything was checked. */
 async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Promise<BackupSummary> {
   const header = await records.header();
+  visitor.header?.(header);
   // Each message is held back until the next one or the end has been read, because the last message applies the backup.
   let heldBack: Uint8Array | undefined;
   const turn = new Turn();
@@ -59,33 +61,53 @@ async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Prom
     // Yield to the event loop explicitly, because reading a stream that is already in memory never does.
     await turn.pauseIfDue();
     const record = await records.next();
-    const isMessage = record[0] !== BRACE;
-    if (isMessage) {
+    const fields = fieldsOf(record);
+    if (fields === undefined) {
       if (heldBack !== undefined) visitor.message?.(heldBack);
       heldBack = record;
       continue;
     }
-    const { progress, time, keys } = parseJson(record);
+    const { progress } = fields;
     if (typeof progress === 'number') {
       visitor.progress?.(progress);
       continue;
     }
     // A JSON record without `progress` is the end record.
-    const end: BackupEnd = { time: checkText('time', time), keys: Number(keys) };
+    const end = endOf(fields);
     if (heldBack !== undefined) visitor.message?.(heldBack);
     return { ...header, ...end };
   }
+}
+
+/** The fields of a JSON record; undefined for a message. */
+export function fieldsOf(record: Uint8Array): Readonly<Record<string, unknown>> | undefined {
+  return record[0] === BRACE ? parseJson(record) : undefined;
+}
+
+/** Errors: BAD_BACKUP. */
+export function endOf({ time, keys }: Readonly<Record<string, unknown>>): BackupEnd {
+  return { time: checkText('time', time), keys: Number(keys) };
+}
+
+/** Throws BAD_BACKUP unless the backup has `count` partitions. */
+export function checkPartitions({ partitions = 1 }: BackupHeader, count: number): void {
+  if (partitions === count) return;
+  const cause = `the backup was written with --partitions ${partitions}, and this cluster has ${count}`;
+  const remedy = `restore it into a new cluster with --partitions ${partitions}, and copy its keys with merganser export and merganser import`;
+  throw new MerganserError('BAD_BACKUP', `${cause}; ${remedy}`);
 }
 
 /**
  * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY. Also fails if the store
  * refuses writes, as on a stopping node, because the restored data might never reach the peers.
  * @param secret must have signed the backup; undefined accepts every backup
+ * @param around runs each step that can change the store
  */
 export async function restoreBackup(
   store: Engine,
   file: StreamedFile,
   secret: ClusterSecret | undefined,
+  around = (merge: () => void): void => merge(),
 ): Promise<BackupSummary> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
@@ -93,10 +115,10 @@ export async function restoreBackup(
     file.signal?.throwIfAborted();
     store.checkWritable();
     replica.checkMemoryForFrame();
-    reader.read(bytes);
+    around(() => reader.read(bytes));
   };
   try {
-    return await readAndClose(file, { message }, secret);
+    return await readAndClose(file, { header: (header) => checkPartitions(header, 1), message }, secret);
   } catch (error) {
     throw explainError(error);
   } finally {
@@ -117,10 +139,11 @@ function explainError(error: unknown): unknown {
 
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function parseHeader(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node, lacksObjectBytes } = parseUnverified(record);
+  const { merganserBackup, cluster, node, lacksObjectBytes, partitions } = parseUnverified(record);
+  const isPartitioned = merganserBackup === PARTITIONED_FORMAT && Number.isInteger(partitions);
   if (typeof merganserBackup !== 'number')
     throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
-  if (merganserBackup > FORMAT) {
+  if (merganserBackup > FORMAT && !isPartitioned) {
     const message = `the backup has format ${merganserBackup}, and this release reads formats up to ${FORMAT}`;
     throw new MerganserError('BAD_BACKUP', `${message}: use a newer release`);
   }
@@ -129,6 +152,7 @@ function parseHeader(record: Uint8Array | undefined): BackupHeader {
     merganserBackup,
     cluster: checkText('cluster', cluster),
     node: checkText('node', node),
+    ...(isPartitioned && { partitions: partitions as number }),
     ...(lacksObjectBytes === true && { lacksObjectBytes }),
   };
 }
@@ -160,7 +184,7 @@ function parseUnverified(record: Uint8Array | undefined): Readonly<Record<string
 }
 
 /** Reads the records of a backup, and checks their signatures. */
-class BackupDecoder {
+export class BackupDecoder {
   readonly #records: RecordReader;
   readonly #signed: SignedRecords | undefined;
 

@@ -9,6 +9,8 @@ export interface BackupHeader {
   readonly merganserBackup: number;
   readonly cluster: string;
   readonly node: string;
+  /** The number of partitions, if there are several. */
+  readonly partitions?: number;
   /**
    * Set if the backup omits the contents of some objects. Backups never contain the bytes of objects, so this is the
    * case if a bucket without a backing store (such as S3) had objects when the backup began.

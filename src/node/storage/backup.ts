@@ -28,6 +28,8 @@ import { Turn } from './turn.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
 export const FORMAT = 1;
+/** The format of a backup with several partitions (partitions/whole-region/region-backup.ts). */
+export const PARTITIONED_FORMAT = 2;
 /** A longer frame is split into several messages, because a restore must buffer each message within its budget. */
 const FRAME_BYTES = 1 << 20;
 /** The number of bytes between two progress records. */
@@ -127,7 +129,7 @@ class UnreadParts {
 }
 
 /** Encodes the records of a backup, each followed by its signatures. */
-class BackupEncoder {
+export class BackupEncoder {
   readonly #records = new RecordEncoder();
   readonly #signed: SignedRecords | undefined;
 

@@ -61,7 +61,11 @@ export class Backups {
   }
 
   /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, and those of `restoreBackup`. */
-  async restore(backup: AsyncIterable<Uint8Array>, { unsigned = false }: RestoreOptions = {}): Promise<BackupSummary> {
+  async restore(
+    backup: AsyncIterable<Uint8Array>,
+    { unsigned = false }: RestoreOptions = {},
+    around?: (merge: () => void) => void,
+  ): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
     // `connectionMemory` aborts this controller if the node needs the memory of the restore.
     const released = new AbortController();
@@ -70,7 +74,7 @@ export class Backups {
       const { replica } = store;
       const before = replica.vv.clone();
       // Without a secret, `restoreBackup` does not verify the signature.
-      const summary = await restoreBackup(store, file, unsigned ? undefined : secret);
+      const summary = await restoreBackup(store, file, unsigned ? undefined : secret, around);
       log.info({ ...summary }, 'merged a backup');
       const writes = new VersionVector();
       for (const [actor, dot] of replica.vv.dots.entries()) {

@@ -57,7 +57,9 @@ export interface DiskFile {
 export class Folder implements Disk {
   readonly path: string;
   replacements = 0;
-  #lock: FolderLock;
+  /** Undefined in a subfolder, which the lock of `#parent` covers. */
+  #lock: FolderLock | undefined;
+  readonly #parent: Folder | undefined;
   /** The `#recreateAndLock` in flight, which concurrent callers of `#lockAgain` share. */
   #locking: Promise<void> | undefined;
   /** The device and inode of the folder, which tell it from a later folder at the same path. */
@@ -65,17 +67,22 @@ export class Folder implements Disk {
   /** The device and inode of the lock file. */
   #lockId: string | undefined;
 
-  private constructor(path: string, lock: FolderLock) {
+  private constructor(path: string, lock: FolderLock | undefined, parent: Folder | undefined) {
+    this.#parent = parent;
     this.path = path;
     this.#lock = lock;
   }
 
-  /** Creates the folder if it does not exist. Errors: BAD_DATA_FOLDER. */
-  static async open(path: string): Promise<Folder> {
+  /**
+   * Creates the folder if it does not exist. Errors: BAD_DATA_FOLDER.
+   * @param parent an open folder that contains this one, which then takes no lock of its own
+   */
+  static async open(path: string, parent?: Folder): Promise<Folder> {
     if (path === '') throw new MerganserError('BAD_DATA_FOLDER', 'the path of the data folder is empty');
     try {
+      if (parent) await parent.#ensureExists();
       await makeFolder(resolve(path));
-      const folder = new Folder(resolve(path), await FolderLock.take(path));
+      const folder = new Folder(resolve(path), parent ? undefined : await FolderLock.take(path), parent);
       await folder.#rememberIds();
       return folder;
     } catch (error) {
@@ -89,7 +96,7 @@ export class Folder implements Disk {
     const [folderId, lockId] = await this.#readIds();
     // Release only this process's own lock. Releasing deletes the file at the lock's path, which may by now belong to
     // another process.
-    if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock.release();
+    if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock?.release();
   }
 
   async names(): Promise<string[]> {
@@ -110,6 +117,7 @@ export class Folder implements Disk {
   async #ensureLocked(): Promise<void> {
     const [folderId, lockId] = await this.#readIds();
     if (folderId !== this.#folderId) throw new Error('the folder was deleted or moved');
+    if (this.#parent) return this.#parent.#ensureLocked();
     if (lockId === this.#lockId) return;
     if (lockId !== undefined) throw new Error('another process uses the folder; each node needs one of its own');
     // Only the lock was removed, for example by a program that cleans up.
@@ -129,16 +137,22 @@ export class Folder implements Disk {
 
   async #recreateAndLock(): Promise<void> {
     const hasDisappeared = (await idOf(this.path)) !== this.#folderId;
+    if (this.#parent) await this.#parent.#ensureExists();
     if (hasDisappeared) await makeFolder(this.path);
-    this.#lock = await FolderLock.take(this.path);
+    if (!this.#parent) this.#lock = await FolderLock.take(this.path);
     await this.#rememberIds();
     if (hasDisappeared) this.replacements++;
   }
 
-  async create(name: string): Promise<DiskFile> {
+  /** Like `#ensureLocked`, but creates a folder again that has disappeared. */
+  async #ensureExists(): Promise<void> {
     const isSameFolder = (await idOf(this.path)) === this.#folderId;
     if (isSameFolder) await this.#ensureLocked();
     else await this.#lockAgain();
+  }
+
+  async create(name: string): Promise<DiskFile> {
+    await this.#ensureExists();
     return new AppendedFile(await open(join(this.path, name), 'ax', PRIVATE_FILE));
   }
 

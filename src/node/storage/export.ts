@@ -117,14 +117,17 @@ export async function importKeys(
   } catch (error) {
     await turn.run(importer.abandon());
     if (!(error instanceof MerganserError)) throw error;
-    const before = dryRun ? '' : '; the keys before it are imported';
-    throw new MerganserError(error.code, `line ${lineNumber}: ${error.message}${before}`);
+    throw errorAtLine(error, lineNumber, dryRun);
   }
   return importer.summary;
 }
 
+export function errorAtLine({ code, message }: MerganserError, line: number, isDryRun: boolean): MerganserError {
+  return new MerganserError(code, `line ${line}: ${message}${isDryRun ? '' : '; the keys before it are imported'}`);
+}
+
 /** Parses one line of an export. Errors: BAD_ARGUMENT, BAD_VALUE. */
-function parseLine(line: string): PlainKey {
+export function parseLine(line: string): PlainKey {
   let plain: Partial<PlainKey> | null;
   try {
     plain = JSON.parse(line) as Partial<PlainKey> | null;

@@ -42,6 +42,8 @@ export class BeforeImages {
   mergedOverlay: number | undefined;
   /** Called when a snapshot is closed because memory is short. */
   onForcedClose: (images: SnapshotImages) => void = () => undefined;
+  /** The stores whose images count towards the same limits, including this one: a node's copies of partitions. */
+  group: Set<BeforeImages> = new Set([this]);
 
   constructor(replica: ImagedReplica) {
     this.#replica = replica;
@@ -59,6 +61,10 @@ export class BeforeImages {
 
   get bytes(): number {
     return this.#open.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  get #openInGroup(): SnapshotImages[] {
+    return [...this.group].flatMap(({ open }) => open);
   }
 
   /** Opens a snapshot. @param time milliseconds since 1970 */
@@ -80,11 +86,11 @@ export class BeforeImages {
 
   /** Frees memory by closing the largest snapshot. Pinned snapshots (`isPinned`) are exempt. */
   closeLargest(sizeOf = ({ bytes }: SnapshotImages): number => bytes): void {
-    const [first, ...others] = this.#open.filter(({ isPinned }) => !isPinned);
+    const [first, ...others] = this.#openInGroup.filter(({ isPinned }) => !isPinned);
     if (first === undefined) return;
     const largest = others.reduce((max, images) => (sizeOf(images) > sizeOf(max) ? images : max), first);
     largest.isForcedClosed = true;
-    this.closeSnapshot(largest);
+    for (const one of this.group) if (one.#open.includes(largest)) one.closeSnapshot(largest);
     this.onForcedClose(largest);
   }
 
@@ -96,7 +102,7 @@ export class BeforeImages {
   limitKeptBytes(maxBytes: number): void {
     const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>
       isPinned || isBrief ? 0 : bytes + keptBytes;
-    if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > maxBytes) this.closeLargest(sizeOf);
+    if (this.#openInGroup.reduce((sum, images) => sum + sizeOf(images), 0) > maxBytes) this.closeLargest(sizeOf);
   }
 
   /** Copies a cell's state for each open snapshot that has no image of it. Must be called before the state changes. */
@@ -140,6 +146,6 @@ export class BeforeImages {
     }
     if (this.#imagesSinceCheck < IMAGES_PER_CHECK) return;
     this.#imagesSinceCheck = 0;
-    if (this.bytes > this.limitBytes) this.closeLargest();
+    if (this.#openInGroup.reduce((sum, { bytes }) => sum + bytes, 0) > this.limitBytes) this.closeLargest();
   }
 }

@@ -68,6 +68,11 @@ export class SnapshotCopies {
     }
   }
 
+  /** Releases the copies of the snapshots that `isEnded` selects, because their store is closed. */
+  releaseOf(isEnded: (owner: Owner) => boolean): void {
+    for (const copy of this.#sizes.keys()) if (isEnded(copy.owner)) copy.release();
+  }
+
   /** Records the size of a copy. May release it, or others. */
   updateSizeAndMakeRoom(copy: Releasable, bytes: number): void {
     const growth = bytes - this.#sizeOf(copy);

@@ -22,16 +22,24 @@ export interface Moves {
   readonly incoming: number;
 }
 
-export function planMoves(map: PartitionMap, self: MapNode, isPaused: boolean): Moves {
+/** @param selectFitting returns those of the missing partitions for which the node has memory */
+export function planMoves(
+  map: PartitionMap,
+  self: MapNode,
+  isPaused: boolean,
+  selectFitting = (missing: number[]): number[] => missing,
+): Moves {
   const { states, ending } = self;
   const hasSource = (partition: number): boolean => map.servers(partition).length > 0;
   const fetching = map.partitions.filter((one) => states[one] === 'copying' && hasSource(one)).length;
   const dropping = states.filter((state) => state === 'dropping').length;
   const wanted = ending === undefined ? wantedPartitions(map, self, isPaused) : [];
   // Partitions with the fewest copies are most at risk, so they come first.
-  const missing = wanted
-    .filter((one) => states[one] === undefined && hasSource(one))
-    .sort((a, b) => map.keepers(a).length - map.keepers(b).length);
+  const missing = selectFitting(
+    wanted
+      .filter((one) => states[one] === undefined && hasSource(one))
+      .sort((a, b) => map.keepers(a).length - map.keepers(b).length),
+  );
   const mayDrop = !isPaused && (ending === undefined || ending === 'leaving');
   const surplus = mayDrop ? map.partitions.filter((one) => isSurplus(map, self, one)) : [];
   return {

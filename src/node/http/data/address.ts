@@ -12,7 +12,7 @@ import { checkKnown } from '../../../base/known-options.js';
 /** The beginning of the paths of data. */
 export const DATA_PATH = '/v1/';
 /** The paths under `/v1/` that are not part of the data API. */
-const ADMINISTRATION = /^\/v1\/(?:admin|join|backup|export|import|slices)(?:[/?]|$)/;
+const ADMINISTRATION = /^\/v1\/(?:admin|join|backup|export|import|parts|slices)(?:[/?]|$)/;
 
 /** A run of percent-encoded bytes. */
 const ESCAPES = /(?:%[\da-f]{2})+/gi;

@@ -1,0 +1,85 @@
+/**
+ * The backup of a cluster with partitions. It has the records of storage/backup.ts, under one chain of signatures:
+ *
+ *   header, with the number of partitions
+ *   for the cluster store, and then for each partition: its messages, and a progress record with its time and keys
+ *   end, with the time of the earliest part
+ *
+ * Between nodes, each part travels as an ordinary backup.
+ * Invariant: only a backup with all parts has an end record. A restore merges each part completely or not at all.
+ */
+import { MerganserError } from '../../../base/error.js';
+import { BackupEncoder, FORMAT, PARTITIONED_FORMAT } from '../../storage/backup.js';
+import { BackupDecoder, checkPartitions, endOf, fieldsOf } from '../../storage/backup-reader.js';
+import type { BackupEnd, BackupHeader, BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
+import { StreamedFile } from '../../storage/streamed-file.js';
+import type { Partitions } from '../partitions.js';
+import type { Bytes, Download, Parts } from './parts.js';
+
+export async function* writeRegionBackup({ host, count }: Partitions, parts: Parts): Download {
+  const { secret } = host.access;
+  const output = new BackupEncoder(secret);
+  const ends: BackupEnd[] = [];
+  for (let part = 0; part <= count; part++) {
+    const file = new StreamedFile(part === 0 ? host.backups.write() : parts.stream(part - 1, { action: 'backup' }));
+    try {
+      const input = new BackupDecoder(file, secret);
+      const header = await input.header();
+      if (part === 0) yield output.json({ ...header, merganserBackup: PARTITIONED_FORMAT, partitions: count });
+      const end = yield* copyMessages(input, output);
+      ends.push(end);
+      yield output.json({ progress: part / count, ...end });
+    } finally {
+      await file.close();
+    }
+  }
+  yield output.json({ time: ends[0]?.time, keys: ends.reduce((sum, { keys }) => sum + keys, 0) });
+}
+
+/** Errors: BAD_BACKUP, PARTITION_UNAVAILABLE, and those of the restore at a copy. */
+export async function restoreRegionBackup(
+  { host, count, reports }: Partitions,
+  parts: Parts,
+  backup: Bytes,
+  { unsigned = false }: RestoreOptions,
+): Promise<BackupSummary> {
+  const { secret } = host.access;
+  const released = new AbortController();
+  const file = new StreamedFile(backup, released.signal);
+  const input = new BackupDecoder(file, unsigned ? undefined : secret);
+  async function* nextPart({ cluster, node }: BackupHeader): Download {
+    const output = new BackupEncoder(secret);
+    yield output.json({ merganserBackup: FORMAT, cluster, node });
+    yield output.json(yield* copyMessages(input, output));
+  }
+  const restore = async (): Promise<BackupSummary> => {
+    const header = await input.header();
+    checkPartitions(header, count);
+    const all = parts.all();
+    await host.backups.restore(nextPart(header), {}, (merge) => reports.keepDuring(merge));
+    let merged = 0;
+    try {
+      for (; merged < all.length; merged++) await parts.run(merged, { action: 'restore' }, nextPart(header));
+      return { ...header, ...endOf(fieldsOf(await input.next()) ?? {}) };
+    } catch (error) {
+      if (!(error instanceof MerganserError)) throw error;
+      const state = `${merged} of ${count} partitions are restored, and it is safe to repeat the restore`;
+      throw new MerganserError(error.code, `${error.message}; ${state}`);
+    }
+  };
+  const restoring = restore().finally(() => file.close());
+  return host.connectionMemory.countDuring('a restore', () => file.bufferedBytes, restoring, released);
+}
+
+/** Signs the messages of one part anew. Returns the content of the record that ends the part. */
+async function* copyMessages(
+  input: BackupDecoder,
+  output: BackupEncoder,
+): AsyncGenerator<Uint8Array, BackupEnd, undefined> {
+  for (;;) {
+    const record = await input.next();
+    const fields = fieldsOf(record);
+    if (fields === undefined) yield output.encode(record);
+    else if ('time' in fields) return endOf(fields);
+  }
+}
