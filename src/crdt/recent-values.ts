@@ -32,6 +32,12 @@ export class RecentValues {
   #newest = 0;
   /** The total `size` of all cached values. */
   #size = 0;
+  #maxBytes = MAX_BYTES;
+
+  /** Divides the memory among this many caches, such as those of a node's partitions. */
+  shareAmong(caches: number): void {
+    this.#maxBytes = Math.floor(MAX_BYTES / caches);
+  }
 
   /** Looks up the number in a slot. Returns undefined if the number is not a place, such as a reference to bytes. */
   get(slotValue: number): Recent | undefined {
@@ -40,14 +46,14 @@ export class RecentValues {
 
   /**
    * Advances in the ring, evicting the oldest values until the new one fits. Stores it, and returns its place.
-   * @param recent its size must not exceed MAX_BYTES, or the loop would never end
+   * @param recent if it exceeds the limit by itself, it becomes the only value
    * @param evict must make the slot of the value at this place refer to bytes, and call `remove`
    */
   add(recent: Recent, evict: (place: number) => void): number {
     do {
       this.#newest = (this.#newest % PLACES) + 1;
       if (this.#values[this.#newest] !== undefined) evict(this.#newest);
-    } while (this.#size + recent.size > MAX_BYTES);
+    } while (this.#size + recent.size > this.#maxBytes && this.#size > 0);
     this.#values[this.#newest] = recent;
     this.#size += recent.size;
     return this.#newest;

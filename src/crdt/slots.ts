@@ -376,6 +376,11 @@ export class Slots {
     return this.#capacity * SLOT_BYTES + this.pairs.bytes + this.arena.bytes;
   }
 
+  /** Limits the cache of recent values to its share, if this many stores are in one node. */
+  shareCacheAmong(stores: number): void {
+    this.#recents.shareAmong(stores);
+  }
+
   /** The cell that is about to change, which will own new encoded values; NO_OWNER if there is none. */
   get owner(): number {
     return this.home === NO_SLOT ? NO_OWNER : this.home - HOME;

@@ -47,8 +47,10 @@ const RECORDS_PER_CALL = 16;
 
 interface Page {
   readonly number: number;
-  /** The content until it is on disk. */
+  /** The content from `memoryStart` on, until it is on disk. */
   memory: Uint8Array | undefined;
+  /** The records before this offset are on disk. Always 0 if the buffer has the size of a page. */
+  memoryStart: number;
   /** Length of all records, including released ones. The next record begins here. */
   filledBytes: number;
   /** Length of the records whose strings are in use, in bytes. */
@@ -82,7 +84,11 @@ export class SpilledBytes {
   /** Copies a string to the current page, and returns its new reference. */
   readonly #copyToCurrentPage = (reference: number): number => this.add(this.read(reference), this.owner(reference));
 
-  constructor(file: SpillFile) {
+  readonly #bufferBytes: number;
+
+  /** @param bufferBytes less than a page if a node has many stores. Pages are then written in several pieces */
+  constructor(file: SpillFile, bufferBytes: number = PAGE_BYTES) {
+    this.#bufferBytes = bufferBytes;
     this.#file = file;
   }
 
@@ -104,8 +110,9 @@ export class SpilledBytes {
   add(bytes: Uint8Array, owner: number): number {
     const size = recordSize(bytes.length);
     const page = this.#pageFor(size);
-    const memory = page.memory as Uint8Array;
-    const at = page.filledBytes;
+    const memory = this.#bufferFor(page, size);
+    const position = page.number * PAGE_BYTES + page.filledBytes;
+    const at = page.filledBytes - page.memoryStart;
     const header = new DataView(memory.buffer, memory.byteOffset + at, HEADER_BYTES);
     header.setUint32(OWNER_OFFSET, owner);
     header.setUint32(LENGTH_OFFSET, bytes.length);
@@ -113,7 +120,9 @@ export class SpilledBytes {
     page.filledBytes += size;
     page.liveBytes += size;
     this.#liveBytes += size;
-    return referenceTo(page.number * PAGE_BYTES + at, bytes.length);
+    // Do not keep a buffer that was enlarged for this string.
+    if (size > this.#bufferBytes) this.#flush(page);
+    return referenceTo(position, bytes.length);
   }
 
   /** Returns a copy of the string. Errors: DISK_FAILED. */
@@ -192,7 +201,7 @@ export class SpilledBytes {
 
   /** Memory of the pages that are not on disk. */
   get memoryBytes(): number {
-    return (this.#unwritten.length + (this.#current === undefined ? 0 : 1)) * PAGE_BYTES;
+    return [...this.#unwritten, this.#current].reduce((sum, page) => sum + (page?.memory?.length ?? 0), 0);
   }
 
   /** Size of the strings in use. */
@@ -210,14 +219,36 @@ export class SpilledBytes {
     if (current !== undefined && current.filledBytes + size <= PAGE_BYTES) return current;
     if (current !== undefined && !this.#flush(current)) this.#unwritten.push(current);
     const page = this.#freePages.pop() ?? this.#appendPage();
-    page.memory = this.#spareBuffer ?? new Uint8Array(PAGE_BYTES);
-    this.#spareBuffer = undefined;
     this.#current = page;
     return page;
   }
 
+  /** Returns the buffer of the current page, with room for `size` more bytes. */
+  #bufferFor(page: Page, size: number): Uint8Array {
+    const { memory } = page;
+    if (memory !== undefined && page.filledBytes - page.memoryStart + size <= memory.length) return memory;
+    if (memory !== undefined && !this.#flush(page)) {
+      // The disk fails, so the rest of the page stays in memory.
+      page.memory = new Uint8Array(PAGE_BYTES);
+      page.memory.set(memory);
+      return page.memory;
+    }
+    page.memoryStart = page.filledBytes;
+    page.memory =
+      size > this.#bufferBytes ? new Uint8Array(size) : (this.#spareBuffer ?? new Uint8Array(this.#bufferBytes));
+    this.#spareBuffer = undefined;
+    return page.memory;
+  }
+
   #appendPage(): Page {
-    const page = { number: this.#pages.length, memory: undefined, filledBytes: 0, liveBytes: 0, isImmovable: false };
+    const page = {
+      number: this.#pages.length,
+      memory: undefined,
+      memoryStart: 0,
+      filledBytes: 0,
+      liveBytes: 0,
+      isImmovable: false,
+    };
     this.#pages.push(page);
     return page;
   }
@@ -225,8 +256,9 @@ export class SpilledBytes {
   /** Writes a page to the file and releases its buffer. Returns false if the write failed. */
   #flush(page: Page): boolean {
     if (page.memory === undefined) return true;
-    if (!this.#file.write(page.memory.subarray(0, page.filledBytes), page.number * PAGE_BYTES)) return false;
-    this.#spareBuffer = page.memory;
+    const unwritten = page.memory.subarray(0, page.filledBytes - page.memoryStart);
+    if (!this.#file.write(unwritten, page.number * PAGE_BYTES + page.memoryStart)) return false;
+    if (page.memory.length === this.#bufferBytes) this.#spareBuffer = page.memory;
     page.memory = undefined;
     return true;
   }
@@ -234,6 +266,7 @@ export class SpilledBytes {
   /** Makes a page without strings in use available for new ones. */
   #freePage(page: Page): void {
     page.filledBytes = 0;
+    page.memoryStart = 0;
     if (page === this.#current) return;
     page.memory = undefined;
     this.#unwritten = this.#unwritten.filter((other) => other !== page);
@@ -255,11 +288,11 @@ export class SpilledBytes {
 
   /** Reads a range of the file, or of the page's buffer if the page is not on disk yet. */
   #readFile(position: number, length: number): Uint8Array {
-    const { memory } = this.#pageAt(position);
     const bytes = new Uint8Array(length);
-    const start = position % PAGE_BYTES;
-    if (memory === undefined) this.#file.read(bytes, position);
-    else bytes.set(memory.subarray(start, start + length));
+    const { memory, memoryStart } = this.#pageAt(position);
+    const at = (position % PAGE_BYTES) - memoryStart;
+    if (memory === undefined || at < 0) this.#file.read(bytes, position);
+    else bytes.set(memory.subarray(at, at + length));
     return bytes;
   }
 

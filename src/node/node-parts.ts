@@ -88,6 +88,8 @@ export interface NodeResources {
 const COPY_SCRUB_MS = 600_000;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
 const RESTING_MEMORY_SHARE = 0.6;
+/** Their journals are compacted earlier, or a node with little data would read gigabytes at its start. */
+const COPY_CHECKPOINT_BYTES = 4 << 20;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -314,6 +316,7 @@ export class NodeParts {
       isAlone: () => this.isAlone,
       hasSeeds: join.length > 0 || this.host?.hasOtherHolders === true,
       acceptDamage,
+      ...(this.host && { checkpointBytes: COPY_CHECKPOINT_BYTES }),
       checkMemory: () => this.memory.checkWhileLoading(),
       // The copies of partitions read their journals at the same time.
       ghostBytes: ghostBudget(maxMemory) / this.#options.partitions,

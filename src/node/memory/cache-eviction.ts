@@ -15,7 +15,7 @@
  * Example without a data folder: the limit is 1,000 MB, and 660 MB are in use, 100 MB of them outside the store. The
  * allowance is 600 − 100 = 500 MB, so values of 60 MB are evicted.
  *
- * With partitions, all stores of the node have one allowance together, and the largest cache evicts first.
+ * With partitions, all stores of the node have one allowance together, and the one with the most values evicts.
  */
 import type { Caches } from '../../store/caches.js';
 import type { Engine } from '../../store/engine.js';
@@ -82,7 +82,7 @@ export class CacheEviction {
     for (const { replica } of this.#engines) {
       const { caches } = replica;
       if (caches === undefined || except?.includes(caches) === true) continue;
-      if (largest === undefined || caches.bytes > largest.bytes) largest = caches;
+      if (largest === undefined || caches.size > largest.size) largest = caches;
     }
     return largest;
   }

@@ -25,6 +25,8 @@ import { Spill } from './spill.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
+/** `MemoryLimit.admit` reserves this many times the largest value for each write, which covers as many stores. */
+const STORES_PER_ALLOWANCE = 16;
 
 export interface MemoryControlOptions {
   /** `maxMemory` of the node. */
@@ -93,7 +95,7 @@ export class MemoryControl {
     engine.admitWrites = this.#admit;
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
-    this.#divideDocumentCache();
+    this.#divideCaches();
     this.#limitSnapshots(maxBytes);
     if (host === undefined) return;
     const { beforeImages, snapshotCopies } = host.#engine.replica;
@@ -174,13 +176,16 @@ export class MemoryControl {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     this.#engines.delete(this.#engine);
     this.#controls.delete(this);
-    this.#divideDocumentCache();
+    this.#divideCaches();
     beforeImages.group.delete(beforeImages);
     snapshotCopies.releaseOf((owner) => beforeImages.open.some((images) => images === owner));
   }
 
-  #divideDocumentCache(): void {
-    for (const { replica } of this.#engines) replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
+  #divideCaches(): void {
+    for (const { replica } of this.#engines) {
+      replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
+      replica.slots.shareCacheAmong(this.#engines.size);
+    }
   }
 
   #releaseSome(): void {
@@ -196,7 +201,7 @@ export class MemoryControl {
     // If memory is short, first move and evict some values. Only `limit` decides whether the write is refused.
     this.#releaseSome();
     // All stores of the node write into the same free memory.
-    return Math.floor(this.limit.admit() / this.#engines.size);
+    return Math.floor(this.limit.admit() / Math.ceil(this.#engines.size / STORES_PER_ALLOWANCE));
   };
 
   /** The store cannot measure memory itself, so it calls these hooks. */

@@ -21,6 +21,8 @@ const TARGET_SHARE = 0.55;
 /** Time that moving may take during a write, and between two turns of the event loop, in milliseconds. */
 const WRITE_MS = 0.25;
 const TURN_MS = 4;
+/** The write buffer of a partition's copy. The usual 2 MB would add up to more than small nodes have. */
+const COPY_BUFFER_BYTES = 64 << 10;
 
 export class Spill {
   readonly #engine: Engine;
@@ -39,7 +41,7 @@ export class Spill {
     this.#engine = engine;
     this.#memory = memory;
     this.#file = file;
-    this.#spilledBytes = new SpilledBytes(file);
+    this.#spilledBytes = new SpilledBytes(file, host && COPY_BUFFER_BYTES);
     engine.replica.useDisk(this.#spilledBytes);
   }
 

@@ -25,6 +25,8 @@ export interface StoredDataOptions {
   readonly checkMemory: () => void;
   /** The memory that tombstones (ghosts) may take while the folder is read, in bytes. */
   readonly ghostBytes: number;
+  /** The least growth of the journal between two checkpoints, if not the usual one. */
+  readonly checkpointBytes?: number;
   /** Whether the node has no listener and no addresses to join, so that its cluster consists of itself. */
   readonly isAlone: () => boolean;
   /** Whether the node has addresses of other nodes, which may have the data that the disk has lost. */
@@ -53,6 +55,7 @@ export class StoredData {
       onSynced,
       checkMemory,
       ghostBytes,
+      ...(options.checkpointBytes !== undefined && { checkpointBytes: options.checkpointBytes }),
     });
     this.members = new MemberFile(folder, log, isAlone);
   }

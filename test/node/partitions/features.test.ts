@@ -95,8 +95,7 @@ it('documents reach their backing store across a move, and are loaded into their
   const setPolicy = (node: MerganserNode): void => {
     for (const copy of partitionsOf(node).copies()) copy.node.store.collection('calls', { backing: 'box' });
   };
-  const files = async (): Promise<string[]> =>
-    (await readdir(`${folder}/box`, { recursive: true })).filter((name) => name.endsWith('.json'));
+  const files = async (): Promise<string[]> => (await readdir(`${folder}/box`)).filter((name) => name.endsWith('json'));
   const a = await aHolder('a', undefined, options);
   setPolicy(a);
   for (const id of IDS) a.storeOf(`calls:${id}`).collection('calls').set(id, { id });

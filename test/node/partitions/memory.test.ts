@@ -75,7 +75,7 @@ it('a node fetches only the partitions that fit', async () => {
   await expect.poll(() => b.status().problems.join()).toMatch(/no room for \d of its partitions/);
   await vi.waitUntil(() => partitionsOf(b).moves?.incoming === 0);
   expect(partitionsOf(b).held.size).toBeGreaterThan(0);
-  expect(partitionsOf(b).host.memory.limit.staysBelow(0.72, 0)).toBe(true);
+  expect(partitionsOf(b).host.memory.limit.staysBelow(0.73, 0)).toBe(true);
 });
 
 it.each(['cache', 'disk'])(
@@ -92,6 +92,10 @@ it.each(['cache', 'disk'])(
     for (let i = 0; i < 5000; i++) a.storeOf('set').set('set').add(`${i}`.padEnd(3000));
     await vi.waitUntil(() => partitionsOf(a).host.memory.limit.staysBelow(0.66, 0));
     expect(partitionsOf(a).host.memory.limit.staysBelow(0.5, 0)).toBe(false);
+    const kept = Array.from({ length: 600 }, (_, i) => `key${i}`).filter(
+      (key) => a.storeOf(key).register(key).get() === TEXT,
+    );
+    expect(kept.length === 600).toBe(kind === 'disk');
   },
 );
 

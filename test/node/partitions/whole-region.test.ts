@@ -123,7 +123,7 @@ describe('an import with partitions', () => {
   it('names the wrong line, and imports the keys before it', async () => {
     const nodes = await aRegion(['a', 'b']);
     const key = aKeyAt(nodes[1], 'wrong');
-    const begun = JSON.stringify({ key, type: 'set', value: [1], more: true });
+    const begun = JSON.stringify({ key, type: 'set', value: ['x'], more: true });
     for (const wrong of [
       ['', '{'],
       ['', counterLine(key, 'text')],

@@ -41,10 +41,12 @@ export class Parts {
     this.#partitions = partitions;
   }
 
-  /** The numbers of all partitions. Errors: PARTITION_UNAVAILABLE or NOT_READY, unless each one is served. */
+  /** The numbers of all partitions. Errors: PARTITION_UNAVAILABLE or NOT_READY, unless each one is served or loading. */
   all(): number[] {
-    const { map } = this.#partitions;
-    const missing = map.partitions.find((one) => map.servers(one).length === 0);
+    const { held, map } = this.#partitions;
+    const missing = map.partitions.find(
+      (one) => held.get(one)?.state !== 'loading' && !map.holders(one).some(({ isUp }) => isUp),
+    );
     if (missing !== undefined) throw this.#partitions.unavailable(missing);
     return map.partitions;
   }
