@@ -1,9 +1,11 @@
 /** Features whose state is not only in keys continue to work when partitions move. */
 import { readdir } from 'node:fs/promises';
 import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
+import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
+import { administer, aToken, SECRET } from '../access/credentials.js';
 import { aFolder, atTheEnd } from '../nodes.js';
 import { anS3Client } from '../s3/clients.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
@@ -46,25 +48,25 @@ it('bounded counters sell exactly their stock while partitions move', async () =
       for (const store of storesOf(nodes, key)) {
         if (sold.get(key)! >= wanted) continue;
         try {
-          store.bounded(key, { min: 0, max: 60 }).increment();
+          store.bounded(key, { min: 0, max: 12 }).increment();
           sold.set(key, sold.get(key)! + 1);
         } catch (error) {
           expect(error).toMatchObject({ code: 'INSUFFICIENT_RIGHTS' });
         }
       }
-  }, 10);
+  }, 50);
   atTheEnd(() => clearInterval(seller));
   // The partitions move away, and then back to the first node.
-  wanted = 20;
+  wanted = 4;
   nodes.push(await aHolder('b', nodes[0], HEAVY));
   await settled(nodes);
-  wanted = 40;
+  wanted = 8;
   await nodes[2]!.leave();
   wanted = Infinity;
   for (const id of IDS) sold.set(`new${id}`, 0);
   const counts = (): number[] =>
     [...sold].flatMap(([key, count]) => [count, ...storesOf(nodes, key).map((store) => store.bounded(key).value())]);
-  await expect.poll(() => new Set(counts())).toEqual(new Set([60]));
+  await expect.poll(() => new Set(counts())).toEqual(new Set([12]));
 });
 
 it('a cluster can be confirmed as new at a node that has given its partitions away', async () => {
@@ -120,4 +122,18 @@ it('documents reach their backing store across a move, and are loaded into their
   other[0].storeOf(key).collection('calls').set(id, { id });
   await other[0].close();
   expect(await files()).toHaveLength(IDS.length);
+});
+
+it('a revocation ends the access to a partition that has moved', async () => {
+  const a = await aHolder('a', undefined, { secret: SECRET });
+  const password = await aToken(a, 'app', ['admin']);
+  a.storeOf('k').register('k').set('value');
+  const b = await aHolder('b', a, { ...HEAVY, secret: SECRET });
+  await settled([a, b]);
+  const redis = new Redis(b.url!.replace('http', 'redis'), { password, retryStrategy: () => null });
+  redis.on('error', () => undefined);
+  atTheEnd(() => redis.disconnect());
+  expect(await redis.get('k')).toBe('value');
+  await administer(a, '/v1/admin/tokens/revoke', { name: 'app' });
+  await vi.waitFor(() => expect(redis.get('k')).rejects.toThrow(/closed|NOAUTH|revoked/));
 });

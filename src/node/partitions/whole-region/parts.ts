@@ -45,7 +45,7 @@ export class Parts {
   all(): number[] {
     const { held, map } = this.#partitions;
     const missing = map.partitions.find(
-      (one) => held.get(one)?.state !== 'loading' && !map.holders(one).some(({ isUp }) => isUp),
+      (one) => (held.get(one)?.state ?? 'copying') === 'copying' && !map.holders(one).some(({ isUp }) => isUp),
     );
     if (missing !== undefined) throw this.#partitions.unavailable(missing);
     return map.partitions;
