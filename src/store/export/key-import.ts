@@ -177,7 +177,8 @@ export class KeyImport {
 
   /** Validates an object by writing it under an unused name, in transactions that are rolled back. */
   *#validateByTrial(plain: PlainKey): Steps<void> {
-    let key = 'trial';
+    // The store of a partition accepts only its own keys, so the name has a suitable hash tag there.
+    let key = this.#access.replica.scope?.chooseId('', (n) => `{${n}}trial`) ?? 'trial';
     while (this.#isUsed(key)) key += '.';
     for (const write of plainWrites(this.#store, this.#access, { ...plain, key })) {
       try {

@@ -115,6 +115,7 @@ describe('an import with partitions', () => {
     expect(lines.includes('"more":true')).toBe(true);
     expect((await importAt(nodes[0], lines, '?dry-run')).body).toMatchObject({ imported: 42 });
     expect((await importAt(nodes[0], lines)).body).toMatchObject({ imported: 42 });
+    expect((await importAt(nodes[1], lines.split('\n', 6).join('\n'), '?replace')).body).toMatchObject({ imported: 6 });
     const sorted = (text: string): string => text.split('\n').sort().join();
     expect(sorted(await exportAt(nodes[1])) === sorted(lines)).toBe(true);
     expect(partitionsOf(nodes[0]).host.engine.keys()).toEqual([]);

@@ -3,6 +3,7 @@
  * and fails if one is missing.
  */
 import { type BackingRequest, documentKey, documentPrefix } from '../../../base/collection-name.js';
+import { hasHashTag } from '../../../base/hash-slot.js';
 import type { ExactDigest } from '../../../store/exact-digest.js';
 import { fromJson } from '../../../store/export/json-value.js';
 import type { ImportSummary } from '../../../store/export/key-import.js';
@@ -20,8 +21,6 @@ import { RegionImport } from './region-import.js';
 
 /** The states of a comparison, the worst first. */
 const STATES = ['DIFFERENT', 'not comparable yet', 'equal'];
-/** Matches the beginning of a key if that already has the hash tag. */
-const HASH_TAG = /^[^{]*\{[^}]+\}/;
 
 export class WholeRegion implements WholeRegionPort {
   readonly #partitions: Partitions;
@@ -99,7 +98,7 @@ export class WholeRegion implements WholeRegionPort {
 
   /** The partitions that can have keys with this beginning. */
   #partitionsWith(prefix: string): number[] {
-    return HASH_TAG.test(prefix) ? [this.#partitions.of(prefix)] : this.#parts.all();
+    return hasHashTag(prefix) ? [this.#partitions.of(prefix)] : this.#parts.all();
   }
 
   async *#export(partitions: readonly number[], prefix: string): Download {
