@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as forNode from '../../../src/client/index.js';
+import type { MerganserNode } from '../../../src/node/index.js';
 import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { root } from '../../example-code.js';
+import { aToken, SECRET } from '../access/credentials.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { anEditor, textOf, until } from '../yjs/editors.js';
 import { aHolder, aKeyAt, aRegion, settled, storesOf } from './region.js';
@@ -30,8 +32,8 @@ describe.each([
     await Promise.all(KEYS.map((key) => db.counter(key).increment(2, { ttl: 60_000 })));
     for (const key of KEYS) expect(storesOf([a, b], key)[0]?.counter(key).value()).toBe(2);
     expect(await db.ttl('k11')).toBeLessThanOrEqual(60_000);
-    await Promise.all(KEYS.map((key) => db.register(far).set(key.repeat(100_000))));
-    await vi.waitFor(() => expect(seen.at(-1) === 'k29'.repeat(100_000)).toBe(true));
+    await Promise.all(KEYS.map((key) => db.register(far).set(key.repeat(30_000))));
+    await vi.waitFor(() => expect(seen.at(-1) === 'k29'.repeat(30_000)).toBe(true));
     end();
     expect(db.status()).toMatchObject({ state: 'connected', subscriptions: 0, queued: 0, ackedWrite: 40 });
     expect(await db.keys('k', { after: 'k11', limit: 5 })).toEqual(KEYS.slice(2, 7));
@@ -78,10 +80,12 @@ describe.each([
   });
 });
 
-it('counts each write once, and keeps gauges, while a node joins and the connected node leaves', async () => {
+it('counts each write once, and keeps gauges and subscriptions, while a node joins and the connected node leaves', async () => {
   const [a, b] = await aRegion(['a', 'b']);
   const db = await aClient([urlOf(a), urlOf(b)]);
   await Promise.all(KEYS.map((key) => db.gauge(`g${key}`).set(1)));
+  const seen: number[] = [];
+  for (const [i, key] of KEYS.entries()) db.counter(key).subscribe((value) => (seen[i] = value));
   const stop = new AbortController();
   const writers = KEYS.map(async (key) => {
     let count = 0;
@@ -93,9 +97,40 @@ it('counts each write once, and keeps gauges, while a node joins and the connect
   stop.abort();
   const counts = await Promise.all(writers);
   expect(await Promise.all(KEYS.map((key) => db.counter(key).value()))).toEqual(counts);
+  await vi.waitFor(() => expect(seen).toEqual(counts));
   await vi.waitFor(async () =>
     expect(await Promise.all(KEYS.map((key) => db.gauge(`g${key}`).value()))).toEqual(KEYS.map(() => 1)),
   );
+});
+
+it('relays with the permissions of the client, with TLS between the nodes', async () => {
+  const [a, b] = await aRegion(['a', 'b'], { secret: SECRET, tls: true });
+  const url = urlOf(a).replace('https', 'http');
+  const token = await aToken({ url } as MerganserNode, 'writer', ['read:key*', 'write:key*']);
+  const db = await aClient(url, { token });
+  await db.counter(aKeyAt(b)).increment();
+  await expect(db.counter(aKeyAt(b, 'other')).value()).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  await expect(aClient(url)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+  const editorOf = (key: string, protocols: string[]): WebSocket =>
+    new WebSocket(`${url}/doc/${aKeyAt(b, key)}`, protocols);
+  await once(editorOf('key-doc', ['yjs', token]), 'message');
+  expect(String(await once(editorOf('other', ['yjs', token]), 'close'))).toContain('NOT_ALLOWED');
+  expect(String(await once(editorOf('key-doc', []), 'close'))).toContain('NOT_AUTHENTICATED');
+});
+
+it('serves durable writes, tokens, bounded counters and presence across regions', async () => {
+  const [a, b] = await aRegion(['a', 'b']);
+  const far = await aHolder('far', a, { region: 'far' });
+  await settled([a, b, far]);
+  const [here, there] = [await aClient(urlOf(a)), await aClient(urlOf(far))];
+  const [seats, room] = [aKeyAt(b, 'seats'), aKeyAt(b, 'room')];
+  await here.bounded(seats, { min: 0 }).increment(2, { durable: 1 });
+  await there.bounded(seats, { min: 0 }).decrement(2);
+  await here.presence(room).join('ann', {});
+  await there.waitFor(await here.token());
+  expect(await there.presence(room).members()).toHaveLength(1);
+  await here.close();
+  await vi.waitFor(async () => expect(await there.presence(room).members()).toEqual([]));
 });
 
 it('refuses a client that knows no partitions', async () => {

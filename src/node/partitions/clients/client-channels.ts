@@ -35,6 +35,9 @@ const FULL_BYTES = 256 << 10;
 /** Limits the work for one message. A client's message of 64 KiB has fewer frames. */
 const MAX_FRAMES = 16_384;
 
+/** The memory of a ping that waits. */
+const PING_BYTES = 200;
+
 interface Channel {
   readonly id: number;
   readonly end: LocalChannel | Relay;
@@ -68,7 +71,7 @@ export class ClientChannels implements MessageRouter {
   }
 
   usedBytes(): number {
-    let bytes = this.#unsent.overheadBytes;
+    let bytes = this.#unsent.overheadBytes + this.#nextPings.length * PING_BYTES;
     for (const { end } of this.#channels.values()) if (end instanceof LocalChannel) bytes += end.usedBytes();
     for (const relay of this.#relays.values()) bytes += relay.usedBytes();
     return bytes;
@@ -189,6 +192,9 @@ export class ClientChannels implements MessageRouter {
   }
 
   #receivePong(content: string): void {
+    // A client may answer only the latest of several pings (RFC 6455, section 5.5.3).
+    const mayBeSkipped = this.#sentPings.length > 0 && !content.startsWith('channels');
+    if (mayBeSkipped && this.#socket.bufferedAmount === 0) this.#socket.ping(`channels ${this.#pingCount}`);
     if (content !== `channels ${this.#pingCount}`) return;
     for (const [id, bytes] of this.#sentPings.splice(0)) this.#toCopy(PONG, id, bytes);
     this.#ping();
