@@ -43,7 +43,7 @@ it('bounded counters sell exactly their stock while partitions move', async () =
   nodes.push(await aHolder('eu', nodes[0], { region: 'eu' }));
   const sold = new Map(IDS.map((id) => [`seats${id}`, 0]));
   let wanted = 0;
-  const seller = setInterval(() => {
+  const sell = (): void => {
     for (const key of sold.keys())
       for (const store of storesOf(nodes, key)) {
         if (sold.get(key)! >= wanted) continue;
@@ -51,11 +51,11 @@ it('bounded counters sell exactly their stock while partitions move', async () =
           store.bounded(key, { min: 0, max: 12 }).increment();
           sold.set(key, sold.get(key)! + 1);
         } catch (error) {
-          expect(error).toMatchObject({ code: 'INSUFFICIENT_RIGHTS' });
+          if ((error as { code?: string }).code !== 'INSUFFICIENT_RIGHTS') throw error;
         }
       }
-  }, 50);
-  atTheEnd(() => clearInterval(seller));
+  };
+  for (const node of nodes) partitionsOf(node).onChange.add(sell);
   // The partitions move away, and then back to the first node.
   wanted = 4;
   nodes.push(await aHolder('b', nodes[0], HEAVY));
@@ -66,7 +66,11 @@ it('bounded counters sell exactly their stock while partitions move', async () =
   for (const id of IDS) sold.set(`new${id}`, 0);
   const counts = (): number[] =>
     [...sold].flatMap(([key, count]) => [count, ...storesOf(nodes, key).map((store) => store.bounded(key).value())]);
-  await expect.poll(() => new Set(counts())).toEqual(new Set([12]));
+  for (const node of nodes) partitionsOf(node).onChange.delete(sell);
+  await vi.waitFor(() => {
+    sell();
+    expect(new Set(counts())).toEqual(new Set([12]));
+  });
 });
 
 it('a cluster can be confirmed as new at a node that has given its partitions away', async () => {

@@ -67,8 +67,11 @@ export async function restoreRegionBackup(
       throw new MerganserError(error.code, `${error.message}; ${state}`);
     }
   };
-  const restoring = restore().finally(() => file.close());
-  return host.connectionMemory.countDuring('a restore', () => file.bufferedBytes, restoring, released);
+  try {
+    return await host.connectionMemory.countDuring('a restore', () => file.bufferedBytes, restore(), released);
+  } finally {
+    await file.close();
+  }
 }
 
 /** Signs the messages of one part anew. Returns the content of the record that ends the part. */
