@@ -49,16 +49,22 @@ export function routeEditors(partitions: Partitions, handlers: ListenerHandlers)
     dialWebSocket(partitions.requests, holder.node, `/doc/${encodeURIComponent(key)}`, protocols).then(
       (other) => {
         if (socket.readyState !== socket.OPEN) return other.terminate();
-        upstream = other.once('open', () => socket.resume());
-        forward(socket, other);
-        forward(other, socket);
-        // The editor itself must answer the holder's pings.
-        other.on('ping', (content) => socket.ping(content));
-        socket.on('pong', (content) => other.readyState === other.OPEN && other.pong(content));
+        upstream = other;
+        return relay(socket, other);
       },
       () => end(socket, RESTARTING, 'PARTITION_UNAVAILABLE'),
     );
   };
+}
+
+/** @param socket the editor's, which is paused until `other` is open */
+function relay(socket: WebSocket, other: WebSocket): void {
+  other.once('open', () => socket.resume());
+  forward(socket, other);
+  forward(other, socket);
+  // The editor itself must answer the holder's pings.
+  other.on('ping', (content) => socket.ping(content));
+  socket.on('pong', (content) => other.readyState === other.OPEN && other.pong(content));
 }
 
 function forward(from: WebSocket, to: WebSocket): void {
