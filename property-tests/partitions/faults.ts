@@ -39,6 +39,25 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'all killed'(world, _victim, ms) {
     if (world.plan.hasDisks) kill(world, world.running, ms);
   },
+  /** Causes moves, and strikes either side just after a copy has begun to be fetched or dropped. */
+  ambush(world, victim, ms) {
+    const { loop, onMap, plan, random } = world;
+    const awaited = random.pick(['copying', 'dropping']);
+    const kind = random.pick(['kill', 'stop', 'pause', 'reset', 'halves', 'one left', 'all killed']);
+    const strike = (mover: Process): void => {
+      if (!mover.isAlive || onMap.size === 0) return;
+      const target = random.chance(50) ? mover : random.pick(world.running);
+      world.say(`FAULT ${kind} at ${target.name} for ${ms} ms, while ${mover.name} is ${awaited}`);
+      FAULTS[kind]?.(world, target, ms);
+    };
+    onMap.add(function watch(mover) {
+      if (![...(mover.partitions?.held.values() ?? [])].some(({ state }) => state === awaited)) return;
+      onMap.delete(watch);
+      const moveMs = 8 * plan.networkMs + (plan.hasDisks ? 30 * plan.diskMs : 10);
+      loop.after(random.below(moveMs), () => strike(mover), loop.operator);
+    });
+    FAULTS[world.running.length < 4 ? 'join' : 'leave']?.(world, victim, ms);
+  },
   'all stopped'(world, _victim, ms) {
     if (world.plan.hasDisks) for (const one of world.running) world.end(one, 'close', () => restart(world, one, ms));
   },

@@ -2,6 +2,7 @@
  * Runs one seed of the simulator of partitions (docs/chaos.md): starts a cluster, lets clients write during faults,
  * waits until it has settled, and checks its data.
  */
+import type { Copy } from '../../src/node/partitions/copy.js';
 import { CheckFailed } from '../../src/testing/simulator/check-failed.js';
 import type { Failure } from '../../src/testing/simulator/run.js';
 import { countFault, type Statistics } from '../../src/testing/simulator/statistics.js';
@@ -71,9 +72,14 @@ async function begin(world: World): Promise<void> {
 async function attack(world: World, statistics: Statistics): Promise<void> {
   const { loop, random } = world;
   // Each seed omits some faults, so that the others occur more often.
-  const kinds = Object.keys(FAULTS).filter((kind) => kind === 'join' || random.chance(50));
+  const kinds = Object.keys(FAULTS).filter((kind) => kind === 'join' || kind === 'ambush' || random.chance(50));
   const isMoving = ({ partitions }: Process): boolean =>
     [...(partitions?.held.values() ?? [])].some(({ state }) => state !== 'serving');
+  // The last writes of a copy are the ones most at risk.
+  world.onMap.add((process) => {
+    for (const { state, copy } of process.partitions?.held.values() ?? [])
+      if (state === 'dropping' && copy !== undefined) world.runIn(process, () => writeTo(world, process, copy));
+  });
   for (let left = random.between(4, 12); left > 0; left--) {
     const [kind, ms] = [random.pick(kinds), random.below(random.pick([500, 3_000, 9_000]))];
     const moving = world.running.filter(isMoving);
@@ -96,10 +102,12 @@ async function attack(world: World, statistics: Statistics): Promise<void> {
 
 /** Reads all copies that serve. Writes to one of them, or to one that has served earlier, as a stale client would. */
 function actAsClient(world: World, process: Process): void {
-  const { name, partitions, usedCopies } = process;
   checkServing(world, process);
-  if (usedCopies.size === 0) return;
-  const copy = world.random.pick([...usedCopies]);
+  if (process.usedCopies.size > 0) writeTo(world, process, world.random.pick([...process.usedCopies]));
+}
+
+function writeTo(world: World, process: Process, copy: Copy): void {
+  const { name, partitions, usedCopies } = process;
   const isDropped = partitions?.held.get(copy.partition)?.copy !== copy;
   if (isDropped) usedCopies.delete(copy);
   try {
@@ -126,6 +134,7 @@ function checkServing({ ledgers }: World, { name, partitions, usedCopies }: Proc
 async function finish(world: World): Promise<void> {
   world.say('HEAL');
   world.network.cuts.clear();
+  world.onMap.clear();
   await settle(world);
   for (const { name, partitions } of world.running)
     for (const { partition, node } of partitions?.copies() ?? [])

@@ -55,6 +55,8 @@ export class World {
   /** The last process of each node that has not left. */
   readonly processes = new Map<string, Process>();
   readonly transcript: string[] = [];
+  /** Called in a process after its map has changed. */
+  readonly onMap = new Set<(process: Process) => void>();
   /** The first error; it ends the run. */
   failure: unknown;
   readonly #createNode: ReturnType<Program>;
@@ -98,7 +100,10 @@ export class World {
       const node = (await this.#createNode(this.#optionsOf(name))) as InternalNode;
       const { partitions } = node.parts.partitions as PartitionedNode;
       Object.assign(process, { node, partitions });
-      partitions.onChange.add(() => this.#noteMap(partitions));
+      partitions.onChange.add(() => {
+        this.#noteMap(partitions);
+        for (const listener of this.onMap) listener(process);
+      });
       // A refusal rejects `ready`, and the node keeps trying.
       while (process.isReady !== true)
         await node.ready().then(
