@@ -283,6 +283,8 @@ export class NodeParts {
       temporary: isTemporary,
       buckets: (host ?? storage).backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
+      // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
+      mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
       hasChannels: partitions > 1 && host === undefined,
       ...(host && { scrubMs: COPY_SCRUB_MS }),
       isAlone: () => this.isAlone,

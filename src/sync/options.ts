@@ -56,6 +56,8 @@ export interface ReplicatorOptions {
   readonly isFirst?: () => boolean;
   /** Whether no other node can connect to this one. Such a node may also assume that it knows all members. */
   readonly isAlone?: () => boolean;
+  /** False while a node that is no known member may have writes of an earlier run (replication/actor-reuse.ts). */
+  readonly mayReuseActor?: () => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
   readonly hasSecret?: boolean;
   /** Whether the links also carry the channels of partitions (partitions/channels.ts). */
@@ -141,6 +143,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   },
   isFirst: () => true,
   isAlone: () => false,
+  mayReuseActor: () => true,
   hasSecret: false,
   hasChannels: false,
   memory: UNLIMITED_MEMORY,

@@ -163,6 +163,7 @@ export class Copy {
       transport: this.transport,
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
+      mayReuseActor: () => this.#reachesAllCopies(),
       blocker: () => this.#blocker(),
       knowsAllCopies: () => (this.#knowsAllCopies ||= this.#hasMetAllCopies()),
     };
@@ -180,6 +181,17 @@ export class Copy {
         host.replicator.membership.members.get(node)?.linkId !== undefined && !this.parts.driver.hasCaughtUpWith(node),
     );
     return awaited && `waiting for the writes of ${awaited.node}`;
+  }
+
+  /** Whether all nodes are up, and each that reports a copy is known to this one. */
+  #reachesAllCopies(): boolean {
+    const { host, map } = this.#context;
+    const { members, savedMembers } = host.replicator.membership;
+    const copies = this.parts.replicator.membership.members;
+    return [...members.others(), ...savedMembers.unmet].every(({ node }) => {
+      const known = map().nodes.get(node);
+      return known?.isUp === true && (known.states[this.partition] === undefined || copies.get(node) !== undefined);
+    });
   }
 
   /** Whether the node knows all members, and each of them is known to this copy or reports that it has no copy. */

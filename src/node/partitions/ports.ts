@@ -110,4 +110,6 @@ export interface CopyHost {
   blocker(this: void): string | undefined;
   /** Whether the copy's member table names all copies of the partition (sync/membership/completeness.ts). */
   knowsAllCopies(this: void): boolean;
+  /** Whether no unknown copy can have writes of an earlier run of this one. Such a copy would be refused for ever. */
+  mayReuseActor(this: void): boolean;
 }

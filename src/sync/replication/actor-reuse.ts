@@ -43,6 +43,7 @@ export interface ActorReuseOptions {
   /** A member that is silent for this long counts as down. */
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
+  readonly mayReuseActor: () => boolean;
 }
 
 /** The longest time that a node waits for the reuse of an actor before it serves clients, in units of `downAfterMs`. */
@@ -130,7 +131,7 @@ export class ActorReuse {
    * of the earlier actor that all members lack.
    */
   get #knowsAllWriters(): boolean {
-    return knowsAllWriters(this.#replica, this.#membership);
+    return knowsAllWriters(this.#replica, this.#membership) && this.#options.mayReuseActor();
   }
 
   /** Whether this process is still joining and has not written yet, and an earlier actor exists. */

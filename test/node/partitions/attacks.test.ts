@@ -2,6 +2,7 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
+import { INITIAL_ACTOR } from '../../../src/base/actor.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
 import { aFolder } from '../nodes.js';
@@ -86,6 +87,20 @@ describe('a node with partitions', () => {
     await vi.waitFor(() => expect(request).toHaveBeenCalled());
     await a.close();
     expect(await readdir(join(data, 'partitions'))).toHaveLength(PARTITIONS);
+  });
+
+  it('writes as a new actor after a restart, while an absent node may have writes that it has lost', async () => {
+    const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
+    b.storeOf('key').counter('key').increment();
+    await b.close();
+    const restarted = await aHolder('b', a, { copies: 2 });
+    const actorAt = (node: MerganserNode): number | undefined =>
+      partitionsOf(node).local(partitionsOf(node).of('key'))?.parts.engine.replica.self;
+    expect(partitionsOf(restarted).host.engine.replica.self).toBe(INITIAL_ACTOR);
+    expect(actorAt(restarted)).not.toBe(INITIAL_ACTOR);
+    await (await aHolder('c', a, { copies: 2, weight: 0.01 })).close();
+    await restarted.close();
+    expect(actorAt(await aHolder('b', a, { copies: 2 }))).toBe(INITIAL_ACTOR);
   });
 
   it('opens a copy again, with its writes, if the other copies have evicted it by mistake', async () => {
