@@ -2,7 +2,9 @@
  * Replays a file of calls through three regions, with links cut and one region killed, and compares the figures of each region
  * with figures computed from the file alone (the truth).
  *
- * usage: replay-truth FILE TRUTH.json [RUNS]     exit status 1 at the first difference
+ * usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N]     exit status 1 at the first difference
+ *
+ * With `--nodes`, each region has N nodes with partitions, of which one is killed; one more joins, and one leaves.
  *
  * All figures must be equal. Of the last 100 calls, those in the oldest second may differ if that second has more calls than the
  * list has room for.
@@ -10,24 +12,27 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { isDeepStrictEqual } from 'node:util';
+import { isDeepStrictEqual, parseArgs } from 'node:util';
 
 type View = Record<string, unknown>;
 
 const REPLAY = fileURLToPath(new URL('../examples/call-centre/replay.ts', import.meta.url));
 const REGIONS = ['us', 'eu', 'ap'] as const;
-const LIMIT_SECONDS = 300; // for one replay, which takes about a minute
+const { values, positionals } = parseArgs({ allowPositionals: true, options: { nodes: { type: 'string' } } });
+const FAULTS = values.nodes === undefined ? ['--kill'] : ['--nodes', values.nodes];
+/** For one replay, which takes about a minute with one node per region. */
+const LIMIT_SECONDS = 300 * Number(values.nodes ?? 1);
 
-const [file, truthFile, runs = '1'] = process.argv.slice(2);
+const [file, truthFile, runs = '1'] = positionals;
 if (file === undefined || truthFile === undefined) {
-  console.error('usage: replay-truth FILE TRUTH.json [RUNS]');
+  console.error('usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N]');
   process.exit(2);
 }
 
 /** Returns the standard output of the replay; its progress goes to this process's standard error. */
 function replay(): Promise<string> {
   // The replay leads a process group, so that the watchdog also ends the regions that it started.
-  const child = spawn(process.execPath, ['--import', 'tsx', REPLAY, file as string, '--cut', '--kill', '--json'], {
+  const child = spawn(process.execPath, ['--import', 'tsx', REPLAY, file as string, '--cut', ...FAULTS, '--json'], {
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   });
@@ -94,4 +99,5 @@ for (let run = 1; run <= Number(runs); run++) {
   if (wrong.length > 0) process.exit(1);
   const figures = ['operations', 'seconds', 'converged_ms'].map((name) => `${name} ${JSON.stringify(outcome[name])}`);
   console.log(`replay ${run}: ${REGIONS.join(', ')} show the truth (${figures.join(', ')})`);
+  if (outcome['nodes'] !== undefined) console.log(JSON.stringify(outcome['nodes']));
 }

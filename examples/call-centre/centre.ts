@@ -2,7 +2,9 @@
  * The application: it stores each event of a call in the database, as a contact centre would.
  *
  * All writes of an event go to the region of the call, in one turn of the event loop, so other regions show all of them
- * or none. No write waits for another region: counters, sets and logs merge, a gauge is the sum of the regions' shares,
+ * or none; with partitions, that holds within each partition.
+ *
+ * No write waits for another region: counters, sets and logs merge, a gauge is the sum of the regions' shares,
  * and each region holds rights to some of the circuits that all regions share.
  */
 import type { Database } from 'merganser/client';

@@ -4,7 +4,7 @@ import { REGIONS } from './record.js';
 import type { Region } from './record.js';
 import { oneWayMs } from './region-links.js';
 
-export type CallCluster = Cluster<Region>;
+export type CallCluster = Pick<Cluster<Region>, 'regions' | 'region' | 'mesh' | 'stop'>;
 
 /**
  * @param data the folder for the regions' data; undefined to keep it in memory only

@@ -36,10 +36,15 @@ export class Lane {
     this.#centre = new Centre(db, (written) => this.#track(written));
   }
 
-  static async open(region: Region, url: string, durable: 1 | 'disk', failed: (error: Error) => void): Promise<Lane> {
+  static async open(
+    region: Region,
+    urls: string[],
+    durable: 1 | 'disk',
+    failed: (error: Error) => void,
+  ): Promise<Lane> {
     return new Lane(
       region,
-      await connect(url, { durable, timeout: Infinity, durableTimeout: Infinity, maxQueued: 4 * IN_FLIGHT_MAX }),
+      await connect(urls, { durable, timeout: Infinity, durableTimeout: Infinity, maxQueued: 4 * IN_FLIGHT_MAX }),
       failed,
     );
   }

@@ -13,6 +13,8 @@ is a process; the links between them have realistic delays. At the end, the cont
   --kill          kill one region (SIGKILL) during the replay, and restart it without data
   --kill-all      kill all regions at the same moment, and restart them with the data on their disks
   --victim REGION the region to kill: us, eu or ap (default eu)
+  --nodes N       run N nodes per region, with partitions; in each region one joins, one leaves and one is killed
+  --partitions N  the number of partitions for --nodes (default 64)
   --json          print only one JSON object
   --rate N        start at most N calls per second (default: unlimited)
   --synthetic     replay a generated day instead of a file
@@ -31,6 +33,8 @@ export interface Options {
   readonly kill: boolean;
   readonly killAll: boolean;
   readonly victim: Region;
+  readonly nodes: number;
+  readonly partitions: number;
   readonly json: boolean;
   readonly rate: number | undefined;
   readonly seed: number;
@@ -55,7 +59,16 @@ export function readOptions(argv: readonly string[]): Options {
     throw new UsageError('--seed and --scale belong to --synthetic');
   }
   if (values.kill === true && values['kill-all'] === true) throw new UsageError('give either --kill or --kill-all');
+  const nodes = whole('--nodes', values.nodes ?? '1');
+  const partitions = whole('--partitions', values.partitions ?? '64');
+  if (nodes < 1 || nodes > 9) throw new UsageError(`--nodes is a number from 1 to 9, not ${nodes}`);
+  if (partitions < 2) throw new UsageError(`--partitions is at least 2, not ${partitions}`);
+  if (nodes === 1 && values.partitions !== undefined) throw new UsageError('--partitions belongs to --nodes');
+  if (nodes > 1 && (values.kill === true || values['kill-all'] === true))
+    throw new UsageError('--nodes kills nodes by itself; leave out --kill and --kill-all');
   return {
+    nodes,
+    partitions,
     help: values.help === true,
     file: positionals[0],
     cut: values.cut === true,
@@ -80,6 +93,8 @@ function parse(argv: readonly string[]) {
         kill: { type: 'boolean' },
         'kill-all': { type: 'boolean' },
         victim: { type: 'string' },
+        nodes: { type: 'string' },
+        partitions: { type: 'string' },
         json: { type: 'boolean' },
         rate: { type: 'string' },
         synthetic: { type: 'boolean' },

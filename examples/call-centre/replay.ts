@@ -60,6 +60,7 @@ async function replayOnScreen(calls: readonly CallRecord[], options: Options): P
     `${operations.toLocaleString('en-US')} writes in ${seconds.toFixed(1)} s (${perSecond}/s), each ${options.killAll ? 'on disk' : 'held by two regions'};`,
   );
   console.log(`all three regions the same ${outcome.converged_ms} ms after the last`);
+  for (const [node, keys] of Object.entries(outcome.nodes?.keys ?? {})) console.log(`${node} holds ${keys} keys`);
   if (problems.length === 0) console.log('the three regions agree with each other and with the records');
   for (const problem of problems) console.error(problem);
   return problems.length === 0 ? 0 : 1;
@@ -67,7 +68,7 @@ async function replayOnScreen(calls: readonly CallRecord[], options: Options): P
 
 /** The object that `--json` prints: the view of each region, and the measurements of the replay. */
 function reportOf(outcome: Outcome): object {
-  const { readings, operations, seconds, converged_ms, killed } = outcome;
+  const { readings, operations, seconds, converged_ms, killed, nodes } = outcome;
   const now = REGIONS.map((region) => {
     const { calls_in_queue, agents_busy } = readings[region].board;
     return [region, { calls_in_queue, agents_busy }];
@@ -80,6 +81,7 @@ function reportOf(outcome: Outcome): object {
     gauges: Object.fromEntries(now),
     estimates: Object.fromEntries(REGIONS.map((region) => [region, readings[region].estimates])),
     ...(killed === undefined ? {} : { killed }),
+    nodes,
   };
 }
 

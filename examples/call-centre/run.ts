@@ -18,6 +18,8 @@ import { eventsInOrder, eventsOf } from './events.js';
 import type { FaultOptions, KillReport } from './faults.js';
 import { Faults } from './faults.js';
 import { Lane } from './lane.js';
+import { NodeChanges, type NodesReport } from './node-changes.js';
+import { PartitionedCluster } from './partitioned-cluster.js';
 import { REGIONS } from './record.js';
 import type { CallRecord, Region } from './record.js';
 import { truthOf } from './truth.js';
@@ -27,6 +29,9 @@ import { readRegion } from './view.js';
 export interface ReplayOptions extends FaultOptions {
   /** Maximum number of calls that start per second; undefined if unlimited. */
   readonly rate: number | undefined;
+  /** The nodes of each region. Several nodes divide `partitions` among them. */
+  readonly nodes: number;
+  readonly partitions: number;
 }
 
 /** The progress of the replay, for the screen. */
@@ -53,6 +58,7 @@ export interface Outcome {
   readonly seconds: number;
   readonly converged_ms: number;
   readonly killed: KillReport | undefined;
+  readonly nodes: NodesReport | undefined;
   /** One line per difference between regions, or between a region and the records. */
   readonly problems: readonly string[];
 }
@@ -60,7 +66,9 @@ export interface Outcome {
 export async function replay(calls: readonly CallRecord[], options: ReplayOptions, watcher: Watcher): Promise<Outcome> {
   const backgroundErrors = new BackgroundErrors();
   const data = options.killAll ? await mkdtemp(join(tmpdir(), 'merganser-calls-')) : undefined;
-  const cluster = await startCluster(data, (reason) => backgroundErrors.raise(reason));
+  const died = (reason: Error): void => backgroundErrors.raise(reason);
+  const { nodes, partitions } = options;
+  const cluster = await (nodes > 1 ? PartitionedCluster.start(nodes, partitions, died) : startCluster(data, died));
   try {
     return await backgroundErrors.interrupt(drive(cluster, calls, options, watcher, backgroundErrors));
   } finally {
@@ -80,7 +88,13 @@ async function drive(
   const totalEvents = calls.reduce((sum, call) => sum + eventsOf(call).length, 0);
   const faults = new Faults(cluster, lanes[options.victim], totalEvents, options, watcher.say);
   const operations = (): number => REGIONS.reduce((sum, region) => sum + lanes[region].done, 0);
-  const pump = new EventSender(lanes, faults, options.rate);
+  const changes =
+    cluster instanceof PartitionedCluster
+      ? new NodeChanges(cluster, watcher.say, (error) => backgroundErrors.raise(error))
+      : undefined;
+  const beforeEvent: BeforeEvent = (event, sent) =>
+    faults.beforeEvent(event, sent) ?? changes?.beforeEvent(sent / totalEvents);
+  const pump = new EventSender(lanes, beforeEvent, options.rate);
   watcher.started(() => ({
     events: pump.events,
     totalEvents,
@@ -92,6 +106,7 @@ async function drive(
   const start = performance.now();
   await pump.run(eventsInOrder(calls));
   await faults.finish();
+  await changes?.finish();
   await Promise.all(REGIONS.map((region) => lanes[region].waitUntilDone()));
   const done = performance.now();
   await waitUntilEqual(cluster);
@@ -107,21 +122,25 @@ async function drive(
     seconds: Math.round(done - start) / 1000,
     converged_ms: Math.round(same - done),
     killed: faults.killed,
+    nodes: await changes?.report(),
     problems: findDifferences(readings, expected),
   };
 }
+
+/** Causes the faults that are due. The event waits for the result. */
+type BeforeEvent = (event: CallEvent, sent: number) => Promise<unknown> | undefined;
 
 /** Sends the events to their regions, and waits if a region has too many unanswered writes. */
 class EventSender {
   events = 0;
   at: number | undefined;
   readonly #lanes: Readonly<Record<Region, Lane>>;
-  readonly #faults: Faults;
+  readonly #beforeEvent: BeforeEvent;
   readonly #rate: number | undefined;
 
-  constructor(lanes: Readonly<Record<Region, Lane>>, faults: Faults, rate: number | undefined) {
+  constructor(lanes: Readonly<Record<Region, Lane>>, beforeEvent: BeforeEvent, rate: number | undefined) {
     this.#lanes = lanes;
-    this.#faults = faults;
+    this.#beforeEvent = beforeEvent;
     this.#rate = rate;
   }
 
@@ -129,7 +148,7 @@ class EventSender {
     const start = performance.now();
     let begun = 0;
     for (const event of events) {
-      const fault = this.#faults.beforeEvent(event, this.events);
+      const fault = this.#beforeEvent(event, this.events);
       if (fault !== undefined) await fault;
       if (event.kind === 'entered' && this.#rate !== undefined) {
         const early = start + (begun * 1000) / this.#rate - performance.now();
@@ -155,8 +174,10 @@ async function openLanes(
   durable: 1 | 'disk',
   backgroundErrors: BackgroundErrors,
 ): Promise<Record<Region, Lane>> {
+  const urlsOf = (region: Region): string[] =>
+    cluster instanceof PartitionedCluster ? cluster.clientUrls(region) : [cluster.region(region).clientUrl];
   const open = (region: Region): Promise<Lane> =>
-    Lane.open(region, cluster.region(region).clientUrl, durable, (error) => backgroundErrors.raise(error));
+    Lane.open(region, urlsOf(region), durable, (error) => backgroundErrors.raise(error));
   const [us, eu, ap] = await Promise.all([open('us'), open('eu'), open('ap')]);
   return { us, eu, ap };
 }

@@ -431,6 +431,7 @@ program
   .command('demo')
   .description('run several regions on this machine, with live traffic and links that you can cut')
   .option('--regions <n>', 'number of regions, 2 to 5 (default: 3)')
+  .option('--nodes <n>', 'nodes per region, 1 to 5; several divide its partitions (default: 1)')
   .option('--port <n>', 'port of the first region; the others use the next ones (default: 7400)')
   .option('--script', 'play a cut, writes on both sides, the heal and a crash, then exit')
   .option('--apart <seconds>', 'duration of the cut (default: 8)')

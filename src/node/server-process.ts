@@ -6,6 +6,7 @@ import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process'
 import { once } from 'node:events';
 import { join as joinPaths } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { MerganserError } from '../base/error.js';
 import { readLocalNode } from './http/node-request.js';
 import { PACKAGE_FOLDER } from './package-folder.js';
@@ -24,7 +25,11 @@ const MAX_LINES = 12;
 
 export interface ServerProcessOptions {
   readonly region: string;
+  /** `<region>-1` by default. */
+  readonly node?: string;
   readonly port: number;
+  /** For each port of another region, the port of the link that leads to it (rerouted-ports.ts). */
+  readonly routes?: ReadonlyMap<number, number>;
   readonly cluster: string;
   /** Addresses of the other regions. */
   readonly join: readonly string[];
@@ -42,6 +47,12 @@ export interface ServerProcessEvents {
   readonly onEnd: (description: string) => void;
 }
 
+function routingFlags({ routes }: ServerProcessOptions): string[] {
+  if (routes === undefined) return [];
+  const { href } = pathToFileURL(joinPaths(PACKAGE_FOLDER, 'dist/node/rerouted-ports.js'));
+  return ['--import', `${href}?${[...routes].map((route) => route.join('=')).join('&')}`];
+}
+
 export class ServerProcess {
   readonly #region: string;
   readonly #url: string;
@@ -54,12 +65,12 @@ export class ServerProcess {
   constructor(options: ServerProcessOptions, events: ServerProcessEvents, spawnOptions: SpawnOptions) {
     const { region, port, cluster, join, flags = [], nodeFlags = [], program = PROGRAM } = options;
     const address = `127.0.0.1:${port}`;
-    const identity = ['--region', region, '--node', `${region}-1`, '--cluster', cluster];
+    const identity = ['--region', region, '--node', options.node ?? `${region}-1`, '--cluster', cluster];
     const addresses = ['--listen', address, ...join.flatMap((url) => ['--join', url])];
     this.#region = region;
     this.#url = `http://${address}`;
     this.#events = events;
-    const argv = [...nodeFlags, program, 'start', ...identity, ...addresses, ...flags];
+    const argv = [...nodeFlags, ...routingFlags(options), program, 'start', ...identity, ...addresses, ...flags];
     const child = spawn(process.execPath, argv, spawnOptions);
     this.#child = child;
     for (const stream of [child.stdout, child.stderr])

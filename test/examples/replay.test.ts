@@ -6,6 +6,7 @@ import { type Estimates, exactOf, misestimates } from '../../examples/call-centr
 import { parseCalls } from '../../examples/call-centre/record.js';
 import { syntheticLines } from '../../examples/call-centre/synthetic.js';
 import { truthOf } from '../../examples/call-centre/truth.js';
+import { extent } from '../../property-tests/runs.js';
 
 const COMMAND = fileURLToPath(new URL('../../examples/call-centre/replay.ts', import.meta.url));
 
@@ -48,6 +49,15 @@ describe('the replay', () => {
       expect(told['killed']).toMatchObject({ region: 'eu' });
     },
   );
+
+  it('shows the correct figures with partitions, while nodes join, leave and die', { timeout: 300_000 }, async () => {
+    const sizes = ['--nodes', `${extent(2, 3)}`, '--partitions', `${extent(4, 64)}`];
+    const { status, out, err } = await replay('--synthetic', '--scale', '0.2', ...sizes, '--json');
+    expect([status, err]).toEqual([0, '']);
+    const truth = truthOf(parseCalls(syntheticLines({ seed: 1, scale: 0.2 }), 'the day'));
+    expect(JSON.parse(out)).toMatchObject({ us: truth, eu: truth, ap: truth });
+    expect(out.match(/JOIN|LEAVE|KILL/g)).toHaveLength(9);
+  });
 
   it('shows the correct figures after all regions were killed at the same moment', { timeout: 300_000 }, async () => {
     const { status, out, err } = await replay('--synthetic', '--seed', '21', '--kill-all', '--json');

@@ -2,7 +2,7 @@
  * The command `merganser demo`: reads the flags, prints instructions, and runs the demo until it is stopped or its
  * script has ended.
  *
- * The demo (demo.ts) is a local cluster with one node per region and simulated telephone traffic. The user controls it
+ * The demo (demo.ts) is a local cluster with several regions and simulated telephone traffic. The user controls it
  * with keys in the terminal, or from each region's web page. A *scene* is a scripted sequence of events. The scene
  * `playHeal` partitions the regions, writes on both sides, and heals the partition.
  */
@@ -11,6 +11,7 @@ import { styleText } from 'node:util';
 import { MerganserError } from '../../base/error.js';
 import { watchNpm } from '../npm-process.js';
 import { Demo } from './demo.js';
+import type { NodeChange } from './demo-region.js';
 import type { HealReport, LinkState } from './demo-state.js';
 import { openPages } from './pages.js';
 import { playAll, playHeal } from './play.js';
@@ -22,6 +23,8 @@ export interface DemoFlags {
   /** The port of the first region. The other regions use the following ports. */
   readonly port?: string;
   readonly regions?: string;
+  /** The number of nodes in each region. */
+  readonly nodes?: string;
   /** Simulated seconds per real second. */
   readonly speed?: string;
   /** The random seed of the simulated traffic. */
@@ -37,6 +40,9 @@ export interface DemoFlags {
 }
 
 const DEFAULT_REGIONS = 3;
+const MAX_NODES = 5;
+/** How many nodes the user can add to each region. */
+const SPARE_NODES = 2;
 const DEFAULT_SPEED = 60;
 const DEFAULT_SEED = 1;
 const DEFAULT_APART_S = 8;
@@ -45,13 +51,15 @@ const INTERRUPTED = 130;
 
 export async function demo(flags: DemoFlags): Promise<void> {
   const count = wholeNumber('--regions', flags.regions, DEFAULT_REGIONS, MIN_REGIONS, MAX_REGIONS);
+  const nodes = wholeNumber('--nodes', flags.nodes, 1, 1, MAX_NODES);
   const firstPort = wholeNumber('--port', flags.port, DEFAULT_PORT, 1, 65_536 - count);
   const speed = wholeNumber('--speed', flags.speed, DEFAULT_SPEED, 1, 3_600);
   const seed = wholeNumber('--seed', flags.seed, DEFAULT_SEED, 0, 2 ** 32 - 1);
   const apartMs = 1_000 * wholeNumber('--apart', flags.apart, DEFAULT_APART_S, 1, 3_600);
   const terminal = new Terminal(process.stdout, process.stdin);
   const say = (text: string): void => terminal.say(text);
-  const ports = await freePorts(firstPort, count);
+  const ports = await freePorts(firstPort, nodes === 1 ? count : count * (nodes + SPARE_NODES));
+  const morePorts = ports.splice(count);
   for (const [index, region] of regionNames(count).entries()) {
     if (ports[index] !== firstPort + index)
       say(`port ${firstPort + index} is not available: ${region} is on ${ports[index]}`);
@@ -67,7 +75,10 @@ export async function demo(flags: DemoFlags): Promise<void> {
     const { increments, keys } = cluster.burst();
     say(`in every region ${increments.toLocaleString('en-US')} increments over ${keys.toLocaleString('en-US')} keys`);
   };
-  const cluster = await Demo.open({ ports, seed, speed }, { say, healed, failed, playRequested, burstRequested });
+  const cluster = await Demo.open(
+    { ports, morePorts, nodes, seed, speed },
+    { say, healed, failed, playRequested, burstRequested },
+  );
   const playScene = oneAtATime(async () => {
     try {
       await playHeal({ stage: cluster, say, apartMs, signal: interruption.signal });
@@ -81,12 +92,11 @@ export async function demo(flags: DemoFlags): Promise<void> {
   onSignals(quit);
   // Also quit if the npm process that started the demo ends.
   watchNpm(quit);
-  terminal.keys(
-    keyboard(cluster, terminal, { q: quit, p: playScene, b: burstRequested, o: () => openPages(cluster.urls()) }),
-  );
+  const actions = { q: quit, p: playScene, b: burstRequested, o: () => openPages(cluster.urls()) };
+  terminal.keys(keyboard(cluster, terminal, { ...actions, ...(nodes > 1 && nodeKeys(cluster, say)) }));
   try {
     await Promise.race([ended, cluster.start()]);
-    if (flags.openMessage !== false) say(instructions(cluster));
+    if (flags.openMessage !== false) say(instructions(cluster, nodes));
     if (flags.open !== false && flags.script !== true && process.stdout.isTTY) openPages(cluster.urls());
     terminal.showStatus(() => cluster.state());
     if (flags.script === true)
@@ -156,6 +166,18 @@ function keyboard(
   };
 }
 
+/** The keys that change nodes. Each applies to the regions in turn. */
+function nodeKeys(cluster: Demo, say: (text: string) => void): Record<string, () => void> {
+  const inTurn = (change: NodeChange): (() => void) => {
+    let turn = 0;
+    return () => {
+      const region = cluster.regions[turn++ % cluster.regions.length] as string;
+      cluster.changeNodes(region, change).catch((error: unknown) => say(String(error)));
+    };
+  };
+  return { a: inTurn('add'), r: inTurn('remove'), x: inTurn('kill') };
+}
+
 function describeLink({ name, cut }: LinkState): string {
   return cut ? `${name} is cut: both sides keep working` : `${name} is healed`;
 }
@@ -172,7 +194,7 @@ function onSignals(stop: () => void): void {
   }
 }
 
-function instructions(cluster: Demo): string {
+function instructions(cluster: Demo, nodes: number): string {
   const bold = (text: string): string => styleText('bold', text);
   const key = (text: string): string => styleText('cyan', text);
   const urls = cluster.urls();
@@ -188,6 +210,11 @@ function instructions(cluster: Demo): string {
     `  ${key('p')}  cut the regions in two, write on both sides, heal, and see the bytes sent`,
     `  ${key('b')}  write 20,000 increments in every region`,
     `  ${key('k')}  kill a region: it comes back empty and gets everything from the others`,
+    ...(nodes > 1
+      ? [
+          `  ${key('a')}  add a node, ${key('r')} remove one, ${key('x')} kill one; [8 8 8] shows the partitions of each node`,
+        ]
+      : []),
     `  ${key('q')}  quit`,
     `  a link, cut or healed: ${links.join('  ')}`,
     '',
@@ -195,7 +222,10 @@ function instructions(cluster: Demo): string {
     '',
     ...cluster.regions
       .slice(0, 2)
-      .map((region, index) => `  redis-cli -p ${new URL(urls[index] as string).port} incr visits # in ${region}`),
+      .map(
+        (region, index) =>
+          `  redis-cli ${nodes > 1 ? '-c ' : ''}-p ${new URL(urls[index] as string).port} incr visits # in ${region}`,
+      ),
     '',
   ].join('\n');
 }

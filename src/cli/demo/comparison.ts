@@ -45,10 +45,10 @@ export function compare(answers: readonly Answer[]): Verdict {
     : { state: 'same', digest: views[0]?.digest, views };
 }
 
-/** The status of a node, with the digest of its data; undefined if it does not answer in time. */
-export async function readDigest(url: string, withinMs: number): Promise<DetailedStatus | undefined> {
+/** Reads the status at a URL; undefined if the node does not answer in time. */
+export async function readNode(url: string, withinMs: number): Promise<DetailedStatus | undefined> {
   try {
-    const response = await readLocalNode(`${url}/status?digest`, withinMs);
+    const response = await readLocalNode(url, withinMs);
     return response.ok ? ((await response.json()) as DetailedStatus) : undefined;
   } catch {
     return undefined; // unreachable, which is normal in the demo

@@ -1,99 +1,91 @@
 /**
- * One region of the demo: a node in a process of its own.
- *
- * Invariants:
- * - A region keeps its name and port over a restart, so that peers and pages find it again; it keeps no data.
- * - A region that ends for any reason restarts after a while. If it does not become ready, the demo ends.
- * - The process never outlives the demo: it stops when the channel to its parent closes.
+ * One region of the demo: one node, or with `--nodes` several that divide the partitions among them. The first node
+ * serves the page of the region, so it never leaves.
  */
-import { setTimeout as pause } from 'node:timers/promises';
-import { ServerProcess, type ServerProcessOptions } from '../../node/server-process.js';
+import type { ServerProcessOptions } from '../../node/server-process.js';
+import type { DetailedStatus } from '../../node/status.js';
+import { readNode } from './comparison.js';
+import { DemoNode, type RegionReports } from './demo-node.js';
+import { asOneNode } from './heal-report.js';
 
-/** The delay before a restart, long enough for the outage to show on the pages of the other regions. */
-const RESTART_MS = 3_000;
-/**
- * `--advertise none` keeps nodes from dialling each other directly, which would bypass the simulated links.
- * `--stop-timeout 0` skips the wait for a handover, because all regions stop together and discard their data.
- */
-const FLAGS = ['--advertise', 'none', '--stop-timeout', '0'];
+/** Fewer than usual, because the demo computes the digest of each before every step. */
+const PARTITIONS = 12;
 
-/** Callbacks for an outage: `down` when the process has exited, then `up` or `failed` for the result of the restart. */
-export interface RegionReports {
-  readonly down: (region: string) => void;
-  readonly up: (region: string) => void;
-  readonly failed: (error: Error) => void;
-}
+export type NodeChange = 'add' | 'remove' | 'kill';
 
 export class DemoRegion {
-  readonly region: string;
   readonly url: string;
-  readonly #options: ServerProcessOptions;
-  readonly #reports: RegionReports;
-  /** Aborted by `stop` and `abandon`, to prevent further restarts. */
-  readonly #ending = new AbortController();
-  #process: ServerProcess | undefined;
-  #isReady = false;
+  readonly #first: DemoNode;
+  /** Includes the nodes that do not run, and can be added. */
+  readonly #nodes: readonly DemoNode[];
+  /** The last status of each process, so that the sums do not fall when one ends. */
+  readonly #statuses = new Map<string, DetailedStatus>();
 
-  constructor(options: ServerProcessOptions, reports: RegionReports) {
-    this.region = options.region;
-    this.url = `http://127.0.0.1:${options.port}`;
-    this.#options = { ...options, flags: FLAGS };
-    this.#reports = reports;
+  /** @param morePorts the ports for further nodes */
+  constructor(options: ServerProcessOptions, morePorts: readonly number[], reports: RegionReports) {
+    const { region, port: firstPort } = options;
+    // All regions stop together and discard their data, so no node needs to wait for a handover.
+    const flags = ['--stop-timeout', '0'];
+    // Without an address, nodes cannot dial each other directly, which would bypass the simulated links.
+    const alone = { ...options, flags: [...flags, '--advertise', 'none'] };
+    const several = [firstPort, ...morePorts].map((port, at) => ({
+      ...options,
+      port,
+      node: `${region}-${at + 1}`,
+      flags: [...flags, '--partitions', `${PARTITIONS}`],
+      join: at === 0 ? options.join : [`127.0.0.1:${firstPort}`],
+    }));
+    this.#nodes = (morePorts.length === 0 ? [alone] : several).map((one) => new DemoNode(one, reports));
+    this.#first = this.#nodes[0] as DemoNode;
+    this.url = this.#first.url;
   }
 
   /** Whether the region serves clients. */
   get isReady(): boolean {
-    return this.#isReady;
+    return this.#first.isReady;
   }
 
-  /** Resolves when the region serves clients. Errors: NOT_READY. */
-  async start(): Promise<void> {
-    this.#process = new ServerProcess(
-      this.#options,
-      { onEnd: () => this.#noteEnd() },
-      {
-        // Drop the MERGANSER_ variables, which are meant for the user's own nodes.
-        env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MERGANSER_'))),
-        stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-        // A process group of its own, so that Ctrl-C reaches only the demo, which then stops its nodes gracefully.
-        detached: true,
-      },
-    );
-    await this.#process.awaitReady();
-    this.#isReady = true;
+  /** Starts `count` nodes. Errors: NOT_READY. */
+  async start(count: number): Promise<void> {
+    await this.#first.start();
+    await Promise.all(this.#nodes.slice(1, count).map((node) => node.start()));
   }
 
-  /** Kills the process without any cleanup. It restarts by itself. */
+  /** Adds, removes or kills a node. Returns the result as a message. Errors: NOT_READY, and those of a leave. */
+  async change(kind: NodeChange): Promise<string> {
+    const others = this.#nodes.slice(1);
+    const node = kind === 'add' ? others.find((one) => !one.isMember) : others.findLast((one) => one.isReady);
+    if (node === undefined) return `the region has no further node to ${kind}`;
+    if (kind === 'kill') {
+      node.kill();
+      return `other nodes serve the partitions of ${node.name}`;
+    }
+    await (kind === 'add' ? node.start() : node.leave());
+    return `${node.name} has ${kind === 'add' ? 'joined and taken' : 'left and handed over'} its partitions`;
+  }
+
+  /** The status of the region, with the digest of its data; undefined if it does not answer in time. */
+  async read(withinMs: number): Promise<DetailedStatus | undefined> {
+    const others = this.#nodes.slice(1).filter(({ isReady }) => isReady);
+    const urls = [`${this.url}/status?digest`, ...others.map(({ url }) => `${url}/status`)];
+    const statuses = await Promise.all(urls.map((url) => readNode(url, withinMs)));
+    const [first] = statuses;
+    if (first?.partitions === undefined) return first;
+    for (const one of statuses) if (one !== undefined) this.#statuses.set(`${one.node}@${one.incarnation}`, one);
+    return { ...first, ...asOneNode(first, [...this.#statuses.values()]) };
+  }
+
+  /** Kills all processes without any cleanup. They restart by themselves. */
   kill(): void {
-    this.#process?.signal('SIGKILL');
+    for (const node of this.#nodes) if (node.isReady) node.kill();
   }
 
   async stop(): Promise<void> {
-    this.#ending.abort();
-    await this.#process?.stop();
+    await Promise.all(this.#nodes.map((node) => node.stop()));
   }
 
-  /** Ends the process without waiting, when the demo itself ends. */
+  /** Ends the processes without waiting, when the demo itself ends. */
   abandon(): void {
-    this.#ending.abort();
-    this.kill();
-  }
-
-  /** Called when the process exits. A process that never became ready is not restarted; `start` rejects instead. */
-  #noteEnd(): void {
-    const wasReady = this.#isReady;
-    this.#isReady = false;
-    if (wasReady && !this.#ending.signal.aborted) void this.#restart();
-  }
-
-  async #restart(): Promise<void> {
-    this.#reports.down(this.region);
-    try {
-      await pause(RESTART_MS, undefined, { signal: this.#ending.signal });
-      await this.start();
-      this.#reports.up(this.region);
-    } catch (error) {
-      if (!this.#ending.signal.aborted) this.#reports.failed(error as Error);
-    }
+    for (const node of this.#nodes) node.abandon();
   }
 }

@@ -18,6 +18,8 @@ export interface RegionState {
   readonly digest: string | undefined;
   /** The total number of simulated telephone calls, as this region sees it. */
   readonly calls: number | undefined;
+  /** With `--nodes`, the number of partitions that each running node serves. */
+  readonly partitions?: readonly number[];
 }
 
 export interface LinkState {

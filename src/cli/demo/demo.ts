@@ -4,7 +4,7 @@
  *
  * This module combines these parts, and compares the data of the regions between two steps of the traffic:
  *
- *   `World`     runs one process per region, and the links between them
+ *   `World`     runs the processes of the regions, and the links between them
  *   `Traffic`   simulates a call centre that writes to all regions
  *   `Splits`    cuts and heals links, and measures the *cost* of a heal: the work until all regions have caught up
  *   `Control`   receives commands from the *pages*, the web consoles of the regions
@@ -12,15 +12,20 @@
 import { Traffic } from '#call-centre/traffic.js';
 import type { DetailedStatus } from '../../node/status.js';
 import { type Burst, burst } from './burst.js';
-import { compare, readDigest, type Verdict } from './comparison.js';
+import { compare, type Verdict } from './comparison.js';
 import { Control } from './control.js';
 import { CONTROL_KEY, type DemoState, type HealReport, type LinkState, type RegionState } from './demo-state.js';
+import type { NodeChange } from './demo-region.js';
 import { Splits } from './splits.js';
 import { World } from './world.js';
 
 export interface DemoOptions {
   /** One port per region. */
   readonly ports: readonly number[];
+  /** The number of nodes with which each region starts. */
+  readonly nodes: number;
+  /** The ports for all further nodes, including those that can be added. */
+  readonly morePorts: readonly number[];
   /** Seeds the random numbers of the simulated traffic. */
   readonly seed: number;
   /** Simulated seconds per second. */
@@ -83,17 +88,22 @@ export class Demo {
   /** Creates the links; no region runs yet. */
   static async open(options: DemoOptions, reports: DemoReports): Promise<Demo> {
     const { say, failed } = reports;
-    const world = await World.open(options.ports, `demo-${process.pid}`, {
-      down: (region) => say(`${region} was killed; it restarts in a moment, without any data`),
-      up: (region) => say(`${region} is back`),
-      failed,
-    });
+    const world = await World.open(
+      options.ports,
+      `demo-${process.pid}`,
+      {
+        down: (region) => say(`${region} was killed; it restarts in a moment, without any data`),
+        up: (region) => say(`${region} is back`),
+        failed,
+      },
+      options.morePorts,
+    );
     return new Demo(options, reports, world);
   }
 
   /** Starts the regions, the control server and the traffic. */
   async start(): Promise<void> {
-    await this.#world.start();
+    await this.#world.start(this.#options.nodes);
     this.#control = await Control.open({
       state: () => this.state(),
       cut: (link) => this.cut([link]),
@@ -187,6 +197,12 @@ export class Demo {
     return true;
   }
 
+  /** Adds, removes or kills a node of a region, and reports the result. Errors: NOT_READY, and those of a leave. */
+  async changeNodes(region: string, change: NodeChange): Promise<void> {
+    this.#reports.say(`${change} a node in ${region}`);
+    this.#reports.say(await this.#world.region(region).change(change));
+  }
+
   /** Stops everything gracefully. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -207,6 +223,7 @@ export class Demo {
   #stateOf(region: string): RegionState {
     const { url, isReady } = this.#world.region(region);
     const view = this.#verdict.views.find((candidate) => candidate.region === region);
+    const nodes = this.#readings.get(region)?.partitions?.nodes.filter((node) => node.region === region && node.isUp);
     const incarnation = this.#readings.get(region)?.incarnation;
     return {
       region,
@@ -215,6 +232,7 @@ export class Demo {
       incarnation,
       lacks: view?.lacks,
       digest: view?.digest,
+      ...(nodes && { partitions: nodes.map(({ partitions }) => partitions.serving.length) }),
       calls: this.#traffic?.calls(region),
     };
   }
@@ -226,9 +244,7 @@ export class Demo {
 
   /** Reads the status of all regions into `#readings`, and returns it. Omits regions that do not answer in time. */
   async #updateReadings(withinMs: number): Promise<ReadonlyMap<string, DetailedStatus>> {
-    const answers = await Promise.all(
-      this.regions.map((region) => readDigest(this.#world.region(region).url, withinMs)),
-    );
+    const answers = await Promise.all(this.regions.map((region) => this.#world.region(region).read(withinMs)));
     this.#readings = new Map(answers.flatMap((answer) => (answer === undefined ? [] : [[answer.region, answer]])));
     return this.#readings;
   }
@@ -237,7 +253,7 @@ export class Demo {
   async #compareRegions(): Promise<void> {
     // Hold back the traffic while a heal is measured, so that new writes do not add to its cost.
     await this.#splits.waitForMeasurement();
-    const readings = await this.#updateReadings(COMPARISON_TIMEOUT_MS);
+    const readings = await this.#updateReadings(COMPARISON_TIMEOUT_MS * this.#options.nodes);
     this.#verdict = compare([...readings.values()]);
     // While a link is cut, update `apart`: the duration of the split, and the writes of each region since it began.
     await this.#splits.updateWrites(readings);

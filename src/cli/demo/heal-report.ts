@@ -68,6 +68,34 @@ export function writesPerRegion(before: Readings, now: Readings): Record<string,
   );
 }
 
+/**
+ * The reading of a region with partitions, as if it were one node with the name of the region.
+ * @param first has the version vector of the whole region, with actors such as `7/eu-2@1`
+ */
+export function asOneNode(first: Reading, all: readonly Reading[]): Reading {
+  const sum = <K extends string>(items: readonly Record<K, number>[], ...keys: K[]): object =>
+    Object.fromEntries(keys.map((key) => [key, items.reduce((total, item) => total + item[key], 0)]));
+  const links = all.flatMap(({ peers }) => peers);
+  const actors = Object.entries(first.vv ?? {});
+  return {
+    ...first,
+    node: first.region,
+    vv: Object.fromEntries(actors.map(([actor, n]) => [actor.replace(/^(\d+)\/(\w+)-(\d+)@/, '$2@$1/$3/'), n])),
+    clients: {
+      ...first.clients,
+      ...sum(
+        all.map(({ clients }) => clients),
+        'writes',
+        'writeBytes',
+      ),
+    },
+    peers: first.peers.map((peer) => {
+      const fromRegion = links.filter(({ region }) => region === peer.region);
+      return { ...peer, ...sum(fromRegion, 'receivedBytes', 'receivedFrames', 'receivedCells') };
+    }),
+  };
+}
+
 /** Whether a region has all writes that the others had. */
 export function covers(region: Reading, others: readonly Reading[]): boolean {
   return others.every(({ vv = {} }) => Object.entries(vv).every(([actor, n]) => (region.vv?.[actor] ?? 0) >= n));

@@ -11,7 +11,10 @@ const POLL_MS = 100;
 const RESULT_LIMIT_MS = 30_000;
 
 /** The parts of the demo that a scene uses. */
-export type Stage = Pick<Demo, 'regions' | 'linksBetweenHalves' | 'cut' | 'heal' | 'burst' | 'kill' | 'state'>;
+export type Stage = Pick<
+  Demo,
+  'regions' | 'linksBetweenHalves' | 'cut' | 'heal' | 'burst' | 'kill' | 'changeNodes' | 'state'
+>;
 
 export interface PlayOptions {
   readonly stage: Stage;
@@ -43,7 +46,7 @@ export async function playHeal({ stage, say, apartMs, signal }: PlayOptions): Pr
 
 /**
  * Plays both scenes: a partition that heals, and a region that is killed and restarts. Throws if the regions do not
- * converge after each.
+ * converge after each. With `--nodes`, a third scene adds, removes and kills a node.
  */
 export async function playAll(options: PlayOptions): Promise<void> {
   const { stage, say, signal } = options;
@@ -64,6 +67,12 @@ export async function playAll(options: PlayOptions): Promise<void> {
   );
   await waitUntilEqual(stage, signal);
   say(`all regions are equal, including ${victim}: digest ${digestOf(stage)}`);
+  if (stage.state().regions[0]?.partitions === undefined) return;
+  for (const change of ['add', 'remove', 'kill'] as const) await stage.changeNodes(stage.regions[0] as string, change);
+  const earlier = digestOf(stage);
+  await waitUntil(() => digestOf(stage) !== earlier, signal, 'the calls did not continue');
+  await waitUntilEqual(stage, signal);
+  say(`all regions are equal after the changes of nodes: digest ${digestOf(stage)}`);
 }
 
 function regionOf(stage: Stage, name: string): { readonly incarnation: number | undefined } {

@@ -84,7 +84,10 @@ export function lineOf(state: DemoState): Part[] {
   // Hours and minutes, as HH:MM.
   const clock = new Date(state.clock).toISOString().slice(11, 16);
   const parts: Part[] = [[clock, 'gray'], ['  calls']];
-  for (const region of state.regions) parts.push([`  ${region.region} `], ...regionParts(region));
+  for (const region of state.regions) {
+    parts.push([`  ${region.region} `], ...regionParts(region));
+    if (region.partitions !== undefined) parts.push([` [${region.partitions.join(' ')}]`, 'gray']);
+  }
   parts.push(['  ']);
   for (const { name, cut } of state.links) parts.push(cut ? [`  ${name} CUT`, 'red'] : [`  ${name} up`, 'gray']);
   const isAnyRegionDown = state.regions.some(({ running }) => !running);

@@ -7,7 +7,8 @@
  */
 import { DelayedLink } from '../../node/delayed-link.js';
 import { post } from '../request.js';
-import { DemoRegion, type RegionReports } from './demo-region.js';
+import type { RegionReports } from './demo-node.js';
+import { DemoRegion } from './demo-region.js';
 
 const REGIONS = ['us', 'eu', 'ap', 'sa', 'af'] as const;
 export const MIN_REGIONS = 2;
@@ -48,7 +49,7 @@ function otherEnd([one, two]: LongLink['ends'], region: string): string {
 export class World {
   readonly regions: readonly string[];
   readonly links: readonly LongLink[];
-  /** The process of each region's node, by region name. */
+  /** The processes of each region, by region name. */
   readonly #processes: ReadonlyMap<string, DemoRegion>;
 
   private constructor(links: readonly LongLink[], processes: ReadonlyMap<string, DemoRegion>) {
@@ -60,29 +61,40 @@ export class World {
   /**
    * Creates the links and the regions, without starting the regions.
    * @param ports one per region
+   * @param morePorts for further nodes; the regions take them in turn
    */
-  static async open(ports: readonly number[], cluster: string, reports: RegionReports): Promise<World> {
+  static async open(
+    ports: readonly number[],
+    cluster: string,
+    reports: RegionReports,
+    morePorts: readonly number[] = [],
+  ): Promise<World> {
     const regions = regionNames(ports.length);
     const links = Object.entries(ROUND_TRIPS)
       .map(([name, roundTripMs]) => ({ name, ends: name.split('-') as [string, string], roundTripMs }))
       .filter(({ ends }) => ends.every((end) => regions.includes(end)))
       .map((link) => ({ ...link, link: new DelayedLink({ oneWayMs: link.roundTripMs / 2 }) }));
     const processes = new Map<string, DemoRegion>();
+    const moreOf = (index: number): number[] => morePorts.filter((_, at) => at % regions.length === index);
     for (const [index, region] of regions.entries()) {
       // The region joins each other region through a local port of the link between the two.
       const join: string[] = [];
+      const routes = new Map<number, number>();
       for (const { ends, link } of links.filter(({ ends }) => ends.includes(region))) {
         const other = regions.indexOf(otherEnd(ends, region));
-        join.push(`ws://127.0.0.1:${await link.portTo(ports[other] as number)}`);
+        const first = ports[other] as number;
+        for (const port of [first, ...moreOf(other)]) routes.set(port, await link.portTo(port));
+        join.push(`ws://127.0.0.1:${routes.get(first)}`);
       }
-      processes.set(region, new DemoRegion({ region, port: ports[index] as number, cluster, join }, reports));
+      const options = { region, port: ports[index] as number, cluster, join, ...(morePorts.length > 0 && { routes }) };
+      processes.set(region, new DemoRegion(options, moreOf(index), reports));
     }
     return new World(links, processes);
   }
 
   /** Starts all regions. Resolves when they serve clients. */
-  async start(): Promise<void> {
-    await Promise.all([...this.#processes.values()].map((region) => region.start()));
+  async start(nodes = 1): Promise<void> {
+    await Promise.all([...this.#processes.values()].map((region) => region.start(nodes)));
     // Bootstrap the cluster, that is, confirm that it is new. Bounded counters cannot be used before that.
     await post(this.region(this.regions[0] as string).url, '/v1/admin/bootstrap', {});
   }

@@ -8,6 +8,8 @@ const COMPARE_TIMEOUT_MS = 60_000;
 const CONVERGE_TIMEOUT_MS = 60_000;
 const LIVE_TIMEOUT_MS = 30_000;
 
+type Regions<R extends string> = Pick<Cluster<R>, 'regions' | 'region'>;
+
 export interface PeerStatus {
   readonly region: string;
   readonly state: string;
@@ -35,7 +37,7 @@ export interface RegionStatus {
 
 /** Fetches `/status` from a region. @param withDigest whether to request the hash of its data too */
 export async function statusOf<R extends string>(
-  cluster: Cluster<R>,
+  cluster: Regions<R>,
   region: R,
   withDigest = false,
 ): Promise<RegionStatus> {
@@ -63,7 +65,7 @@ async function poll<T>(limitMs: number, attempt: () => Promise<Attempt<T>>): Pro
 
 /** Waits until all regions have the same version vector and digest. Returns both as text. */
 export function waitUntilEqual<R extends string>(
-  cluster: Cluster<R>,
+  cluster: Regions<R>,
   limitMs: number = CONVERGE_TIMEOUT_MS,
 ): Promise<string> {
   const { regions } = cluster;
@@ -82,7 +84,7 @@ export function waitUntilEqual<R extends string>(
  * if one finds a difference. Afterwards, no periodic background comparison is due for a minute.
  */
 export async function waitForComparisons<R extends string>(
-  cluster: Cluster<R>,
+  cluster: Regions<R>,
   limitMs: number = CONVERGE_TIMEOUT_MS,
 ): Promise<void> {
   const { regions } = cluster;
@@ -99,7 +101,7 @@ export async function waitForComparisons<R extends string>(
 }
 
 /** Makes a region compare its data with each of its peers now, and returns one result per peer. */
-async function comparisonsOf<R extends string>(cluster: Cluster<R>, region: R): Promise<readonly PeerComparison[]> {
+async function comparisonsOf<R extends string>(cluster: Regions<R>, region: R): Promise<readonly PeerComparison[]> {
   const { url } = cluster.region(region);
   const response = await fetch(`${url}/v1/admin/verify`, {
     method: 'POST',
@@ -111,7 +113,7 @@ async function comparisonsOf<R extends string>(cluster: Cluster<R>, region: R): 
 
 /** Waits until every region has a live link to all others. */
 export function waitUntilLinked<R extends string>(
-  cluster: Cluster<R>,
+  cluster: Regions<R>,
   limitMs: number = LIVE_TIMEOUT_MS,
 ): Promise<void> {
   const { regions } = cluster;
