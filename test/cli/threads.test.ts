@@ -83,6 +83,14 @@ describe('a server with threads', () => {
     expectAllKeysAt(await aHolder('far', undefined, { region: 'far', join: [after.url] }));
   });
 
+  it('does not create empty partitions while it reaches only its own threads', async () => {
+    const flags = '--node big --partitions 2 --threads 2 --join 127.0.0.1:1 --join-timeout 100';
+    const { url } = await aServerWith({}, ...flags.split(' '));
+    await vi.waitFor(async () => expect((await statusAt(url)).partitions?.nodes).toHaveLength(2));
+    expect((await statusAt(url)).ready).toBe(false);
+    expect(await (await fetch(`${url}/v1/counters/calls`)).text()).toContain('has not reached its cluster');
+  });
+
   it('ends with an error if a thread crashes', async () => {
     const crash = join(await aFolder(), 'crash.cjs');
     // The reload that SIGHUP causes is the trigger.

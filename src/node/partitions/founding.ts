@@ -24,6 +24,6 @@ export function linkedMachines({ host, options: { machine }, reports }: Founder)
   const isElsewhere = (node: string): boolean =>
     machine === undefined || (reports.of(node)?.machine ?? machine) !== machine;
   return [...host.replicator.membership.members.others()].flatMap(({ node, linkId }) =>
-    linkId !== undefined && isElsewhere(node) ? [node] : [],
+    linkId !== undefined && !host.isSibling(node) && isElsewhere(node) ? [node] : [],
   );
 }
