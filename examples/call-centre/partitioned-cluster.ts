@@ -8,7 +8,7 @@ import { type Region, REGIONS } from './record.js';
 import { oneWayMs } from './region-links.js';
 
 const BALANCE_MS = 120_000;
-const POLL_MS = 250;
+const POLL_MS = 500;
 
 interface Member {
   readonly name: string;
@@ -39,8 +39,9 @@ export class PartitionedCluster {
     return (this.#running(region)[0] as Member).process;
   }
 
+  /** Includes the node that joins later, which may be the only one at the end. */
   clientUrls(region: Region): string[] {
-    return this.#running(region).map(({ process }) => process.clientUrl);
+    return this.#members.flatMap(({ process }) => (process.region === region ? [process.clientUrl] : []));
   }
 
   /** Starts a further node. Returns its name once it has its share. */

@@ -35,6 +35,7 @@ export class Screen {
 
   watch(progress: () => Progress): void {
     let draws = 0;
+    let reading: Promise<void> | undefined;
     let last = { operations: 0, at: performance.now() };
     this.#timer = setInterval(() => {
       const now = progress();
@@ -42,7 +43,8 @@ export class Screen {
       const perSecond = ((now.operations - last.operations) * 1000) / (at - last.at);
       last = { operations: now.operations, at };
       draws += 1;
-      if (draws % 2 === 1) void this.#updateLags(now);
+      // Further requests would delay a node that is already too busy to answer.
+      if (draws % 2 === 1) reading ??= this.#updateLags(now).finally(() => (reading = undefined));
       const line = this.#line(now, perSecond);
       if (this.#out.isTTY) {
         this.#erase();

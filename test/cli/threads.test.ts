@@ -19,7 +19,7 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
 async function aServer(flags: readonly string[], env: Record<string, string> = {}): Promise<Server> {
   const common = `--node big --partitions ${PARTITIONS} --copies 1 --weight 4`.split(' ');
   const server = await aServerWith(env, ...common, ...flags);
-  await vi.waitFor(async () => expect(await (await fetch(`${server.url}/readyz`)).text(), server.log()).toBe('ok\n'));
+  await vi.waitFor(async () => expect(await (await fetch(`${server.url}/readyz`)).text()).toBe('ok\n'));
   return server;
 }
 
@@ -55,7 +55,7 @@ describe('a server with threads', () => {
     expect((await statusAt(server.url)).memory.limitBytes).toBe(300e6);
     expect(partitionsOf(small).map.nodes.get('big.thread1')).toMatchObject({ machine: 'big', weight: 2 });
     const blob = await fetch(`${server.url}/v1/blobs`, { method: 'POST', body: 'x'.repeat(100_000) });
-    expect(await exitStatus(server, 'SIGTERM'), server.log()).toBe(0);
+    expect(await exitStatus(server, 'SIGTERM')).toBe(0);
     expect(await (await fetch(`${small.url}${blob.headers.get('location')}`)).text()).toHaveLength(100_000);
     expectAllKeysAt(small);
     expect(server.log()).toMatch(/ready +thread=1/);
@@ -79,7 +79,7 @@ describe('a server with threads', () => {
     expect(await order(before, 'drain')).toContain('it is connected to none');
     expect(await exitStatus(before, 'SIGTERM')).toBe(0);
     const after = await aServer(['--data', data]);
-    await vi.waitFor(() => expect(readdirSync(join(data, 'threads')), after.log()).toEqual([]));
+    await vi.waitFor(() => expect(readdirSync(join(data, 'threads'))).toEqual([]));
     expectAllKeysAt(await aHolder('far', undefined, { region: 'far', join: [after.url] }));
   });
 
