@@ -7,7 +7,8 @@ import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { type Region, REGIONS } from './record.js';
 import { oneWayMs } from './region-links.js';
 
-const BALANCE_MS = 120_000;
+/** Twelve processes that move partitions can keep a small machine busy for minutes. */
+const BALANCE_MS = 300_000;
 const POLL_MS = 500;
 
 interface Member {
@@ -48,7 +49,8 @@ export class PartitionedCluster {
   async join(region: Region): Promise<string> {
     const member = this.#members.find(({ process, state }) => process.region === region && state === 'spare') as Member;
     member.state = 'running';
-    await member.process.start();
+    member.process.spawn();
+    await member.process.waitUntilReady(BALANCE_MS);
     return member.name;
   }
 

@@ -85,8 +85,8 @@ export class ServerProcess {
   }
 
   /** Resolves when the node serves clients. Errors: NOT_READY if it takes too long, or the process has ended. */
-  async awaitReady(): Promise<void> {
-    const deadline = performance.now() + READY_TIMEOUT_MS;
+  async awaitReady(timeoutMs: number = READY_TIMEOUT_MS): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
     let answer = 'none';
     while (performance.now() < deadline && !this.#hasEnded) {
       try {

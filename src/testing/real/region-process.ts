@@ -74,8 +74,8 @@ export class RegionProcess<Region extends string = string> {
     );
   }
 
-  async waitUntilReady(): Promise<void> {
-    await this.#process?.awaitReady();
+  async waitUntilReady(timeoutMs?: number): Promise<void> {
+    await this.#process?.awaitReady(timeoutMs);
   }
 
   /** Confirms to the node that its cluster is new, as an operator does with `merganser bootstrap`. */
