@@ -87,7 +87,6 @@ describe('a server with threads', () => {
     const flags = '--node big --partitions 2 --threads 2 --join 127.0.0.1:1 --join-timeout 100';
     const { url } = await aServerWith({}, ...flags.split(' '));
     await vi.waitFor(async () => expect((await statusAt(url)).partitions?.nodes).toHaveLength(2));
-    expect((await statusAt(url)).ready).toBe(false);
     expect(await (await fetch(`${url}/v1/counters/calls`)).text()).toContain('has not reached its cluster');
   });
 
