@@ -285,6 +285,8 @@ async function databasesOf(node: Redis): Promise<{ node: Redis; database: number
   // `monitor`. Only in the second case is the uptime missing too.
   if (databases.length === 0 && !/^uptime_in_seconds:/m.test(info))
     throw new MerganserError('NOT_ALLOWED', 'the source does not show its databases: the token lacks monitor');
+  // INFO can omit the keys of a partition that has just arrived, but SCAN lists them.
+  if (databases.length === 0 && /^cluster_enabled:1/m.test(info)) return [{ node, database: 0, keyCount: 0 }];
   return databases.map(([, database, keys]) => ({ node, database: Number(database), keyCount: Number(keys) }));
 }
 

@@ -61,6 +61,8 @@ export interface ClientConnection {
   answerWhileBusy(): void;
   /** Closes the connection after the replies so far. */
   end(): void;
+  /** Like `end`, but a long command first gets its reply. Without that, clients would send the command again. */
+  endAfterCommand(): void;
   /** Begins to use other credentials. Errors: NOT_AUTHENTICATED. */
   authenticate(token: string): void;
   /** Ends the use of the credentials, and the subscriptions and shares that were opened with them. */

@@ -162,6 +162,8 @@ export interface Command {
    * if it holds keys itself without `holdsTarget`. It is implied for a command that changes data and has no `keys`.
    */
   readonly mayWriteAnyKey?: true;
+  /** With partitions, such a command waits while this node takes over the role of master for any of them. */
+  readonly coversAllKeys?: true;
   /**
    * Whether the command locks its target key with `withHeldTarget`, as SUNIONSTORE does. Only one client can hold keys,
    * so the command waits while any key is held. Unlike with `mayWriteAnyKey`, it writes only its `keys`.

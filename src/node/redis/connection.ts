@@ -131,6 +131,7 @@ export class RedisConnection implements ClientConnection {
   #stepsChangeData = false;
   /** Whether CLIENT REPLY suppresses the reply to the last command that began in steps, such as EXEC. */
   #areStepsSilent = false;
+  #endsAfterSteps = false;
   #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseForMs`. */
   #isPaused = false;
@@ -354,6 +355,11 @@ export class RedisConnection implements ClientConnection {
     this.isEnding = true;
     this.#blocked?.unblock();
     if (!this.#isWorking) this.#endSocket();
+  }
+
+  endAfterCommand(): void {
+    if (this.hasLongCommand) this.#endsAfterSteps = true;
+    else this.end();
   }
 
   /** Ends the connection with an error that the client receives. */
@@ -607,6 +613,7 @@ export class RedisConnection implements ClientConnection {
     }
     this.#steps = undefined;
     this.#stepsChangeData = false;
+    if (this.#endsAfterSteps) this.end();
     this.#turnShare.endCommand();
     // If other clients have waited for keys that this command held, let them go first. Otherwise this client's next
     // command could hold the keys again, and starve them.

@@ -4,12 +4,12 @@ import { promisify } from 'node:util';
 import { Queue, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { KeyCopier } from '../../../src/cli/redis/key-copier.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
-import { aHolder, aKeyAt, aRegion, settled } from '../partitions/region.js';
+import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from '../partitions/region.js';
 import { RawClient } from './raw-client.js';
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `key${i}`);
@@ -98,6 +98,20 @@ it('a client with TLS has the permissions of its token at each node', async () =
   expect(await (await RawClient.open(urlOf(a))).call('GET', aKeyAt(b))).toEqual(
     new Error('NOAUTH Authentication required.'),
   );
+});
+
+it('a copy scans a master whose INFO counts no keys yet', async () => {
+  const a = await aHolder('a');
+  const [source, target] = [new Redis(portOf(a)), new Redis(portOf(await aNode()))];
+  atTheEnd(() => [source, target].forEach((server) => server.disconnect()));
+  await source.set('key', 1);
+  const { replica } = partitionsOf(a).local(partitionsOf(a).of('key'))!.gateway.store;
+  replica.keyCounts.ofDatabase[0] = 0;
+  vi.spyOn(replica, 'finishMerging').mockImplementation(() => void (replica.keyCounts.ofDatabase[0] = 1));
+  const copier = new KeyCopier(source, target);
+  await copier.copyAll();
+  await copier.close();
+  expect(await target.get('key')).toBe('1');
 });
 
 it('a copy from Redis and back covers all nodes', async () => {

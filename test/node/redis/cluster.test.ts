@@ -126,6 +126,28 @@ describe('a node with partitions', () => {
     for (const text of ['hello', 'set', 'expired']) expect(await listener.reply()).toContain(text);
   });
 
+  it('publishes while another node is full', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    const [writer, listener, { host }] = [await clientOf(a), await clientOf(b), partitionsOf(a)];
+    await listener.call('SUBSCRIBE', 'news');
+    await a.fresh();
+    vi.spyOn(host.replicator, 'fullMember', 'get').mockReturnValue({ node: 'b', region: 'us', share: 0.8 });
+    host.memory.limit.check();
+    expect(await writer.call('PUBLISH', 'news', 'hello')).toBe(0);
+    expect(await listener.reply()).toContain('hello');
+  });
+
+  it('neither restores the claims of masters, nor writes them again', async () => {
+    const [[old], a] = [await aRegion(['a', 'b']), await aHolder('a')];
+    const { host, onChange } = partitionsOf(a);
+    await a.restore(old.backup());
+    const claims = host.engine.reservedPresence('redis/claims');
+    expect(claims.members()).toEqual([{ member: 'a', node: 'a', meta: '1'.repeat(PARTITIONS) }]);
+    const { dot } = host.engine;
+    for (const listener of onChange) listener();
+    expect(host.engine.dot).toBe(dot);
+  });
+
   it('answers WAIT once another region has the writes of all used partitions', async () => {
     const a = await aHolder('a');
     const b = await aHolder('b', a, { region: 'eu' });
@@ -190,6 +212,42 @@ describe('the move of a partition', () => {
     expect(b.storeOf(key).gauge(key).value()).toBe(0);
   });
 
+  it('answers a long write before it ends a connection with shares', async () => {
+    const { a, key, move, client } = await beforeMove();
+    const partitions = partitionsOf(a);
+    const staying = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'a') as string;
+    await send(client, `MG.GAUGE.INCR ${key}`, `SET ${staying} 1`);
+    const { store } = partitions.local(partitions.of(staying))!.gateway;
+    vi.spyOn(store, 'completeDeletions').mockImplementationOnce(function* () {
+      while (partitions.held.has(partitions.of(key))) yield;
+    });
+    expect(await Promise.all([client.call('RENAME', staying, `{${staying}}new`), move()])).toContain('OK');
+    await expect(client.reply()).rejects.toThrow(/closed/);
+  });
+
+  it('redirects without waiting for a long read, a disk, or the end of the copy', async () => {
+    const { a, b, key, move, client } = await beforeMove();
+    const partition = partitionsOf(a).of(key);
+    const { gateway, parts } = partitionsOf(a).local(partition)!;
+    const saves = vi.spyOn(partitionsOf(a).peers, 'requestSave');
+    await client.call('SET', key, '1');
+    const end = new AbortController();
+    const listing = vi.spyOn(gateway.store, 'keysInSteps').mockImplementationOnce(function* () {
+      while (!end.signal.aborted) yield;
+      return [key];
+    });
+    const listed = (await clientOf(a)).call('KEYS', '*');
+    await vi.waitFor(() => expect(listing).toHaveBeenCalled());
+    const moving = move();
+    await vi.waitUntil(() => !gateway.isServing);
+    expect(await client.call('GET', key)).toEqual(moved(key, b));
+    end.abort();
+    expect(parts.endpoints.redis).toBeDefined();
+    expect(saves.mock.calls.map(([, saved]) => saved)).not.toContain(partition);
+    expect(await listed).toEqual([key]);
+    await moving;
+  });
+
   it('waits for a long command, and redirects only when the new copy has its writes', async () => {
     const { a, b, key, move, client } = await beforeMove();
     const { gateway } = partitionsOf(a).local(partitionsOf(a).of(key))!;
@@ -201,8 +259,14 @@ describe('the move of a partition', () => {
     const renamed = client.call('RENAME', key, `{${key}}new`);
     await vi.waitFor(() => expect(deletion).toHaveBeenCalled());
     const [reader, moving] = [await clientOf(a), move()];
+    const listAtB = async (atB: RawClient): Promise<Reply> => {
+      while ((await atB.call('DBSIZE')) === 0);
+      return atB.call('KEYS', '*');
+    };
+    const listed = clientOf(b).then(listAtB);
     while ((await reader.call('GET', key)) === '1');
     expect(b.storeOf(key).keys()).toEqual([`{${key}}new`]);
+    expect(await listed).toEqual([`{${key}}new`]);
     expect(await renamed).toBe('OK');
     await moving;
   });

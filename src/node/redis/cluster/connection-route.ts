@@ -9,7 +9,7 @@
  */
 import { hashSlotOfBytes, partitionOfHashSlot, partitionOfKey } from '../../../base/hash-slot.js';
 import type { KeyWatch } from '../../../store/key-watches.js';
-import { type Command, type Context, hasOneKey, type Route } from '../command.js';
+import { changesData, type Command, type Context, hasOneKey, type Route } from '../command.js';
 import { TRANSACTIONS } from '../commands/transactions.js';
 import type { Keyspace } from '../keyspace.js';
 import { RedisError } from '../redis-error.js';
@@ -30,6 +30,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
   readonly #context: Context;
   /** 1 for each partition whose present copy the client has used. */
   readonly #used: Uint8Array;
+  #command: Command | undefined;
   /** The hash slot of the running command. */
   #hashSlot = NO_HASH_SLOT;
   /** Whether the running command uses other keyspaces than that of the context. */
@@ -53,6 +54,12 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       return true;
     }
     this.#usesOthers = false;
+    this.#command = command;
+    if (command.coversAllKeys === true) {
+      // A new master can still lack the last writes of the previous one.
+      this.mustRepeat = [...this.#keyspaces.mastered().values()].some(({ isPaused }) => isPaused);
+      if (this.mustRepeat) return false;
+    }
     if (client.queue === undefined) return this.#select(hashSlotOf(command, request));
     if (client.queue.length === 0) this.#queued = undefined;
     if (command === TRANSACTIONS.exec) return this.#selectForExec();
@@ -108,6 +115,12 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     return this.#context.client.connection.hasLongCommand && (this.#usesOthers || this.#context.keyspace === keyspace);
   }
 
+  get isOnlyReading(): boolean {
+    const command = this.#command;
+    if (command === undefined) return true;
+    return !changesData(command) && command.mayWriteAnyKey !== true && command !== TRANSACTIONS.watch;
+  }
+
   redirect(partition: number, keyspace: Keyspace): void {
     const { client } = this.#context;
     for (const [key, watch] of client.watched) {
@@ -116,7 +129,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       client.watched.set(key, MOVED_WATCH);
     }
     // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-    if (client.dropSharesAt(keyspace.gateway)) client.connection.end();
+    if (client.dropSharesAt(keyspace.gateway)) client.connection.endAfterCommand();
     else if (this.#context.keyspace === keyspace)
       client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
   }
@@ -139,9 +152,10 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
       if (keyspace === undefined) throw this.#keyspaces.redirection(hashSlot);
+      const isRedirected = !keyspace.isPaused && context.client.id <= keyspace.lastRedirectedClient;
+      if (isRedirected) throw this.#keyspaces.redirection(hashSlot);
       this.mustRepeat = keyspace.isPaused || !keyspace.gateway.isServing;
       if (this.mustRepeat) return false;
-      if (context.client.id <= keyspace.lastRedirectedClient) throw this.#keyspaces.redirection(hashSlot);
       keyspace.wasUsed = true;
       this.#used[partition] = 1;
     }

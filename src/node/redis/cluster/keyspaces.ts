@@ -3,7 +3,7 @@
  *
  *   1. It executes no new commands, and waits for the long ones that have begun.
  *   2. It waits until the other copies have its writes. New commands wait too, because a client that was redirected now
- *      could miss its own writes.
+ *      could miss its own writes. They get MOVED as soon as the next master has them (master-changes.ts).
  *   3. Its keyspace is removed, and clients get MOVED.
  */
 import { partitionOfHashSlot } from '../../../base/hash-slot.js';
@@ -18,6 +18,8 @@ import type { ClusterView, Master } from './ports.js';
 export interface KeyspaceUser {
   /** Whether a long command uses the keyspace now. */
   isBusyIn(keyspace: Keyspace): boolean;
+  /** Whether the running command changes no keys and no watches. */
+  readonly isOnlyReading: boolean;
   /** Ends the watches, the shares and the blocked command in a partition that has another master now. */
   redirect(partition: number, keyspace: Keyspace): void;
   /** Must drop all references to a keyspace that was removed. */
@@ -39,7 +41,7 @@ export class Keyspaces implements ClusterView {
     this.#server = server;
     this.#open = Array.from({ length: this.count }, () => undefined);
     this.#changes = new MasterChanges(partitions, {
-      isBusyIn: (keyspace) => this.#isBusyIn(keyspace),
+      isWritingIn: (keyspace) => [...this.users].some((user) => user.isBusyIn(keyspace) && !user.isOnlyReading),
       redirect: (partition, keyspace) => {
         for (const user of this.users) user.redirect(partition, keyspace);
         return server.lastClientId;
@@ -102,10 +104,6 @@ export class Keyspaces implements ClusterView {
     return new RedisError(`CLUSTERDOWN ${others[0].node} has the key, but no address: start it with --advertise`);
   }
 
-  #isBusyIn(keyspace: Keyspace): boolean {
-    return [...this.users].some((user) => user.isBusyIn(keyspace));
-  }
-
   #unavailable(partition: number): RedisError {
     const { code, message } = this.#partitions.unavailable(partition);
     const isBrief = code === 'NOT_READY' || this.#partitions.map.holders(partition).some(({ isUp }) => isUp);
@@ -118,7 +116,7 @@ export class Keyspaces implements ClusterView {
     const { gateway, parts } = copy;
     const keyEvents = this.#server.keyEvents.forCopy(gateway.store, () => this.#reportsExpiry(partition));
     const keyspace = new Keyspace(gateway, keyEvents);
-    const isBusy = (): boolean => this.#isBusyIn(keyspace);
+    const isBusy = (): boolean => [...this.users].some((user) => user.isBusyIn(keyspace));
     const remove = (): void => {
       parts.endpoints.redis = this.#open[partition] = undefined;
       keyEvents.close();

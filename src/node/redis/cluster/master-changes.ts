@@ -5,15 +5,22 @@
  * Each node lists the partitions whose master it is, its *claims*, in the cluster store. The previous master pauses its
  * commands, waits until the next one has its writes, withdraws its claim, and redirects its clients. The next master
  * pauses its commands until that claim is gone. Both waits are limited, because availability comes first.
+ *
+ * The claims are a presence, so they end with their process: neither a restart nor a backup brings them back.
  */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Member } from '../../../sync/membership/member.js';
 import type { Partitions } from '../../partitions/partitions.js';
 import type { Keyspace } from '../keyspace.js';
 
-const CLAIMS = 'redis/claims/';
+/** Its members are nodes. Their metadata has one character for each partition, which is `1` for a claim. */
+const CLAIMS = 'redis/claims';
+const POLL_MS = 1;
 const MAX_WAIT_MS = 3000;
 
 interface Clients {
-  isBusyIn(keyspace: Keyspace): boolean;
+  /** Whether a long command may still write to the keyspace. */
+  isWritingIn(keyspace: Keyspace): boolean;
   /** Redirects the present connections. Returns the ID of the newest one. */
   redirect(partition: number, keyspace: Keyspace): number;
 }
@@ -55,17 +62,17 @@ export class MasterChanges {
     this.publish();
   }
 
-  /** Stores the claims if they differ from the stored ones, which can be those of an earlier run. */
+  /** Stores the claims if they differ from the stored ones. */
   publish(): void {
-    const { host, self } = this.#partitions;
-    const claims = [...this.#claims];
-    if (host.engine.isFenced || claims.join() === this.#claimsOf(self).join()) return;
-    host.engine.withoutMemoryCheck(() => host.engine.reservedRegister(CLAIMS + self).set(claims));
+    const { host, map, self } = this.#partitions;
+    const claims = map.partitions.map((partition) => Number(this.#claims.has(partition))).join('');
+    if (host.engine.isFenced || claims === this.#claimsOf(self)) return;
+    host.engine.withoutMemoryCheck(() => host.engine.reservedPresence(CLAIMS).join(self, claims));
   }
 
-  #claimsOf(node: string): unknown[] {
-    const claims = this.#partitions.host.engine.reservedRegister(CLAIMS + node).get();
-    return Array.isArray(claims) ? claims : [];
+  #claimsOf(node: string): string {
+    const claims = this.#partitions.host.engine.reservedPresence(CLAIMS).get(node);
+    return typeof claims === 'string' ? claims : '0'.repeat(this.#partitions.count);
   }
 
   async #take(partition: number, keyspace: Keyspace): Promise<void> {
@@ -74,7 +81,7 @@ export class MasterChanges {
       this.#removed.has(keyspace) ||
       !this.#partitions
         .remote(partition)
-        .some(({ node, region }) => region === options.region && this.#claimsOf(node).includes(partition));
+        .some(({ node, region }) => region === options.region && this.#claimsOf(node)[partition] === '1');
     if (!isFree()) await host.waits.waitUntil(isFree, MAX_WAIT_MS);
     if (this.#removed.has(keyspace)) return;
     keyspace.lastRedirectedClient = 0;
@@ -82,10 +89,9 @@ export class MasterChanges {
   }
 
   async #giveUp(partition: number, keyspace: Keyspace): Promise<void> {
-    const { host, self } = this.#partitions;
+    const { self } = this.#partitions;
     keyspace.lastRedirectedClient = Number.POSITIVE_INFINITY;
-    const isIdle = (): boolean => !this.#clients.isBusyIn(keyspace);
-    if (!isIdle()) await host.waits.waitUntil(isIdle, MAX_WAIT_MS);
+    await poll(() => !this.#clients.isWritingIn(keyspace));
     if (keyspace.wasUsed) await this.#passOnWrites(partition, keyspace);
     if (this.#removed.has(keyspace)) return;
     this.#claims.delete(partition);
@@ -94,17 +100,24 @@ export class MasterChanges {
     if (this.#partitions.map.placement[partition]?.includes(self) === true) keyspace.lastRedirectedClient = newest;
   }
 
-  /** Waits until the next master has the writes of this copy. It can change again meanwhile. */
+  /** Waits until the next master has the writes of this copy in its memory. It can change again meanwhile. */
   async #passOnWrites(partition: number, keyspace: Keyspace): Promise<void> {
-    const { host, peers } = this.#partitions;
-    const next = (): string | undefined =>
-      this.#removed.has(keyspace) ? undefined : this.#partitions.remote(partition)[0]?.node;
-    const asked = next();
-    if (asked === undefined) return;
-    const end = new AbortController();
-    const saved = peers.requestSave([asked], partition, keyspace.store.token(), end.signal);
-    await Promise.race([saved, host.waits.waitUntil(() => end.signal.aborted || next() !== asked, MAX_WAIT_MS)]);
-    end.abort();
-    if (next() !== asked) await this.#passOnWrites(partition, keyspace);
+    const written = keyspace.store.replica.vv.clone();
+    let asked: Member | undefined;
+    await poll(() => {
+      const parts = this.#partitions.held.get(partition)?.copy?.parts;
+      const [next] = this.#partitions.remote(partition);
+      if (parts === undefined || next === undefined || this.#removed.has(keyspace)) return true;
+      const member = parts.replicator.membership.members.get(next.node);
+      if (member !== undefined && member !== asked) parts.driver.hurry(member);
+      asked = member;
+      return member?.acknowledged.covers(written) === true;
+    });
   }
+}
+
+/** Waits for at most MAX_WAIT_MS. The node's own waits would check too rarely, because its cluster store is idle. */
+async function poll(isDone: () => boolean): Promise<void> {
+  const end = performance.now() + MAX_WAIT_MS;
+  while (!isDone() && performance.now() < end) await pause(POLL_MS);
 }

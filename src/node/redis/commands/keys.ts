@@ -71,10 +71,15 @@ export const KEYS: Commands = {
     effects: ['read'],
     run: ({ store, reply }, request) => reply.status(redisTypeOf(store.type(request.key(1)))),
   },
-  keys: { arity: 2, run: (context, request) => withLimitedMemory(context, listKeys(context, request)) },
-  scan: { arity: atLeast(2), run: scan },
-  randomkey: { arity: 1, effects: ['read'], run: randomKey },
+  keys: {
+    coversAllKeys: true,
+    arity: 2,
+    run: (context, request) => withLimitedMemory(context, listKeys(context, request)),
+  },
+  scan: { coversAllKeys: true, arity: atLeast(2), run: scan },
+  randomkey: { coversAllKeys: true, arity: 1, effects: ['read'], run: randomKey },
   dbsize: {
+    coversAllKeys: true,
     arity: 1,
     effects: ['read'],
     run: (context) =>
@@ -114,12 +119,14 @@ export const KEYS: Commands = {
     run: copy,
   },
   flushdb: {
+    coversAllKeys: true,
     arity: atLeast(1),
     effects: ['delete'],
     mergeNote: REMOVAL_NOTE,
     run: (context, request) => flush(context, request, [context.client.database]),
   },
   flushall: {
+    coversAllKeys: true,
     arity: atLeast(1),
     effects: ['delete'],
     mergeNote: REMOVAL_NOTE,
