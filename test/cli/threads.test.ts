@@ -86,7 +86,8 @@ describe('a server with threads', () => {
   it('does not create empty partitions while it reaches only its own threads', async () => {
     const flags = '--node big --partitions 2 --threads 2 --join 127.0.0.1:1 --join-timeout 100';
     const { url } = await aServerWith({}, ...flags.split(' '));
-    await vi.waitFor(async () => expect((await statusAt(url)).partitions?.nodes).toHaveLength(2));
+    const joined = { ready: true, members: [{ state: 'alive' }, { state: 'alive' }], partitions: { nodes: [{}, {}] } };
+    await vi.waitFor(async () => expect(await statusAt(url)).toMatchObject(joined));
     expect(await (await fetch(`${url}/v1/counters/calls`)).text()).toContain('has not reached its cluster');
   });
 
