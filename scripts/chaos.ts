@@ -2,20 +2,26 @@
  * Tests a cluster of real processes under faults: links are cut, throttled and broken in the middle of a message, and processes
  * are killed and paused, while clients write to every data type. At the end, each acknowledged write must count exactly once.
  *
- * usage: chaos [--seconds S] [--seed K] [--regions N] [--data DIR] [--json] [--logs DIR]     exit status 1 on a violation
+ * usage: chaos [--seconds S] [--seed K] [--regions N] [--nodes N] [--data DIR] [--json] [--logs DIR]
+ * exit status 1 on a violation
  */
-import { createWriteStream, mkdirSync, type WriteStream } from 'node:fs';
+import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { styleText } from 'node:util';
+import { partitionChaos, type PartitionChaosOutcome } from '../src/testing/chaos/partition-run.js';
 import { chaos, type ChaosOutcome } from '../src/testing/chaos/run.js';
 import { optionsOf } from './options.js';
 
 const USAGE =
-  'usage: npm run --silent chaos -- [--seconds S] [--seed K] [--regions N] [--data DIR] [--json] [--logs DIR]';
+  'usage: npm run --silent chaos -- [--seconds S] [--seed K] [--regions N] [--nodes N] [--data DIR] [--json] [--logs DIR]';
 
 interface Options {
   readonly seconds: number;
   readonly seed: number;
   readonly regions: number;
+  /** Per region. More than one selects the run with partitions. */
+  readonly nodes: number;
   readonly data: string | undefined;
   readonly json: boolean;
   readonly logs: string | undefined;
@@ -25,15 +31,18 @@ function readOptions(): Options {
   const values = optionsOf(USAGE, {
     seconds: { type: 'string', default: '30' },
     seed: { type: 'string', default: '1' },
-    regions: { type: 'string', default: '5' },
+    regions: { type: 'string' },
+    nodes: { type: 'string', default: '1' },
     data: { type: 'string' },
     json: { type: 'boolean', default: false },
     logs: { type: 'string' },
   });
+  const nodes = wholeNumber('--nodes', values.nodes, 1, 9);
   return {
+    nodes,
     seconds: wholeNumber('--seconds', values.seconds, 1, 86_400),
     seed: wholeNumber('--seed', values.seed, 0, 1_000_000),
-    regions: wholeNumber('--regions', values.regions, 2, 9),
+    regions: wholeNumber('--regions', values.regions ?? (nodes > 1 ? '2' : '5'), nodes > 1 ? 1 : 2, 9),
     data: values.data,
     json: values.json,
     logs: values.logs,
@@ -65,10 +74,19 @@ class Logs {
   }
 }
 
-function table(outcome: ChaosOutcome): string {
+type Row = readonly [string, string];
+
+function partitionRows({ faults, writes, acknowledged, reads }: PartitionChaosOutcome): Row[] {
+  return [
+    ['faults', faults.join(', ')],
+    ['writes', `${writes}, of which a disk has acknowledged ${acknowledged}`],
+    ['reads', `${reads} checks that no empty copy serves`],
+  ];
+}
+
+function regionRows(outcome: ChaosOutcome): Row[] {
   const faults = Object.entries(outcome.faults).map(([kind, times]) => `${times} × ${kind}`);
-  const rows: (readonly [string, string])[] = [
-    ['seed', String(outcome.seed)],
+  return [
     ['faults', faults.join(', ') || 'none'],
     [
       'writes',
@@ -77,6 +95,13 @@ function table(outcome: ChaosOutcome): string {
     ['reads', `${outcome.comparisons} checks that keys written together are read together`],
     ['converged', `${outcome.convergedMs} ms after the last fault`],
     ['idle', `at most ${outcome.idleBytesPerSecond} B/s on a link`],
+  ];
+}
+
+function table(outcome: ChaosOutcome | PartitionChaosOutcome): string {
+  const rows: Row[] = [
+    ['seed', String(outcome.seed)],
+    ...('acknowledged' in outcome ? partitionRows(outcome) : regionRows(outcome)),
     [
       'violations',
       outcome.violations.length === 0
@@ -87,14 +112,24 @@ function table(outcome: ChaosOutcome): string {
   return rows.map(([name, value]) => `  ${name.padEnd(11)} ${value}`).join('\n');
 }
 
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'merganser-chaos-'));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+  return folder;
+}
+
 async function main({ json, logs, ...run }: Options): Promise<void> {
   const start = performance.now();
   const files = logs === undefined ? undefined : new Logs(logs);
-  const outcome = await chaos({
+  const settings = {
     ...run,
-    say: (what) => process.stderr.write(`${((performance.now() - start) / 1000).toFixed(2).padStart(7)} s  ${what}\n`),
+    say: (what: string) =>
+      process.stderr.write(`${((performance.now() - start) / 1000).toFixed(2).padStart(7)} s  ${what}\n`),
     ...(files !== undefined && { onOutput: (region: string, text: string) => files.write(region, text) }),
-  });
+  };
+  const outcome = await (run.nodes > 1
+    ? partitionChaos({ ...settings, data: run.data ?? temporaryFolder() })
+    : chaos(settings));
   process.stdout.write(json ? `${JSON.stringify(outcome, null, 2)}\n` : `${table(outcome)}\n`);
   for (const violation of outcome.violations) process.stderr.write(`${styleText('red', 'VIOLATION')} ${violation}\n`);
   if (outcome.violations.length > 0) process.exitCode = 1;
