@@ -17,7 +17,7 @@ async function loadSimulator(): Promise<(seed: number, statistics: Statistics) =
     return async (seed, statistics) => runSeed(seed, statistics, options);
   }
   const { PARTITION_BREAKS } = await import('../property-tests/partitions/breaks.js');
-  const { loadProgram } = await import('../property-tests/partitions/program.js');
+  const { loadProgram } = await import('./simulated-program.js');
   const { runPartitionSeed } = await import('../property-tests/partitions/simulation.js');
   const program = await loadProgram(breakage === undefined ? [] : PARTITION_BREAKS[breakage]?.edits);
   return (seed, statistics) => runPartitionSeed(seed, statistics, { program, partitions, lines });

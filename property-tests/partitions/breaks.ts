@@ -1,5 +1,5 @@
 /** Known bugs of partitions. The simulator edits them into the sources, to prove that its checks find them. */
-import type { Edit } from './program.js';
+import type { Edit } from '../../scripts/simulated-program.js';
 
 interface PartitionBreak {
   readonly bug: string;

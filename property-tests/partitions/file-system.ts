@@ -28,11 +28,11 @@ class Inode {
 
 export class FileSystem {
   readonly #root = new Inode(0);
-  readonly #delay: () => Promise<void>;
+  readonly #latency: () => Promise<void>;
   #lastIno = 0;
 
-  constructor(delay: () => Promise<void>) {
-    this.#delay = delay;
+  constructor(latency: () => Promise<void>) {
+    this.#latency = latency;
   }
 
   readonly calls = this.#delayed({
@@ -88,7 +88,7 @@ export class FileSystem {
   #delayed(calls: Calls): Calls {
     const delayed: Calls = {};
     for (const [name, call] of Object.entries(calls))
-      delayed[name] = (...args) => this.#delay().then(() => call(...args));
+      delayed[name] = (...args) => this.#latency().then(() => call(...args));
     return delayed;
   }
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { extent, seeds, SOAK } from '../runs.js';
 import { PARTITION_BREAKS } from './breaks.js';
-import { loadProgram } from './program.js';
+import { loadProgram } from '../../scripts/simulated-program.js';
 import { runPartitionSeed } from './simulation.js';
 
 const WORLDS = { partitions: 4, lines: 60 };

@@ -8,7 +8,7 @@ import type { Failure } from '../../src/testing/simulator/run.js';
 import { countFault, type Statistics } from '../../src/testing/simulator/statistics.js';
 import { FAULTS } from './faults.js';
 import type { Ledger } from './ledger.js';
-import type { Program } from './program.js';
+import type { Program } from '../../scripts/simulated-program.js';
 import { hasCode, type Process, World } from './world.js';
 
 const WRITE_MS = 120;

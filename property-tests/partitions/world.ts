@@ -13,7 +13,7 @@ import { EventLoop, newOwner, type Owner } from './event-loop.js';
 import { FileSystem } from './file-system.js';
 import { Ledger } from './ledger.js';
 import { Network } from './network.js';
-import type { Program } from './program.js';
+import type { Program } from '../../scripts/simulated-program.js';
 
 /** A node with the members that its published type omits. */
 type InternalNode = MerganserNode & { readonly parts: NodeParts; readonly exit: NodeExit };

@@ -11,7 +11,7 @@ import {
 const slotOf = (key: string): number => partitionOfKey(key, HASH_SLOTS);
 
 describe('hash slots', () => {
-  // The expected values come from another implementation of the checksum, `binascii.crc_hqx` of Python.
+  // The expected values come from the checksum in the standard library of Python.
   it.each([
     ['123456789', 12739, '123456789'],
     ['', 0, ''],

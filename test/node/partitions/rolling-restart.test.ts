@@ -3,11 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { closeFailureOf } from '../../../src/node/create-node.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
-import { aClient, aFolder, atTheEnd } from '../nodes.js';
-import { aHolder, settled, storesOf } from './region.js';
+import { aClient, aFolder } from '../nodes.js';
+import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 
 const NAMES = ['a', 'b', 'c'];
-const WRITE_MS = 50;
 const KEYS = Array.from({ length: 12 }, (_, i) => `key${i}`);
 
 describe('a rolling restart with partitions', () => {
@@ -26,16 +25,18 @@ describe('a rolling restart with partitions', () => {
     const db = await aClient(nodes[0]!.url as string, { timeout: Infinity });
     const writes: Promise<unknown>[] = [];
     const write = (): Promise<unknown> => Promise.all(KEYS.map((key) => db.counter(key).increment()));
-    const writer = setInterval(() => writes.push(write().catch((error: unknown) => error)), WRITE_MS);
-    atTheEnd(() => clearInterval(writer));
+    // Each change of a map causes writes, so they meet every phase of a move.
+    const writer = (): void => void writes.push(write().catch((error: unknown) => error));
+    for (const node of nodes) partitionsOf(node).onChange.add(writer);
     for (const [i, name] of NAMES.entries()) {
       await write();
       await nodes[i]!.close();
       expect(closeFailureOf(nodes[i])).toBeUndefined();
       nodes[i] = await aHolder(name, nodes.at(i - 1), options[i]);
+      partitionsOf(nodes[i]).onChange.add(writer);
     }
     await settled(nodes);
-    clearInterval(writer);
+    for (const node of nodes) partitionsOf(node).onChange.delete(writer);
     expect((await Promise.all(writes)).filter((result) => result instanceof Error)).toEqual([]);
     const values = (): number[][] => KEYS.map((key) => storesOf(nodes, key).map((store) => store.counter(key).value()));
     await expect

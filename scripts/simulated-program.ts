@@ -10,14 +10,14 @@ import v8 from 'node:v8';
 import { compileFunction } from 'node:vm';
 import { build } from 'vite';
 import * as yjs from 'yjs';
-import type { createNode } from '../../src/node/create-node.js';
-import { testIdentity } from '../../src/testing/identity.js';
-import type { Random } from '../../src/testing/random.js';
-import { type EventLoop, Timer } from './event-loop.js';
-import type { FileSystem } from './file-system.js';
-import { type Network, OPEN } from './network.js';
+import type { createNode } from '../src/node/create-node.js';
+import { testIdentity } from '../src/testing/identity.js';
+import type { Random } from '../src/testing/random.js';
+import { type EventLoop, Timer } from '../property-tests/partitions/event-loop.js';
+import type { FileSystem } from '../property-tests/partitions/file-system.js';
+import { type Network, OPEN } from '../property-tests/partitions/network.js';
 
-const SOURCES = fileURLToPath(new URL('../../src/', import.meta.url));
+const SOURCES = fileURLToPath(new URL('../src/', import.meta.url));
 const ENTRY = `${SOURCES}node/create-node.ts`;
 
 /** Replaces a text in a file of src/. */
