@@ -62,7 +62,7 @@ import {
   type KeyedWaitOptions,
   type WaitOptions,
 } from './waits.js';
-import { thisThread } from './this-thread.js';
+import { thisProcess } from './process-requests.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -536,7 +536,7 @@ export class MerganserNode {
       objects: this.#parts.objects,
       access: this.#parts.access,
       log: this.#log,
-      ...(this.#parts.host === undefined && thisThread.requests?.(this)),
+      ...(this.#parts.host === undefined && thisProcess.requests?.(this)),
     };
   }
 

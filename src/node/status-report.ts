@@ -4,49 +4,11 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import type { Engine } from '../store/engine.js';
-import type { MemoryUse } from './memory/process-memory.js';
 import { systemMemory } from './memory/system-memory.js';
 import { RELEASE } from './package-folder.js';
-import type {
-  CachesStatus,
-  ConnectionMemoryStatus,
-  MemoryParts,
-  NodeStatus,
-  SnapshotsStatus,
-  Purpose,
-} from './status.js';
+import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus, Purpose } from './status.js';
 import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './status-problems.js';
-
-/** The fields that `nodeStatus` copies unchanged from its `StatusSource`. */
-type Copied =
-  | 'node'
-  | 'region'
-  | 'cluster'
-  | 'url'
-  | 'credentials'
-  | 'ready'
-  | 'joining'
-  | 'refused'
-  | 'stopping'
-  | 'uptimeSeconds'
-  | 'maxBandwidth'
-  | 'storage'
-  | 'objects'
-  | 'peers'
-  | 'seeds'
-  | 'members';
-
-/** The part of the status that does not come from the engine. */
-export interface StatusSource extends Pick<NodeStatus, Copied> {
-  readonly memory: MemoryUse;
-  readonly connectionMemory: ConnectionMemoryStatus;
-  /** Memory for clients, shared Yjs documents and peers, in bytes. */
-  readonly connectionMemoryParts: Readonly<Record<Purpose, number>>;
-  /** Undefined if the node listens on no port. */
-  readonly clients: NodeStatus['clients'] | undefined;
-  /** All problems that do not concern peers, conflicts or the disk. */
-  readonly problems: readonly string[];
-}
+import type { StatusSource } from './status-source.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;

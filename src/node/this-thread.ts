@@ -2,15 +2,6 @@
  * What a node must know if it is one of several threads of a server (`--threads`, cli/threads/). Each thread loads its
  * own instance of this module. Everywhere else, the defaults apply: the node has its process for itself.
  */
-import type { NodeStatus } from './status.js';
-
-/** The requests of an operator that concern a whole process. */
-export interface ProcessRequests {
-  isReady(this: void): boolean;
-  status(this: void): NodeStatus;
-  leave(this: void, force: boolean): Promise<number>;
-  drain(this: void): Promise<void>;
-}
 
 /**
  * Waits until all threads have reached the same step of a drain or leave. Resolves with the sum of their undelivered
@@ -31,11 +22,9 @@ interface ThisThread {
   needs: { readonly bytes: Float64Array; readonly index: number } | undefined;
   /** Whether a member ends together with this node, so that it is no safe place for this node's data. */
   isSibling(node: string): boolean;
-  /** Replaces the requests to this node with requests to all threads. */
-  requests: ((node: { readonly isReady: boolean; status(): NodeStatus }) => ProcessRequests) | undefined;
 }
 
-export const thisThread: ThisThread = { count: 1, needs: undefined, isSibling: () => false, requests: undefined };
+export const thisThread: ThisThread = { count: 1, needs: undefined, isSibling: () => false };
 
 /** Tells the other threads how much memory this one needs. */
 export function publishNeed(bytes: number): void {

@@ -149,6 +149,7 @@ export class Access {
     const cell = cells.find(tag, length, NO_PARENT);
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
+    if (cell === NO_CELL) this.replica.scope?.check(key);
     if (cell === NO_CELL && cells.rival === NO_CELL) return NO_CELL;
     const named = this.#cellsWithCheckedType(tag, key, length, NO_PARENT);
     const examined = cellOfType(this.replica, named, tag);
@@ -201,6 +202,7 @@ export class Access {
   typeOf(key: string): TypeName | undefined {
     const { cells } = this.replica;
     const [shown] = examineName(this.replica, cells.encode(key, NO_PARENT), NO_PARENT).live;
+    if (shown === undefined) this.replica.scope?.check(key);
     return shown === undefined ? undefined : typeOfTag(cells.tag(shown))?.name;
   }
 

@@ -1,8 +1,9 @@
 /**
- * Restricts a store to the keys of one partition. Nobody would find a key that was created in another partition's store.
+ * Restricts a store to the keys of one partition. Nobody would find a key that was created in another partition's store,
+ * and a read there would report an existing key as missing.
  * Replication is not checked, nor are reserved keys, which every partition has.
  *
- * Cost: one checksum for each new key.
+ * Cost: one checksum for each key that is new or missing.
  */
 import { describeValue } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
@@ -12,6 +13,8 @@ import { isReservedName } from './cells.js';
 export class KeyScope {
   readonly #partition: number;
   readonly count: number;
+  /** The last key that has passed. A command often looks for a key several times before it creates it. */
+  #accepted: string | undefined;
 
   constructor(partition: number, count: number) {
     this.#partition = partition;
@@ -20,8 +23,9 @@ export class KeyScope {
 
   /** Errors: CROSS_PARTITION. */
   check(key: string): void {
+    if (key === this.#accepted || isReservedName(key)) return;
     const partition = partitionOfKey(key, this.count);
-    if (partition === this.#partition || isReservedName(key)) return;
+    if (partition === this.#partition) return void (this.#accepted = key);
     throw new MerganserError(
       'CROSS_PARTITION',
       `${describeValue(key)} belongs to partition ${partition}, but this store has partition ${this.#partition}; use the store of that key, or give the keys a common hash tag`,

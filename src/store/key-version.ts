@@ -51,6 +51,7 @@ export class VersionReader {
     const earlierResult = this.#versions.get(key);
     if (earlierResult !== undefined) return earlierResult;
     if (this.#elementsLeft <= 0) throw this.#tooLarge(key);
+    this.#replica.scope?.check(key);
     const version = this.#compute(key);
     this.#elementsLeft -= 1;
     this.#versions.set(key, version);

@@ -13,6 +13,7 @@ import { exitOf } from '../../node/create-node.js';
 import type { NodeLog } from '../../node/log.js';
 import { HAND_OVER_MS } from '../../node/node.js';
 import type { NodeStatus } from '../../node/status.js';
+import { thisProcess } from '../../node/process-requests.js';
 import { thisThread } from '../../node/this-thread.js';
 import { exitProcess } from '../exit-process.js';
 import { ServerNode } from '../server-node.js';
@@ -61,7 +62,7 @@ class NodeThread {
     thisThread.needs = { bytes: needs, index };
     thisThread.isSibling = (node) =>
       (!this.#isRetiring || this.#isStopping) && serverOf(node) === serverOf(this.#server.node?.name ?? '');
-    thisThread.requests = (node) => ({
+    thisProcess.requests = (node) => ({
       isReady: () => node.isReady && this.#processState === undefined,
       status: () => this.#statusOfProcess(node.status()),
       leave: (force) => this.#request(force ? 'leave by force' : 'leave'),

@@ -115,6 +115,11 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   const createdKeys = new Set<string>();
   const documentKeys: string[] = [];
   const { scope } = store.replica;
+  if (scope !== undefined && writes.some(({ operation }) => operation.code === Op.store.declareCollection))
+    throw new MerganserError(
+      'CROSS_PARTITION',
+      'with partitions, a transaction cannot set a policy; send the policy by itself',
+    );
   if (scope !== undefined)
     commonPartition([...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)], scope.count);
   for (const { target: key, operation } of writes) {

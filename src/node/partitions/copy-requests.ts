@@ -1,17 +1,16 @@
 /**
  * Answers the requests of node-requests.ts: greetings, and `/v1/partitions/NUMBER/PATH`, which the copy of that
  * partition answers as a node would answer `/PATH`. Only administrators, and nodes on behalf of their clients, may
- * address a copy.
+ * address a copy. A copy answers only requests for keys: its node keeps the blobs, and decides when it drains or leaves.
  */
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
 import { isDataUrl } from '../http/data/address.js';
-import { type ListenerHandlers, responder } from '../http/listener.js';
+import { isBlobUrl } from '../http/data/blobs.js';
+import type { ListenerHandlers } from '../http/listener.js';
 import { sendProblem } from '../http/problem.js';
 import { refuseCredentials } from '../http/refuse-credentials.js';
-import { httpApp } from '../http/routes.js';
-import type { Copy } from './copy.js';
 import { COPY_HEADER } from './http/call.js';
 import { GREETING_HEADER, GREETING_PATH, greetingProofs } from './node-connection.js';
 import type { Partitions } from './partitions.js';
@@ -22,7 +21,6 @@ const COPY_PATH = /^\/v1\/partitions\/(\d+)(\/.*)$/s;
 
 /** The connections of other nodes. */
 const greeted = new WeakSet<Socket>();
-const operatorEndpoints = new WeakMap<Copy, RequestListener>();
 
 /** Returns false, and does nothing, if the request is of another kind. @param handlers those of the node itself */
 export function answerCopyRequest(
@@ -48,6 +46,10 @@ export function answerCopyRequest(
     response.writeHead(204, { [GREETING_HEADER]: proofs.join(' ') }).end();
     return true;
   }
+  if (!isDataUrl(path) || isBlobUrl(path)) {
+    sendProblem(response, 'NOT_FOUND', 404, 'a partition answers only requests for keys; send this one to the node');
+    return true;
+  }
   const copy = partitions.local(Number(partition));
   request.url = path;
   const redirect = (): void => {
@@ -56,14 +58,6 @@ export function answerCopyRequest(
   };
   response.setHeader(COPY_HEADER, partition);
   if (copy === undefined) redirect();
-  else if (isDataUrl(path)) copy.handlers.data(request, response, undefined, { redirect });
-  else {
-    response.once(
-      'close',
-      access.followRequest(request, 'HTTP request', () => socket.destroy()),
-    );
-    if (!operatorEndpoints.has(copy)) operatorEndpoints.set(copy, responder(httpApp(copy.handlers)));
-    operatorEndpoints.get(copy)?.(request, response);
-  }
+  else copy.handlers.data(request, response, undefined, { redirect });
   return true;
 }

@@ -1,7 +1,8 @@
 /**
- * Opens a connection to the listener of another node. Nodes do not verify each other's certificates, but a forwarded
- * request contains a client's token and data. So the first request of each connection is a *greeting*: this node proves
- * the secret, and the other one answers with its name and a proof of its own. With TLS, both are bound to the session.
+ * Opens a connection to the listener of another node. Without `tlsCa`, nodes with a secret verify no certificates, but a
+ * forwarded request contains a client's token and data. So the first request of each connection is a *greeting*: this
+ * node proves the secret, and the other one answers with its name and a proof of its own. With TLS, both are bound
+ * to the session.
  */
 import { once } from 'node:events';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
@@ -24,20 +25,35 @@ export function greetingProofs({ secret }: AccessControl, node: string, socket: 
   return secret?.fingerprints.map((one) => secret.prove('answering node', covered, one)) ?? [encodeURIComponent(node)];
 }
 
-/** Connects to `node` at one of its peer addresses. Throws if anything else answers there. */
-export async function connectToNode(access: AccessControl, node: string, address: string): Promise<Socket> {
+/**
+ * Connects to `node` at one of its peer addresses. Throws if anything else answers there.
+ * @param isSelf whether the address is that of this node's listener, for which its certificate need not be valid
+ */
+export async function connectToNode(
+  access: AccessControl,
+  node: string,
+  address: string,
+  isSelf = false,
+): Promise<Socket> {
   const url = httpUrlAt(address, GREETING_PATH);
   const isEncrypted = url.protocol === 'https:';
   const host = url.hostname.replaceAll(/[[\]]/g, '');
   const target = { host, port: Number(url.port || (isEncrypted ? 443 : 80)) };
   const socket = isEncrypted
-    ? connectTls({ ...access.peerTls, ...target, ...(isIP(host) === 0 && { servername: host }) })
+    ? connectTls({
+        ...access.peerTls,
+        ...(isSelf && { rejectUnauthorized: false }),
+        ...target,
+        ...(isIP(host) === 0 && { servername: host }),
+      })
     : connectPlain(target);
   // The user of the socket sees each error as well. This listener covers the time before it has the socket.
   socket.setNoDelay(true).on('error', () => undefined);
   const timer = setTimeout(() => socket.destroy(new Error(`${url.host} does not answer`)), CONNECT_MS);
   try {
     await once(socket, isEncrypted ? 'secureConnect' : 'connect');
+    if (!isSelf && access.admitCertificate(socket)?.has(node) === false)
+      throw new Error(`the certificate of ${url.host} is for other nodes`);
     const { secret } = access;
     const proof = secret && administratorHeader(secret, { target: GREETING_PATH, channel: channelId(socket) });
     const credentials = proof === undefined ? '' : `authorization: ${proof}\r\n`;

@@ -17,10 +17,13 @@ import { channelId } from '../access/channel.js';
 import { httpUrlAt } from '../config.js';
 import { addressesOf } from '../create-objects.js';
 import type { NodeParts } from '../node-parts.js';
+import { clientLimit } from '../open-files.js';
 import { connectToNode } from './node-connection.js';
 
 /** An idle connection is closed after this time, long before the other node would close it. */
 const IDLE_MS = 20_000;
+/** Stays below the number of ports from which a system connects to one address. */
+const MAX_RESERVED = 16_000;
 
 export interface RequestToNode {
   /** The path and the query, such as `/status?digest`. */
@@ -57,6 +60,8 @@ interface Pool {
 }
 
 export class NodeRequests {
+  /** How many more connections `reserve` grants. One to this node takes two open files, and its client a third. */
+  freeConnections: number = Math.min(MAX_RESERVED, Math.floor(clientLimit() / 4));
   readonly #host: NodeParts;
   readonly #pools = new Map<string, Pool>();
 
@@ -120,6 +125,17 @@ export class NodeRequests {
     return { url: root.slice(0, -1) + path, options: { createConnection: () => socket } };
   }
 
+  /**
+   * Reserves connections for a client until `ended` aborts; returns false if too few are free. Listeners always admit
+   * nodes, so without this limit a few requests to all partitions could use up the open files.
+   */
+  reserve(count: number, ended: AbortSignal): boolean {
+    if (count > this.freeConnections || ended.aborted) return false;
+    this.freeConnections -= count;
+    ended.addEventListener('abort', () => (this.freeConnections += count));
+    return true;
+  }
+
   /** Closes the connections to the nodes that are not up. Their requests fail. */
   keepOnly(isUp: (node: string) => boolean): void {
     for (const [node, { sockets }] of this.#pools) {
@@ -145,7 +161,8 @@ export class NodeRequests {
     const addresses = [...new Set(this.#addressesOf(node))];
     for (const address of addresses.sort((a, b) => Number(b === pool.address) - Number(a === pool.address))) {
       try {
-        const socket = await connectToNode(this.#host.access, node, address);
+        const { access, engine } = this.#host;
+        const socket = await connectToNode(access, node, address, node === engine.replica.node);
         if (this.#pools.get(node) !== pool) {
           socket.destroy();
           throw new Error('it is down');

@@ -20,8 +20,8 @@ import type { ConnectionMemory } from '../memory/connection-memory.js';
 import type { MemoryControl } from '../memory/memory-control.js';
 import type { Transport } from '../peers/transport.js';
 import type { DialledPeer, NodeStatus } from '../status.js';
-import type { StatusSource } from '../status-report.js';
-import type { Verification, WaitOptions } from '../waits.js';
+import type { StatusSource } from '../status-source.js';
+import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../waits.js';
 
 /** What operators see of the partitions, and do with them. */
 export interface PartitionAdminPort extends PartitionOrders {
@@ -32,7 +32,6 @@ export interface PartitionAdminPort extends PartitionOrders {
   /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */
   checkEviction(node: string): void;
 }
-import type { KeyedWaitOptions, Waits } from '../waits.js';
 
 /** The waits of a program that embeds the node (embedded-waits.ts). */
 export interface PartitionWaits extends Pick<Waits, 'fresh' | 'waitForToken' | 'waitForCopies'> {

@@ -135,7 +135,9 @@ export class SnapshotView {
    * SNAPSHOT_CLOSED; OUT_OF_MEMORY if the copy does not fit.
    */
   accessTo(key: string): Access {
-    return finish(this.accessInSteps(checkKey(key)));
+    checkKey(key);
+    this.present.replica.scope?.check(key);
+    return finish(this.accessInSteps(key));
   }
 
   /** Like `accessTo`, in steps, for a key that is known to be valid. */

@@ -21,6 +21,8 @@ import { authorityCertificates, issueCertificate } from '../../../src/node/acces
 import { NODE_NAME } from '../../../src/node/access/certificates.js';
 import { Credentials } from '../../../src/node/access/credentials.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
+import { aHolder, partitionsOf } from '../partitions/region.js';
+import { connectToNode } from '../../../src/node/partitions/node-connection.js';
 import { SECRET } from './credentials.js';
 
 const openssl = (...args: string[]): Promise<unknown> => promisify(execFile)('openssl', args);
@@ -257,6 +259,20 @@ describe('a node with a certificate', () => {
       expect(eu.members()).toHaveLength(2);
     },
   );
+
+  it('forwards requests for partitions only to a node that its certificate names', async () => {
+    const own = { ...tls('eu-1'), tlsCa: files('ours').cert, secret: SECRET };
+    const [eu, us] = [await aHolder('eu-1', undefined, own), await aHolder('us', undefined, own)];
+    const reach = (node: MerganserNode): Promise<Socket> =>
+      connectToNode(partitionsOf(eu).host.access, node.name, `${urlOf(node).replace('https', 'wss')}/peer`);
+    (await reach(eu)).destroy();
+    await expect(reach(us)).rejects.toThrow(/certificate/);
+  });
+
+  it('reaches its own partitions with any certificate', async () => {
+    const { requests } = partitionsOf(await aHolder('a', undefined, tls('one')));
+    expect((await requests.send('a', { partition: 0, path: '/v1/keys' })).resume().statusCode).toBe(200);
+  });
 
   it('reports at both nodes that a certificate for mutual TLS is only for servers', async () => {
     await certify('server', '30', 'ours', '', 'serverAuth');

@@ -11,7 +11,7 @@ test.each([{}, { secret: newSecret() }])('a node reaches the copies of another o
   const target = { partition: partitionsOf(a).of(key), path: `/v1/registers/${key}` };
   expect((await requests.send('b', { ...target, method: 'PUT', body: '7' })).resume().statusCode).toBe(204);
   expect(await json(await requests.send('b', target))).toBe(7);
-  expect(await json(await requests.send('b', { ...target, path: '/status' }))).toMatchObject({ node: 'b' });
+  expect(await json(await requests.send('b', { path: '/status' }))).toMatchObject({ node: 'b' });
   expect(await json(await requests.send('a', target))).toMatchObject({ code: 'WRONG_NODE' });
   await expect(requests.send('c', target)).rejects.toMatchObject({ wasSent: false });
 });

@@ -43,7 +43,7 @@ import { readBody } from './request-body.js';
 import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
-import { type Reply, WriteRequest } from './write-request.js';
+import { REPLAY_HEADER, type Reply, WriteRequest } from './write-request.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
@@ -191,8 +191,11 @@ export class DataRequests {
   }
 
   #answerWrite(exchange: Exchange): void {
-    if (exchange.routed?.body !== undefined) return this.#writeWithRetries(exchange, exchange.routed.body);
-    void readBody(exchange.request, this.#host.connectionMemory).then(
+    // Only a node may send this header. A router has already received the body of any other sender.
+    const { request, routed } = exchange;
+    if (routed === undefined || routed.body !== undefined) delete request.headers[REPLAY_HEADER];
+    if (routed?.body !== undefined) return this.#writeWithRetries(exchange, routed.body);
+    void readBody(request, this.#host.connectionMemory).then(
       (body) => this.#writeWithRetries(exchange, body),
       (error: unknown) => this.#retryOrFail(exchange, error),
     );

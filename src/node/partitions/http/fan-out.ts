@@ -9,6 +9,7 @@ import { MerganserError } from '../../../base/error.js';
 import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../../protocol/partitions/merge.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
 import type { Explanation } from '../../../store/collections/search.js';
+import { stringify } from '../../../store/export/json-text.js';
 import type { Address } from '../../http/data/address.js';
 import { withNextPage } from '../../http/data/pages.js';
 import { PAGE_KEYS } from '../../http/data/store-commands.js';
@@ -48,7 +49,7 @@ export class FanOut {
     const [order, limit] = [parameters.get('order'), limitIn(address)];
     if (Array.isArray(result) && parameters.has('after') && order !== undefined && limit !== undefined)
       Array.from(withNextPage([result].values() as never, { order, limit }, call.message.path, headers));
-    send(call.response, `${JSON.stringify(result)}\n`, JSON_TYPE, headers);
+    send(call.response, `${stringify(result)}\n`, JSON_TYPE, headers);
   }
 
   /** Writes POLICY_PARTITION last, so that a read shows the new policy only if all partitions have it. */
@@ -81,7 +82,7 @@ export class FanOut {
       const replies = await this.#ask(call, { ...message, headers: { ...message.headers, [REPLAY_HEADER]: '1' } });
       const taken = replies.find((reply) => reply !== undefined);
       if (taken === undefined) await this.#takeFirst(call, address);
-      else send(response, `${JSON.stringify(taken)}\n`, JSON_TYPE, []);
+      else send(response, `${stringify(taken)}\n`, JSON_TYPE, []);
     } finally {
       this.#taking.delete(id);
     }
@@ -128,7 +129,11 @@ export class FanOut {
       }
     };
     const isFresh = String(message.headers?.['cache-control']).includes('no-cache');
-    await Promise.all(Array.from({ length: isFresh ? asked.length : CONCURRENCY }, work)).finally(() => left.splice(0));
+    const asksAllAtOnce =
+      isFresh && this.#forwarder.partitions.requests.reserve(asked.length, message.signal as AbortSignal);
+    await Promise.all(Array.from({ length: asksAllAtOnce ? asked.length : CONCURRENCY }, work)).finally(() =>
+      left.splice(0),
+    );
     if (unreachable.size > 0) call.response.setHeader(UNREACHABLE_HEADER, [...unreachable].sort().join(', '));
     return results;
   }
@@ -150,7 +155,7 @@ function limitIn({ parameters }: Address): number | undefined {
 }
 
 /** Counts bytes of results that the node keeps for a merge. Errors: VALUE_TOO_LARGE. */
-export function holdForMerge(call: Call, bytes: number): void {
+export function holdForMerge(call: Pick<Call, 'heldBytes'>, bytes: number): void {
   call.heldBytes += PARSED_FACTOR * bytes;
   if (call.heldBytes <= PARSED_FACTOR * MAX_MERGED_BYTES) return;
   throw new MerganserError(

@@ -22,11 +22,12 @@ const RETRY_MS = 20;
 const ANSWER_MS = 60_000;
 /** The longest wait for the latest writes. It suffices within a region, and distant ones must not delay clients. */
 const CATCH_UP_MS = 250;
+/** Only the wait of this read matters, not its result. */
 const FRESH_READ = { path: '/v1/keys/-', headers: { 'cache-control': 'no-cache' }, timeoutMs: CATCH_UP_MS };
 
 /** The node whose copy has all writes that were routed here, once `pending` is over. Undefined if no copy has. */
 interface UpToDate {
-  readonly node: string | undefined;
+  node: string | undefined;
   pending?: Promise<unknown> | undefined;
 }
 
@@ -103,10 +104,10 @@ export class Forwarder {
       known.pending = this.partitions.requests
         .send(node, { ...FRESH_READ, partition })
         .then(
-          (answer) => answer.resume(),
-          () => undefined,
+          (answer) => answer.resume().headers[COPY_HEADER] !== undefined,
+          (error: unknown) => error instanceof NodeUnreachable && error.wasSent,
         )
-        .finally(() => (known.pending = undefined));
+        .then((wasReached) => Object.assign(known, { node: wasReached ? node : undefined, pending: undefined }));
       this.#upToDate.set(partition, known);
     }
     await this.#upToDate.get(partition)?.pending;

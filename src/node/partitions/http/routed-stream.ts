@@ -8,6 +8,8 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
+import { MerganserError } from '../../../base/error.js';
+import { stringify } from '../../../store/export/json-text.js';
 import type { Address } from '../../http/data/address.js';
 import { HEADERS } from '../../http/data/event-stream.js';
 import { HEARTBEAT_MS } from '../../http/data/event-streams.js';
@@ -41,7 +43,9 @@ export class RoutedStream {
 
   /** Passes on the events of one partition. Throws only before the stream has begun. */
   async relay(partition: number): Promise<void> {
-    await this.#follow(partition, this.#lastId, async (event) => {
+    this.#reserve(1);
+    const hold = (bytes: number): void => void (this.#call.heldBytes += bytes);
+    await this.#follow(partition, this.#lastId, hold, async (event) => {
       this.#write(event);
       await this.#drained();
     }).catch((error: unknown) => this.#fail(error));
@@ -50,8 +54,15 @@ export class RoutedStream {
   /** Sends the merged result of a query, once all partitions have sent theirs. Throws as `relay`. */
   async merge(address: Address): Promise<void> {
     const all = this.#forwarder.partitions.map.partitions;
+    this.#reserve(all.length);
+    // Unfinished events have a limit of their own, because they will replace those that the node keeps.
+    const unfinished = { heldBytes: 0 };
+    const hold = (bytes: number): void => {
+      this.#call.heldBytes += bytes;
+      holdForMerge(unfinished, bytes);
+    };
     const following = all.map((partition) =>
-      this.#follow(partition, undefined, (event) => {
+      this.#follow(partition, undefined, hold, (event) => {
         holdForMerge(this.#call, event.length - (this.#events.get(partition)?.length ?? 0));
         this.#events.set(partition, event);
         if (this.#events.size < all.length || this.#isMergeDue) return;
@@ -61,6 +72,17 @@ export class RoutedStream {
     await Promise.all(following).catch((error: unknown) => this.#fail(error));
   }
 
+  /** Errors: OVER_BUDGET. */
+  #reserve(connections: number): void {
+    this.#call.heldBytes += connections * CONNECTION_BYTES;
+    if (this.#forwarder.partitions.requests.reserve(connections, this.#signal)) return;
+    const remedy = 'close some, give their collections a hash tag, or use an SDK';
+    throw new MerganserError(
+      'OVER_BUDGET',
+      `the event streams of this node use all its connections to partitions; ${remedy}`,
+    );
+  }
+
   async #sendMerged(address: Address): Promise<void> {
     this.#isMergeDue = true;
     await pause(PAUSE_MS);
@@ -68,7 +90,7 @@ export class RoutedStream {
     this.#isMergeDue = false;
     const events = [...this.#events].sort(([a], [b]) => a - b).map(([, event]) => event);
     const problem = events.find((event) => idIn(event) === '');
-    const json = problem ?? JSON.stringify(mergeResults(address, events.map(dataIn)));
+    const json = problem ?? stringify(mergeResults(address, events.map(dataIn)));
     const id = createHash('sha256').update(json).digest('base64url').slice(0, 16);
     if (id !== this.#lastId) this.#write(problem ?? `id: ${id}${DATA_LINE}${json}\n\n`);
     this.#lastId = id;
@@ -77,11 +99,11 @@ export class RoutedStream {
   async #follow(
     partition: number,
     firstId: string | undefined,
+    hold: (bytes: number) => void,
     deliver: (event: string) => Promise<void> | void,
   ): Promise<void> {
     const { message } = this.#call;
     const { 'last-event-id': _, ...others } = message.headers ?? {};
-    this.#call.heldBytes += CONNECTION_BYTES;
     for (let lastId = firstId ?? ''; !this.#signal.aborted; await pause(PAUSE_MS)) {
       const { refusal } = this.#forwarder.partitions.host.endpoints.gateway ?? {};
       if (refusal !== undefined) throw refusal;
@@ -89,7 +111,7 @@ export class RoutedStream {
       const answer = await this.#forwarder.send(partition, { ...message, headers });
       if (answer.statusCode !== 200) throw errorIn(await jsonIn(this.#call, answer));
       this.#begin();
-      for await (const event of eventsIn(answer)) {
+      for await (const event of eventsIn(answer, hold)) {
         const id = idIn(event);
         // A problem without an id is the last event of its stream.
         if (id === undefined) throw errorIn(dataIn(event));
@@ -127,23 +149,32 @@ export class RoutedStream {
   }
 }
 
-/** Yields each complete event, without heartbeats, until the stream ends or breaks. */
-async function* eventsIn(answer: IncomingMessage): AsyncGenerator<string> {
+/**
+ * Yields each complete event, without heartbeats, until the stream ends or breaks.
+ * @param hold counts the growth of the unfinished event, and may refuse it
+ */
+async function* eventsIn(answer: IncomingMessage, hold: (bytes: number) => void): AsyncGenerator<string> {
   let event = '';
   let isAtLineStart = false;
   try {
     for await (const chunk of answer.setEncoding('utf8') as AsyncIterable<string>) {
       for (const piece of chunk.match(/[^\n]+|\n/g) ?? []) {
         event += piece;
+        hold(piece.length);
         if (piece === '\n' && isAtLineStart) {
-          if (!event.startsWith(':')) yield event;
+          const complete = event;
           event = '';
+          hold(-complete.length);
+          if (!complete.startsWith(':')) yield complete;
         }
         isAtLineStart = piece === '\n';
       }
     }
-  } catch {
-    // The caller connects again.
+  } catch (error) {
+    // After an error of the connection, the caller connects again.
+    if (error instanceof MerganserError) throw error;
+  } finally {
+    hold(-event.length);
   }
 }
 

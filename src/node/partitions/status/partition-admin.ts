@@ -11,7 +11,8 @@ import {
 } from '../../../sync/partitions/overview.js';
 import { listPartitions, soleCopiesOf } from '../../../sync/partitions/overview-text.js';
 import type { DialledPeer, NodeStatus } from '../../status.js';
-import { nodeStatus, type StatusSource, sumOver } from '../../status-report.js';
+import { nodeStatus, sumOver } from '../../status-report.js';
+import type { StatusSource } from '../../status-source.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 import type { PartitionAdminPort } from '../ports.js';

@@ -1,0 +1,17 @@
+/** Lets a server with several threads (this-thread.ts) answer an operator for all of them. */
+import type { NodeStatus } from './status.js';
+
+/** The requests of an operator that concern a whole process. */
+interface ProcessRequests {
+  isReady(this: void): boolean;
+  status(this: void): NodeStatus;
+  leave(this: void, force: boolean): Promise<number>;
+  drain(this: void): Promise<void>;
+}
+
+interface ThisProcess {
+  /** Replaces the requests to this node with requests to all threads. */
+  requests: ((node: { readonly isReady: boolean; status(): NodeStatus }) => ProcessRequests) | undefined;
+}
+
+export const thisProcess: ThisProcess = { requests: undefined };
