@@ -47,7 +47,12 @@ it('a dropped copy is garbage, and a copy has no lock of its own', async () => {
   const options = { objects: [`file://${await aFolder()}/box`], cache: ['key1'] };
   const a = await aHolder('a', undefined, { ...options, data });
   write([a], 'key', 20);
-  enginesOf(a).forEach((engine) => engine.snapshot().register('key2').get());
+  enginesOf(a).forEach((engine) =>
+    engine
+      .snapshot()
+      .register(engine.keys()[0] as string)
+      .get(),
+  );
   await Promise.all([buffer(a.backup()), a.digest(), fetch(`${a.url}/v1/export`).then((answer) => answer.text())]);
   expect(await readdir(`${data}/partitions/0`)).not.toContain('lock');
   const replicas = enginesOf(a).map(({ replica }) => new WeakRef(replica));
