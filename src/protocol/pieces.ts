@@ -13,6 +13,8 @@ export function totalLength(pieces: Pieces): number {
 
 /** The usual length of a piece. */
 export const PIECE_BYTES: number = 64 << 10;
+/** After a piece up to this length, the writer is used again: its buffer is small, and a new one is slow to allocate. */
+const REUSED_BYTES = 128;
 
 /** Builds a list of pieces. Encode into `writer`, or `add` bytes that are already encoded; then call `take`. */
 export class PieceWriter {
@@ -42,7 +44,8 @@ export class PieceWriter {
     const piece = this.#writer.finish();
     this.#pieces.push(piece);
     this.#finishedBytes += piece.length;
-    this.#writer = new Writer();
+    if (piece.length <= REUSED_BYTES) this.#writer.restart();
+    else this.#writer = new Writer();
   }
 
   /** Keeps only the first `bytes` of the piece that is being written. */

@@ -24,6 +24,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { Reader, Writer } from '../base/bytes.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
@@ -165,9 +166,25 @@ export function helloIn(message: Uint8Array): ClientHello | undefined {
   return message[0] === HELLO ? readHello(new Reader(message.subarray(1))) : undefined;
 }
 
+/** The writer of the last finished batch. Allocating one takes longer than encoding a short batch. */
+let idleWriter: Writer | undefined;
+
+function takeWriter(): Writer {
+  const writer = idleWriter ?? new Writer();
+  idleWriter = undefined;
+  return writer;
+}
+
+function finishAndKeep(writer: Writer): Uint8Array {
+  const bytes = writer.finish();
+  writer.restart();
+  idleWriter = writer;
+  return bytes;
+}
+
 /** Builds a batch item by item. `ClientMessageHandler` explains the header fields and the items. */
 export class BatchWriter {
-  readonly #writer: Writer = new Writer();
+  readonly #writer: Writer = IN_PAGE ? new Writer() : takeWriter();
 
   constructor(first: number, acked: number, durable: number) {
     this.#writer.byte(BATCH);
@@ -225,8 +242,9 @@ export class BatchWriter {
     return this.#writer.length;
   }
 
+  /** Must be the last call. */
   finish(): Uint8Array {
-    return this.#writer.finish();
+    return IN_PAGE ? this.#writer.finish() : finishAndKeep(this.#writer);
   }
 }
 

@@ -38,6 +38,7 @@ import type { Counter } from './handles/counter.js';
 import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
 import { Presence } from './handles/presence.js';
+import { OwnRegister } from './handles/own-register.js';
 import { Register } from './handles/register.js';
 import { SessionSums } from './handles/session-sums.js';
 import { counterOfSums } from './session-entries.js';
@@ -123,6 +124,11 @@ export class Engine extends Store {
   /** A register under a reserved name. */
   reservedRegister<T = unknown>(name: string): Register<T> {
     return new Register<T>(this.#access, RESERVED + name);
+  }
+
+  /** Like `reservedRegister`, for one that is written often, and rarely by other nodes. */
+  ownRegister<T>(name: string): OwnRegister<T> {
+    return new OwnRegister<T>(this.#access, RESERVED + name);
   }
 
   /** A map under a reserved name. */

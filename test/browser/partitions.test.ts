@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/index.js';
 import { browser, running } from './running.js';
 
 async function start(name: string, ...more: string[]): Promise<string> {
@@ -24,4 +25,23 @@ it('shows the partitions of a region, and pauses and resumes their moves', async
   await page.getByRole('button', { name: 'Resume moves' }).click();
   await expect.poll(summary).toMatch(/: balanced\.$/);
   expect(await page.locator('.partition-grid [title$=": b serving"]').count()).toBe(4);
+});
+
+it('lists the keys of all partitions, and follows them when they move', async () => {
+  const chromium = await browser();
+  onTestFinished(() => chromium.stop());
+  const url = await start('a');
+  const db = await connect(url);
+  onTestFinished(() => db.close());
+  const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
+  const incrementAll = () => Promise.all(keys.map((key) => db.counter(key).increment()));
+  await incrementAll();
+  const page = await chromium.context.newPage();
+  await page.goto(url);
+  const values = () => page.locator('[data-key] td:nth-child(3)').allTextContents();
+  await expect.poll(values).toEqual(keys.map(() => '1'));
+  await start('b', '--join', url.replace('http', 'ws'));
+  await expect.poll(() => page.locator('.partition-grid [title$=": b serving"]').count()).toBe(4);
+  await incrementAll();
+  await expect.poll(values).toEqual(keys.map(() => '2'));
 });

@@ -13,7 +13,6 @@ import {
   OPEN,
 } from '../../protocol/partitions/frames.js';
 import type { Session, SessionEvents } from '../session.js';
-import { afterThisTurn } from '../turn.js';
 
 /** The connection that all channels share, after its welcome. */
 export interface Link {
@@ -25,6 +24,7 @@ export interface SessionOwner {
   readonly count: number;
   readonly link: Link | undefined;
   newSession(events: SessionEvents): Session;
+  flushSoon(session: Session): void;
   problem(error: Error): void;
   /** A copy lacks writes that an earlier one has answered. */
   noteMissing(writes: number): void;
@@ -63,7 +63,7 @@ export class PartitionSession {
           owner.closingError(error.code, error.message);
       },
       problem: (error) => owner.problem(error),
-      flushSoon: () => afterThisTurn(() => this.session.flush()),
+      flushSoon: () => owner.flushSoon(this.session),
       // The next CREDIT causes a flush.
       flushWhenRoom: () => undefined,
       connectionProblem: () =>

@@ -109,8 +109,8 @@ function planBacking(operation: Operation, count: number): ReadPlan {
   const { name, method, id } = operandOf(operation);
   if (id !== undefined) return { partitions: [partitionOfKey(documentKey(documentPrefix(name), id), count)] };
   const partitions = partitionsOfCollection(name, count);
-  if (method === 'load' && partitions.length > 1) throw needsHashTag('load()', name);
-  return { partitions };
+  // Each partition loads only its own documents.
+  return method === 'load' ? { partitions, merge: mergeCounts } : { partitions };
 }
 
 /** Plans the read within the operand (protocol/snapshot-read.ts), and gives each partition the id of its snapshot. */

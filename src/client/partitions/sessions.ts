@@ -31,6 +31,8 @@ export class Sessions implements SessionOwner {
   readonly #report: (error: Error) => void;
   readonly #id = randomId();
   readonly #sessions = new Map<number, PartitionSession>();
+  /** The sessions with calls of this turn. */
+  readonly #unflushed: Session[] = [];
   #socket: Socket | undefined;
   #token: string | undefined;
   #aliveAt = 0;
@@ -63,6 +65,10 @@ export class Sessions implements SessionOwner {
 
   newSession(events: SessionEvents): Session {
     return new (this.#first.constructor as typeof Session)(this.#settings, events);
+  }
+
+  flushSoon(session: Session): void {
+    if (this.#unflushed.push(session) === 1) afterThisTurn(() => this.flush());
   }
 
   connectionProblem(): string {
@@ -114,12 +120,13 @@ export class Sessions implements SessionOwner {
   }
 
   flush(): void {
+    for (const session of this.#unflushed.splice(0)) session.flush();
     this.link?.frames.flush();
   }
 
   sendBye(): void {
     for (const session of this.#all()) session.sendBye();
-    this.flush();
+    this.link?.frames.flush();
     if (this.link !== undefined) this.#socket?.send(encodeBye());
   }
 

@@ -43,7 +43,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_CLIENT_MESSAGE_BYTES } from '../../base/limits.js';
 import { LATER } from '../../base/steps.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
-import { readClientMessage, type UnreadItems } from '../../protocol/request.js';
+import { isBye, readClientMessage, type UnreadItems } from '../../protocol/request.js';
 import { PROGRESS_PING, Outlet } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
@@ -118,6 +118,8 @@ export class ClientConnection implements RequestConnection {
   /** Whether the client has shown a sign of life since the last `probe`. If not, the gateway terminates it. */
   isActive = true;
   #turnOfLastMessage = -1;
+  /** With partitions, the last turn in which any channel of this client has received a message. They share the object. */
+  sharedTurn: { last: number } | undefined;
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
@@ -164,7 +166,8 @@ export class ClientConnection implements RequestConnection {
     const bytes = this.router === undefined ? received : this.#route(this.router, received);
     if (bytes === undefined) return this.#outlet.noteReceived(received.length);
     const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
-    this.#pauseBeforeMessage(bytes.length);
+    // The goodbye of a channel must not wait, because the client closes the connection right after it.
+    if (this.sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
     if (this.#mustWait) this.#waitingMessages.push(message);
     else this.#runAndAnswer(() => this.#execute(message));
@@ -201,6 +204,10 @@ export class ClientConnection implements RequestConnection {
     this.#turnOfLastMessage = turn;
     if (isFurtherMessageOfTurn) this.#pauseIfTimeIsUp();
     else if (isTurnFull && length > SHORT_MESSAGE_BYTES) this.#outlet.pauseForOthers();
+    if (this.sharedTurn === undefined) return;
+    // Otherwise the client would get a time slice for each of its channels.
+    if (isTurnFull && this.sharedTurn.last === turn) this.#outlet.pauseForOthers();
+    this.sharedTurn.last = turn;
   }
 
   /** Whether no message may be executed now. */

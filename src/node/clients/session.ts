@@ -22,7 +22,7 @@
 import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
 import type { Share } from '../../store/data-type.js';
 import type { Counter } from '../../store/handles/counter.js';
-import type { Register } from '../../store/handles/register.js';
+import type { OwnRegister } from '../../store/handles/own-register.js';
 import type { Engine } from '../../store/engine.js';
 import type { FailedRun } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
@@ -64,7 +64,7 @@ export interface SessionContext {
 export class ClientSession {
   readonly id: string;
   readonly #context: SessionContext;
-  readonly #window: Register<ResultWindow>;
+  readonly #window: OwnRegister<ResultWindow>;
   readonly #shares: Shares;
   /** The error codes of failed writes, kept until the client acknowledges them. */
   readonly failures: FailureRuns = new FailureRuns();
@@ -102,7 +102,7 @@ export class ClientSession {
     this.snapshots = new ClientSnapshots(context.store, context.timers, context.process);
     this.results = new WriteResults(context.store, id, context.process);
     this.#shares = new Shares(context.removal);
-    this.#window = context.store.reservedRegister<ResultWindow>(SESSION_PREFIX + id);
+    this.#window = context.store.ownRegister<ResultWindow>(SESSION_PREFIX + id);
     this.refresh();
   }
 
@@ -198,6 +198,7 @@ export class ClientSession {
    * @param number a write that this process has not completed
    */
   hasMoved(number: number): boolean {
+    if (number > this.done && this.#window.isUnchanged) return false;
     const windows = this.#window.values();
     // If a window was stored and is gone, another node has deleted it.
     return windows.length === 0 ? this.isStored : windows.some(({ done }) => done >= number);

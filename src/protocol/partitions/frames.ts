@@ -34,6 +34,8 @@ export const PONG = 6;
 export const CREDIT_BYTES: number = 16 << 10;
 /** Several frames share a message up to this size. */
 const MESSAGE_BYTES = 64 << 10;
+/** A frame is read without a copy if the rest of its message has at most this size. */
+const MAX_SHARED_BYTES = 4 << 10;
 const MAX_FRAME_BYTES = 2 ** 30;
 
 export interface Opening {
@@ -76,7 +78,13 @@ export type FrameHandler = (kind: number, channel: number, bytes: Uint8Array) =>
 /** Reads a message that begins with FRAMES. Errors: MALFORMED_MESSAGE. */
 export function readFrames(message: Uint8Array, onFrame: FrameHandler): void {
   const reader = new Reader(message.subarray(1));
-  while (!reader.done) onFrame(reader.byte(), reader.uint(), reader.bytes(MAX_FRAME_BYTES));
+  while (!reader.done) {
+    const kind = reader.byte();
+    const channel = reader.uint();
+    const bytes = reader.view(MAX_FRAME_BYTES);
+    // A frame that waits must not keep a much larger message in memory.
+    onFrame(kind, channel, message.length - bytes.length > MAX_SHARED_BYTES ? bytes.slice() : bytes);
+  }
 }
 
 /** Collects the frames of one turn of the event loop in one message. */

@@ -11,19 +11,24 @@
  * Cost: a copy of the version vector and a look at 64 checkpoints in each step with changes.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { thin } from './timeline.js';
+import { indexToThin } from './timeline.js';
 
 const MAX_CHECKPOINTS = 64;
 
 export class FeedCheckpoints {
   /** Oldest first. `at` is the position in the feed. */
   readonly #checkpoints: { readonly at: number; readonly vv: VersionVector }[] = [];
+  /** The `at` of each checkpoint. Each step scans them, which takes far fewer cache misses in an array of their own. */
+  readonly #positions: number[] = [];
 
   /** Records that the feed up to `position` contains no changes beyond `vv`. */
   note(position: number, vv: VersionVector): void {
     if (position === this.#checkpoints.at(-1)?.at) return;
     this.#checkpoints.push({ at: position, vv: vv.clone() });
-    if (this.#checkpoints.length > MAX_CHECKPOINTS) thin(this.#checkpoints, position);
+    if (this.#positions.push(position) <= MAX_CHECKPOINTS) return;
+    const index = indexToThin(this.#positions, position);
+    this.#positions.splice(index, 1);
+    this.#checkpoints.splice(index, 1);
   }
 
   /** The position from which to scan for a peer that covers `vv`. */

@@ -32,7 +32,14 @@ export class Timeline {
     const extendsIdlePeriod = secondLast?.dot === reading.dot && last?.dot === reading.dot;
     if (extendsIdlePeriod) this.#readings.pop();
     this.#readings.push(reading);
-    if (this.#readings.length > MAX_READINGS) thin(this.#readings, reading.at);
+    if (this.#readings.length > MAX_READINGS)
+      this.#readings.splice(
+        indexToThin(
+          this.#readings.map(({ at }) => at),
+          reading.at,
+        ),
+        1,
+      );
   }
 
   get last(): Reading | undefined {
@@ -49,16 +56,16 @@ export class Timeline {
 }
 
 /**
- * Removes one entry from a list that is sorted by `at`: the entry that leaves the smallest gap, relative to its age.
+ * Chooses the entry to remove from a sorted list of times: the one that leaves the smallest gap, relative to its age.
  * Example: a gap of a minute an hour ago (1/60) is smaller than a gap of two seconds ten seconds ago (1/5). The first
  * and the last entry always stay.
  */
-export function thin(entries: { readonly at: number }[], now: number): void {
+export function indexToThin(times: readonly number[], now: number): number {
   let smallestGap = Number.POSITIVE_INFINITY;
   let indexToRemove = 1;
-  for (let i = 1; i < entries.length - 1; i++) {
-    const before = entries[i - 1]?.at as number;
-    const after = entries[i + 1]?.at as number;
+  for (let i = 1; i < times.length - 1; i++) {
+    const before = times[i - 1] as number;
+    const after = times[i + 1] as number;
     // Add 1 to avoid a division by zero.
     const age = now - after + 1;
     const relativeGap = (after - before) / age;
@@ -66,5 +73,5 @@ export function thin(entries: { readonly at: number }[], now: number): void {
     smallestGap = relativeGap;
     indexToRemove = i;
   }
-  entries.splice(indexToRemove, 1);
+  return indexToRemove;
 }

@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
-import { aFolder, atTheEnd } from '../nodes.js';
+import { aClient, aFolder, atTheEnd, urlOf } from '../nodes.js';
 import { anS3Client } from '../s3/clients.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
 
@@ -118,6 +118,7 @@ it('documents reach their backing store across a move, and are loaded into their
   const other = await aRegion(['c', 'd'], options);
   other.forEach(setPolicy);
   expect(await other[0].backing('calls').load()).toBe(IDS.length - 1);
+  expect(await (await aClient(urlOf(other[0]))).collection('calls').load()).toBe(IDS.length - 1);
   expect(other.flatMap((node) => partitionsOf(node).copies()).flatMap(({ node }) => node.store.keys())).toHaveLength(
     IDS.length - 1,
   );

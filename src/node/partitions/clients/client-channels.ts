@@ -60,6 +60,7 @@ export class ClientChannels implements MessageRouter {
   readonly #nextPings: [id: number, content: Uint8Array][] = [];
   #sentPings: [id: number, content: Uint8Array][] = [];
   #pingCount = 0;
+  readonly #sharedTurn = { last: -1 };
   #caller: { readonly token: string | undefined; readonly isRelay: boolean } | undefined;
 
   constructor(partitions: Partitions, socket: WebSocket, connection: ClientConnection) {
@@ -133,7 +134,7 @@ export class ClientChannels implements MessageRouter {
     } else {
       const end = new LocalChannel((kind, content, onFlushed) => this.#toClient(kind, id, content, onFlushed));
       this.#channels.set(partition, { id, end });
-      end.connect(copy.gateway, this.#connection.address, opening.hello);
+      end.connect(copy.gateway, this.#connection.address, opening.hello, this.#sharedTurn);
     }
   }
 

@@ -10,6 +10,8 @@ import type { Gateway } from '../../clients/gateway.js';
 const MAX_UNCREDITED_BYTES = 16 << 20;
 /** A waiting message takes about this much memory besides its bytes. */
 const MESSAGE_BYTES = 200;
+/** Approximate memory of an idle channel with its session. */
+const CHANNEL_BYTES = 5000;
 const CLOSED = 3;
 
 /** Sends a frame to the client. @param onFlushed is called once the frame has left this process */
@@ -30,13 +32,14 @@ export class LocalChannel extends EventEmitter {
     this.#output = output;
   }
 
-  connect(gateway: Gateway, from: string, hello: Uint8Array): void {
+  connect(gateway: Gateway, from: string, hello: Uint8Array, sharedTurn: { last: number }): void {
     this.#connection = gateway.accept(this as unknown as WebSocket, undefined, from);
+    this.#connection.sharedTurn = sharedTurn;
     this.emit('message', hello, true);
   }
 
   usedBytes(): number {
-    return (this.#connection?.usedBytes() ?? 0) + this.#messagesInPause * MESSAGE_BYTES;
+    return CHANNEL_BYTES + (this.#connection?.usedBytes() ?? 0) + this.#messagesInPause * MESSAGE_BYTES;
   }
 
   /** Handles a frame from the client's side. Errors: MALFORMED_MESSAGE. */

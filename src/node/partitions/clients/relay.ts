@@ -3,6 +3,7 @@
  * node applies the client's own permissions and limits.
  */
 import { randomUUID } from 'node:crypto';
+import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { readGreeting } from '../../../protocol/answer.js';
 import {
@@ -21,6 +22,9 @@ export interface RelayEvents {
 }
 
 const HANDSHAKE_MS = 3000;
+const CHECK_MS = 5000;
+/** Together, these checks take longer than the interval of the pings that even a busy node sends. */
+const MAX_SILENT_CHECKS = 4;
 
 /** Opens a WebSocket to another node. The caller must answer its pings. Errors: NodeUnreachable. */
 export async function dialWebSocket(
@@ -36,8 +40,25 @@ export async function dialWebSocket(
     handshakeTimeout: HANDSHAKE_MS,
     autoPong: false,
   });
+  socket.once('open', () => endWhenSilent(socket, options.createConnection()));
   // The event `close` follows each error.
   return socket.on('error', () => undefined);
+}
+
+/**
+ * A firewall can drop one connection while the other node stays up. The client would not notice, because this node
+ * answers its pings.
+ */
+function endWhenSilent(socket: WebSocket, tcp: Socket): void {
+  let silentChecks = 0;
+  let { bytesRead } = tcp;
+  const timer = setInterval(() => {
+    silentChecks = socket.isPaused || tcp.bytesRead > bytesRead ? 0 : silentChecks + 1;
+    ({ bytesRead } = tcp);
+    if (silentChecks >= MAX_SILENT_CHECKS) socket.terminate();
+    else if (silentChecks > 1) socket.ping();
+  }, CHECK_MS).unref();
+  socket.once('close', () => clearInterval(timer));
 }
 
 export class Relay {
