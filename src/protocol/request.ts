@@ -169,24 +169,12 @@ export function helloIn(message: Uint8Array): ClientHello | undefined {
 /** The writer of the last finished batch. Allocating one takes longer than encoding a short batch. */
 let idleWriter: Writer | undefined;
 
-function takeWriter(): Writer {
-  const writer = idleWriter ?? new Writer();
-  idleWriter = undefined;
-  return writer;
-}
-
-function finishAndKeep(writer: Writer): Uint8Array {
-  const bytes = writer.finish();
-  writer.restart();
-  idleWriter = writer;
-  return bytes;
-}
-
 /** Builds a batch item by item. `ClientMessageHandler` explains the header fields and the items. */
 export class BatchWriter {
-  readonly #writer: Writer = IN_PAGE ? new Writer() : takeWriter();
+  readonly #writer: Writer = IN_PAGE ? new Writer() : (idleWriter ?? new Writer());
 
   constructor(first: number, acked: number, durable: number) {
+    if (!IN_PAGE) idleWriter = undefined;
     this.#writer.byte(BATCH);
     this.#writer.uint(first);
     this.#writer.uint(acked);
@@ -244,7 +232,9 @@ export class BatchWriter {
 
   /** Must be the last call. */
   finish(): Uint8Array {
-    return IN_PAGE ? this.#writer.finish() : finishAndKeep(this.#writer);
+    if (IN_PAGE) return this.#writer.finish();
+    idleWriter = this.#writer;
+    return idleWriter.take();
   }
 }
 

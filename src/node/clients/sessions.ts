@@ -97,11 +97,15 @@ export class ClientSessions {
     this.#shareRemoval = new ShareRemoval(timers, log, internalErrors);
     this.#quota = new SessionQuota(options.quotas);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
+    // Each batch saves the name of the process, so it is built only when it changes.
+    let [incarnation, process] = [-1, ''];
     this.#context = {
       store,
       region: identity.region,
       get process() {
-        return `${identity.node}@${identity.incarnation}`;
+        if (incarnation === identity.incarnation) return process;
+        ({ incarnation } = identity);
+        return (process = `${identity.node}@${incarnation}`);
       },
       newExpiry: () => Math.max(...this.#clocks()) + times.graceMs + times.retentionMs,
       removal: this.#shareRemoval,
