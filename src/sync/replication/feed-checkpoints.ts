@@ -6,7 +6,7 @@
  * Example: position 10 was reached at us:5, and position 20 at us:9. A peer with us:7 receives the changes after
  * position 10.
  *
- * Memory is bounded, because `thin` keeps older checkpoints at growing distances. A scan may therefore begin too early,
+ * Memory is bounded, because `indexToThin` keeps older checkpoints at growing distances. A scan may therefore begin too early,
  * but the extra work is only a fraction of the changes that the peer lacks, however long this node has run.
  * Cost: a copy of the version vector and a look at 64 checkpoints in each step with changes.
  */
