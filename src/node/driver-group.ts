@@ -13,6 +13,12 @@ const PAUSE_FACTOR = 20;
 const MIN_PAUSE_MS = 1;
 /** A group may owe this much pause. So only lasting load delays writes, and not a round for the heartbeats of a peer. */
 const BURST_MS = 100;
+/**
+ * Rounds take at most this share of the time, even if that delays writes beyond `flushMs`. Each round makes every peer
+ * answer for every partition, so overloaded nodes without a pause would keep each other busy with tiny frames.
+ */
+const MAX_ROUND_SHARE = 0.1;
+const MAX_PAUSE_MS = 500;
 /** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
 export const IDLE_MS = 100;
 /** A resting driver runs one of this many idle steps. */
@@ -49,7 +55,7 @@ export class DriverGroup {
   #cancelRound: (() => void) | undefined;
   #areSlicesScheduled = false;
 
-  /** @param flushMs the longest pause between two rounds */
+  /** @param flushMs the longest pause between two rounds, unless the node is overloaded */
   constructor(flushMs: number) {
     this.#flushMs = flushMs;
   }
@@ -87,8 +93,10 @@ export class DriverGroup {
   #tick(): void {
     const includesResting = ++this.#ticks % RESTING_TICKS === 0;
     for (const driver of this.#drivers) if (!driver.pollRest() || includesResting) this.#requested.add(driver);
-    // An idle round causes no pause, which would delay the next write.
-    if (this.#cancelRound === undefined) this.#runSteps();
+    if (this.#cancelRound !== undefined) return;
+    if (performance.now() < this.#nextRoundAt) this.#scheduleRound();
+    // An idle round causes no pause for collecting writes, which would delay the next one.
+    else this.#runRound(/* flushMs */ 0);
   }
 
   #scheduleRound(): void {
@@ -108,12 +116,13 @@ export class DriverGroup {
     this.#cancelRound = undefined;
   }
 
-  #runRound(): void {
+  #runRound(flushMs = this.#flushMs): void {
     const began = performance.now();
     try {
       this.#runSteps();
     } finally {
-      const pauseMs = pauseAfter(performance.now() - began, this.#flushMs);
+      const tookMs = performance.now() - began;
+      const pauseMs = Math.max(pauseAfter(tookMs, flushMs), Math.min(MAX_PAUSE_MS, tookMs / MAX_ROUND_SHARE));
       this.#pausesEndAt = Math.max(this.#pausesEndAt, began) + pauseMs;
       this.#nextRoundAt = Math.max(began + Math.min(pauseMs, MIN_PAUSE_MS), this.#pausesEndAt - BURST_MS);
       this.#unscheduleRound();

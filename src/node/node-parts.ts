@@ -86,6 +86,8 @@ export interface NodeResources {
 
 /** Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. */
 const COPY_SCRUB_MS = 600_000;
+/** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
+const COPY_RIGHTS_CHECK_MS = 1_000;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
 const RESTING_MEMORY_SHARE = 0.6;
 /** Their journals are compacted earlier, or a node with little data would read gigabytes at its start. */
@@ -480,13 +482,16 @@ export class NodeParts {
 }
 
 /** Creates the empty store of a new run of the node. */
-function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previousIncarnation }: NodeResources): Engine {
+function makeEngine(
+  { ttl, cache, maxMemory }: ResolvedOptions,
+  { name, previousIncarnation, host }: NodeResources,
+): Engine {
   const node = checkName(name);
   const engine = new Engine({ node, incarnation: nextIncarnation(previousIncarnation), clock: Date.now });
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.
-  engine.rights.assignInitialRights();
+  engine.rights.assignInitialRights(host && COPY_RIGHTS_CHECK_MS);
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;

@@ -30,6 +30,20 @@ describe('a group of drivers', () => {
     expect(steps()).toEqual([1, 1, 1]);
   });
 
+  it('leaves most of the time to other work if its rounds are slow', () => {
+    const { group, drivers } = aGroup();
+    const timerNow = performance.now.bind(performance);
+    let busyMs = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => timerNow() + busyMs);
+    drivers[0]!.step.mockImplementation(() => {
+      busyMs += 30;
+      if (busyMs < 10_000) group.requestStep(drivers[0]!);
+    });
+    vi.advanceTimersByTime(10_000);
+    clock.mockRestore();
+    expect(busyMs).toBeLessThan(1500);
+  });
+
   it('steps a resting driver less often, and keeps no timer for removed drivers', () => {
     const { group, drivers, steps } = aGroup();
     vi.advanceTimersByTime(1000);

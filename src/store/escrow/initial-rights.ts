@@ -68,6 +68,7 @@ export class InitialRights {
   readonly #writer: CellWriter;
   /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
   #needsOwners = false;
+  #checkMs = CHECK_MS;
   #checkedAt = Number.NEGATIVE_INFINITY;
   /** The state of each part, after the last check. UNASSIGNED until any node writes the list of owners. */
   #ownerships: readonly Ownership[] = UNASSIGNED;
@@ -91,7 +92,8 @@ export class InitialRights {
   }
 
   /** From now on, applies for parts without an owner, because counters with initial rights exist or are expected. */
-  requireOwners(): void {
+  requireOwners(checkMs: number = CHECK_MS): void {
+    this.#checkMs = checkMs;
     this.#needsOwners = true;
   }
 
@@ -161,7 +163,7 @@ export class InitialRights {
    * @param now milliseconds of a monotonic clock
    */
   update(now: number): boolean {
-    if (now - this.#checkedAt < CHECK_MS) return false;
+    if (now - this.#checkedAt < this.#checkMs) return false;
     this.#checkedAt = now;
     const { cluster } = this.#replica;
     const previouslyOwned = this.#ownedAtLastCheck;

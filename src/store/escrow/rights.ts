@@ -262,9 +262,10 @@ export class Rights {
   /**
    * Starts to divide the rights of future counters among the nodes (initial-rights.ts). Should be called before the
    * first counter exists: once the rights are divided, a new counter can be used even while members are down.
+   * @param checkMs replaces the usual interval at which the division is checked, until the first counter needs it
    */
-  assignInitialRights(): void {
-    this.#initialRights.requireOwners();
+  assignInitialRights(checkMs?: number): void {
+    this.#initialRights.requireOwners(checkMs);
   }
 
   /**
