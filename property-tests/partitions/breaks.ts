@@ -20,10 +20,6 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
     bug: 'a new copy serves before it has received the data',
     edits: [[COPY, /if \(!this\.isComplete\) return .*/, 'if (!this.isComplete) return undefined;']],
   },
-  'trust-any-folder': {
-    bug: 'the folder of an interrupted fetch counts as complete',
-    edits: [[FOLDERS, 'isComplete: existsSync', 'isComplete: true || existsSync']],
-  },
   'recreate-lost': {
     bug: 'a lost partition is created again without an operator',
     edits: [

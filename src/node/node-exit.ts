@@ -55,7 +55,7 @@ const RETRY_WINDOW_MS = 5_000;
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
-/** The timeout for each of the two waits in `#awaitReceiverOfRights`. */
+/** The timeout for each wait for a takeover of rights, or for their receiver. */
 const TAKE_OVER_MS = 5_000;
 
 const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
@@ -380,6 +380,7 @@ export class NodeExit {
     await this.redirectClients();
     await this.#finishUploads(driver.now() + timeoutMs);
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
+    await this.#collectLastRights();
     this.#endWritesForLeave();
     let undeliveredSlices = 0;
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
@@ -390,6 +391,25 @@ export class NodeExit {
     onLeft?.(undeliveredSlices);
     await this.close();
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
+  }
+
+  /**
+   * Receives the rights that are on their way to this node. No node could spend those that arrive after its last write.
+   * Members give rights on request, and when they leave themselves.
+   */
+  async #collectLastRights(): Promise<void> {
+    const { engine, replicator, waits } = this.#parts;
+    const { actors, cluster, self, vv } = engine.replica;
+    engine.rights.endRequests();
+    const { dot } = engine;
+    this.#flushChanges();
+    await waits.waitUntil(() => cluster.acknowledged(vv).get(self) >= dot, LAST_WRITES_MS);
+    await waits.fresh({ timeoutMs: LAST_WRITES_MS });
+    // A receiver that leaves too may have made its last write. A serving member will soon be a better one.
+    const stays = (actor: number): boolean =>
+      replicator.membership.table.get(actors.get(actor).node)?.announced !== 'leaving';
+    const hasBestReceiver = (): boolean => cluster.servers().length === 0 || cluster.receiversOfRights().some(stays);
+    if (!hasBestReceiver() && engine.rights.hasUnused()) await waits.waitUntil(hasBestReceiver, TAKE_OVER_MS);
   }
 
   /** Gives up the uploads and the rights of a leaving node, and fences its store. */

@@ -3,12 +3,14 @@
  *
  * The empty file `complete` marks a folder that has received all data of its partition. It is created after the data is
  * on disk, and removed before the data is. So a crash during a move never leaves a partial copy that looks complete.
+ * Even an empty partition has a journal, so the mark is void in a folder without one.
  */
 import { existsSync } from 'node:fs';
 import { readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncFolder } from '../../objects/sync-folder.js';
 import { PARTITIONS_FOLDER, PRIVATE_FILE } from '../storage/disk.js';
+import { numberOf } from '../storage/journal-file.js';
 
 const COMPLETE = 'complete';
 /** A folder gets this ending before its files are deleted. */
@@ -29,9 +31,17 @@ export class CopyFolders {
   async list(count: number): Promise<{ partition: number; isComplete: boolean }[]> {
     const names = existsSync(this.#root) ? await readdir(this.#root) : [];
     for (const name of names) if (name.endsWith(DROPPED)) await rm(join(this.#root, name), { recursive: true });
-    return Array.from({ length: count }, (_, partition) => partition)
-      .filter((partition) => names.includes(`${partition}`))
-      .map((partition) => ({ partition, isComplete: existsSync(join(this.pathOf(partition), COMPLETE)) }));
+    const found = Array.from({ length: count }, (_, partition) => partition).filter((one) => names.includes(`${one}`));
+    return Promise.all(found.map(async (partition) => ({ partition, isComplete: await this.checkMark(partition) })));
+  }
+
+  /** Returns whether a folder is complete. Removes a void mark, which a new journal would make valid again. */
+  async checkMark(partition: number): Promise<boolean> {
+    const path = this.pathOf(partition);
+    if (!existsSync(join(path, COMPLETE))) return false;
+    const hasJournal = (await readdir(path)).some((name) => numberOf(name) !== undefined);
+    if (!hasJournal) await this.mark(partition, false);
+    return hasJournal;
   }
 
   async mark(partition: number, isComplete: boolean): Promise<void> {

@@ -73,6 +73,8 @@ export class Copy {
     const folder = folders && (await Folder.open(folders.pathOf(partition), resources.folder));
     let copy: Copy | undefined;
     try {
+      // A copy that was evicted has set its journal aside.
+      if (previous !== undefined) await folders?.checkMark(partition);
       const saved = folder && (await MemberFile.read(folder));
       const earlier = saved === undefined ? 0 : incarnationIn(saved, resources.name);
       const previousIncarnation = Math.max(earlier, host.engine.replica.incarnation);

@@ -32,6 +32,10 @@ export class HeldPartition {
   readonly #closing = new AbortController();
   /** The running transition. It never rejects. */
   #work: Promise<void>;
+  /** The `repairs` of the copy's journal when its folder was last marked as complete; undefined if it never was. */
+  #markedRepairs: number | undefined;
+  /** The running `restoreMark`. It never rejects. */
+  #marking: Promise<void> | undefined;
 
   /**
    * @param isComplete whether the partition is new, or its data folder is complete
@@ -79,6 +83,34 @@ export class HeldPartition {
     this.#work = this.#closeCopy(copy).then(() => this.#open(/* isComplete */ true, copy));
   }
 
+  /** Marks the folder again after the journal has repaired it, because the folder may have been deleted. */
+  restoreMark(): void {
+    const { copy } = this;
+    if (copy === undefined || !this.#mayLackMark(copy)) return;
+    this.#marking ??= this.#retryMark(copy);
+  }
+
+  async #retryMark(copy: Copy): Promise<void> {
+    try {
+      await this.#mark(copy);
+    } catch (error) {
+      const details = { code: 'DISK_FAILED', partition: this.partition, cause: String(error) };
+      this.#context.options.log.error(details, 'cannot mark the folder of a partition as complete');
+      await this.#pause();
+    }
+    this.#marking = undefined;
+  }
+
+  #mayLackMark({ parts }: Copy): boolean {
+    return this.#markedRepairs !== undefined && this.#markedRepairs !== parts.dataFolder?.journal.repairs;
+  }
+
+  async #mark({ parts }: Copy): Promise<void> {
+    const repairs = parts.dataFolder?.journal.repairs;
+    await this.#context.folders?.mark(this.partition, true);
+    this.#markedRepairs = repairs;
+  }
+
   /** Closes the copy, and keeps its data folder. Returns an error if writes may be lost. */
   async close(): Promise<Error | undefined> {
     this.#closing.abort();
@@ -100,9 +132,9 @@ export class HeldPartition {
     await this.#retry(async () => {
       await copy.node.ready();
       const { dataFolder } = copy.parts;
-      if ((await dataFolder?.journal.save()) === false)
+      if ((await dataFolder?.journal.save(/* needsFile */ true)) === false)
         throw new Error(`its disk does not accept the data: ${dataFolder?.status.problem}`);
-      await this.#context.folders?.mark(this.partition, true);
+      await this.#mark(copy);
       copy.isComplete = true;
       this.#enter('serving');
     });
@@ -141,8 +173,11 @@ export class HeldPartition {
 
   async #closeCopy(copy: Copy): Promise<void> {
     await copy.node.close();
+    this.restoreMark();
     this.copy = undefined;
     copy.transport.closeAll();
+    await this.#marking;
+    this.#markedRepairs = undefined;
   }
 
   /** Repeats `work` until it succeeds, or the node stops. */

@@ -111,6 +111,7 @@ export class PartitionedNode implements PartitionsPort {
   }
 
   problems(): string[] {
+    if (this.partitions.awaitsCluster) return [`NOT_READY: ${this.partitions.unavailable(0).message}`];
     return [...this.partitions.held.values()]
       .flatMap(({ problem }) => problem ?? [])
       .concat(this.partitions.room.problems());

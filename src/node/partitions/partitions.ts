@@ -230,6 +230,7 @@ export class Partitions {
     // While the cluster refuses this process, no other copy would receive the writes of its clients.
     const isRefused = this.host.admin.refusal !== undefined;
     if (!isRefused) for (const held of this.held.values()) held.reopenIfRefused();
+    for (const held of this.held.values()) held.restoreMark();
     for (const copy of this.copies()) {
       copy.evictEndedCopies();
       if (isRefused) copy.parts.endpoints.suspendClients();

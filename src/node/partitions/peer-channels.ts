@@ -33,8 +33,8 @@ export class PeerChannels {
   readonly #byLink = new Map<number, Channels>();
   /** The unanswered SAVE requests of this node, by number. */
   readonly #saves = new Map<number, (from: string) => void>();
-  /** The SAVE requests that this node works on, as partition and peer. A peer drops one copy of a partition at a time. */
-  readonly #answering = new Set<string>();
+  /** The latest open SAVE request, by partition and peer. The peer has given up its earlier ones. */
+  readonly #answering = new Map<string, { channels: Channels; request: number; token: string }>();
   #moveThrottle: Throttle | undefined;
   #mayMove = true;
   #lastSave = 0;
@@ -140,10 +140,19 @@ export class PeerChannels {
 
   async #answerSave(channels: Channels, item: Extract<ChannelItem, { kind: 'save' }>): Promise<void> {
     const label = `${item.partition} ${channels.peer}`;
-    if (this.#answering.has(label)) return;
-    this.#answering.add(label);
-    const isSaved = await this.#users.save(item.partition, item.token).finally(() => this.#answering.delete(label));
-    if (isSaved) channels.add({ kind: 'saved', request: item.request });
+    const isBusy = this.#answering.has(label);
+    this.#answering.set(label, { ...item, channels });
+    if (isBusy) return;
+    try {
+      for (let open = this.#answering.get(label); open !== undefined;) {
+        if (await this.#users.save(item.partition, open.token))
+          open.channels.add({ kind: 'saved', request: open.request });
+        const latest = this.#answering.get(label);
+        open = latest === open ? undefined : latest;
+      }
+    } finally {
+      this.#answering.delete(label);
+    }
   }
 
   #flushSoon(): void {

@@ -74,6 +74,11 @@ export class JournalFiles {
     return this.#checkpoint;
   }
 
+  /** False in a new folder, until its first checkpoint is complete. */
+  get hasJournal(): boolean {
+    return this.#current !== undefined || this.#older.length > 0;
+  }
+
   /** The files that are being written. */
   get open(): readonly OpenJournal[] {
     return [this.#current, this.#checkpoint].filter((file) => file !== undefined);

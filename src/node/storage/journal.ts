@@ -117,6 +117,8 @@ export class Journal implements DiskPort {
   #damage: string | undefined;
   /** Reads the folder at the start; undefined afterwards. */
   #recovery: Recovery | undefined;
+  /** How often the journal has written all data again after a failure of the disk. */
+  repairs = 0;
   /** Everything up to this version vector survives a loss of power. */
   synced: VersionVector = new VersionVector();
 
@@ -272,12 +274,16 @@ export class Journal implements DiskPort {
     return !this.synced.covers(this.#syncRequestedUpTo);
   }
 
-  /** Writes and syncs all changes up to now. Returns whether the disk has them. */
-  async save(): Promise<boolean> {
+  /**
+   * Writes and syncs all changes up to now. Returns whether the disk has them.
+   * @param needsFile whether the folder must have a journal even if there are no changes
+   */
+  async save(needsFile = false): Promise<boolean> {
     const vv = this.#replica.vv.clone();
+    const isSaved = (): boolean => this.synced.covers(vv) && (!needsFile || this.#files.hasJournal);
     // Cancel the backoff, in order to try once more even if the disk has just failed.
     this.#retryAt = Number.NEGATIVE_INFINITY;
-    while (!this.synced.covers(vv) && !this.#isBackingOff && !this.#isClosed) {
+    while (!isSaved() && !this.#isBackingOff && !this.#isClosed) {
       // Finish merging large frames and replacing imported keys, because both block encoding (`#cannotEncode`). Do so
       // in every iteration, because either can begin again during a run.
       this.#replica.finishMerging();
@@ -285,7 +291,7 @@ export class Journal implements DiskPort {
       this.#beginSync();
       await this.#activeRun;
     }
-    return this.synced.covers(vv);
+    return isSaved();
   }
 
   /** Saves all changes and closes the files. Errors: DISK_FAILED. */
@@ -400,7 +406,10 @@ export class Journal implements DiskPort {
   /** Records that the disk has everything up to this version vector. */
   #noteSynced(vv: VersionVector): void {
     this.synced = vv.clone();
-    if (this.#problem !== undefined) this.#options.log.info({}, 'all data is on disk again');
+    if (this.#problem !== undefined) {
+      this.repairs++;
+      this.#options.log.info({}, 'all data is on disk again');
+    }
     this.#problem = undefined;
     this.#options.onSynced();
   }

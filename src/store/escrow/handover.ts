@@ -13,7 +13,8 @@
  * Cost: visits every cell.
  */
 import { bounded, boundsOf, rowsOf } from '../../crdt/bounded.js';
-import type { Bounds } from '../../crdt/escrow.js';
+import { receivedRights } from '../../crdt/bounded-rights.js';
+import { type Bounds, SIDES } from '../../crdt/escrow.js';
 import type { CellWriter } from '../cell-writer.js';
 import type { Replica } from '../replica.js';
 import { possibleGivers } from './giving.js';
@@ -38,6 +39,15 @@ export class Handover {
   lowerAllLimits(): void {
     this.#changeAllCounters((change) => {
       for (const side of change.sides) change.publishLimit(side, change.position(side));
+    });
+  }
+
+  /** Withdraws this node's open requests for rights. */
+  withdrawAllRequests(): void {
+    const { slots, self } = this.#replica;
+    this.#changeAllCounters((change) => {
+      for (const side of change.sides)
+        change.request(side, Math.min(change.row[side].requested, receivedRights(slots, change.head, self, side)));
     });
   }
 
@@ -89,7 +99,10 @@ export class Handover {
       if (cells.tag(cell) !== bounded.tag) return;
       const head = cells.head(cell);
       const previousActors = this.#previousActors.inCounter(head);
-      if (!rowsOf(slots, head).has(self) && previousActors.size === 0) return;
+      // A gift can arrive before this node has written a row.
+      const isInvolved =
+        rowsOf(slots, head).has(self) || SIDES.some((side) => receivedRights(slots, head, self, side) > 0);
+      if (!isInvolved && previousActors.size === 0) return;
       const change = new RowChange(this.#replica, cell, boundsOf(slots, head) as Bounds);
       change.takeOver(previousActors);
       visit(change);

@@ -60,6 +60,8 @@ const NOT_INVOLVED: RebalanceOutcome = { hasWritten: false, isSettled: true };
 const NO_RIGHTS_YET: RebalanceOutcome = { hasWritten: false, isSettled: false };
 
 export class Rebalancer {
+  /** False once this node is about to leave. */
+  mayRequest = true;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   readonly #previousActors: PreviousActors;
@@ -108,7 +110,7 @@ export class Rebalancer {
       // Step 5: publish a limit, and request rights.
       const account = this.#accountView(change, side, demands[side]);
       change.publishLimit(side, limitToPublish(account));
-      change.request(side, totalToRequest(account));
+      if (this.mayRequest) change.request(side, totalToRequest(account));
       // Stay unsettled while there is demand: once it ends, a later call must lower the limit and withdraw the request.
       if (!areRequestsAnswered || demands[side].isActive) hasOpenWork = true;
     }

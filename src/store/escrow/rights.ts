@@ -308,6 +308,12 @@ export class Rights {
     return this.#handover.hasUnusedRights();
   }
 
+  /** Withdraws all requests for rights, and makes no further ones, because this node leaves for good. */
+  endRequests(): void {
+    this.#rebalancer.mayRequest = false;
+    if (!this.#writer.isFenced) this.#handover.withdrawAllRequests();
+  }
+
   /** Gives all unused rights away, because this node leaves for good. */
   handOver(): void {
     if (this.#writer.isFenced) return;

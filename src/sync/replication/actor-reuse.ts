@@ -128,9 +128,11 @@ export class ActorReuse {
 
   /**
    * Whether each node that has written is a member or has ended. An unknown node cannot be asked, and could have dots
-   * of the earlier actor that all members lack.
+   * of the earlier actor that all members lack. So could a member that only the disk names, even if it has never
+   * written.
    */
   get #knowsAllWriters(): boolean {
+    if (this.#membership.savedMembers.unmet.length > 0) return false;
     return knowsAllWriters(this.#replica, this.#membership) && this.#options.mayReuseActor();
   }
 

@@ -1,5 +1,5 @@
 /** Partitions under faulty peers, damaged disks, and commands at the wrong moment. */
-import { readdir, writeFile } from 'node:fs/promises';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { INITIAL_ACTOR } from '../../../src/base/actor.js';
@@ -25,6 +25,9 @@ describe('a node with partitions', () => {
     );
     peers.receive(linkOf(a, 'b'), requests);
     expect(save).toHaveBeenCalledTimes(1);
+    // The peer waits only for the answer to its latest request.
+    peers.receive(linkOf(a, 'b'), [{ kind: 'save', request: 100, partition, token: 'latest' }]);
+    await expect.poll(() => save.mock.calls).toEqual([[''], ['latest']]);
 
     const end = new AbortController();
     const isSaved = peers.requestSave(['b'], partition, '', end.signal);
@@ -45,11 +48,52 @@ describe('a node with partitions', () => {
     ]);
     a.storeOf('key').counter('key').increment();
     expect(() => b.storeOf('key')).toThrow(/merganser bootstrap/);
+    expect(b.status().problems.join()).toMatch(/NOT_READY: the node has not reached its cluster/);
     await b.join(a.url as string);
     await settled([a, b]);
     expect(storesOf([a, b], 'key').map((store) => store.counter('key').value())).toEqual([1]);
     first.bootstrap();
     await settled([first]);
+  });
+
+  it.each(['in turn', 'together'])('founds a cluster whose nodes are all seeds, and start %s', async (order) => {
+    const taken = new Set<number>();
+    const addresses = [`127.0.0.1:${await freePort(taken)}`, `127.0.0.1:${await freePort(taken)}`];
+    const starts: Promise<MerganserNode>[] = [];
+    for (const [i, listen] of addresses.entries()) {
+      starts.push(aHolder(`n${i}`, undefined, { listen, join: addresses, joinMs: 50 }));
+      if (order === 'in turn') await starts[i];
+    }
+    await settled(await Promise.all(starts));
+  });
+
+  it.each(['complete', '.journal'])('does not serve a folder that lacks the file %s', async (ending) => {
+    const data = await aFolder();
+    let a = await aHolder('a', undefined, { data });
+    a.storeOf('key').counter('key').increment();
+    await a.close();
+    const partition = partitionsOf(a).of('key');
+    const folder = join(data, 'partitions', `${partition}`);
+    for (const name of await readdir(folder)) if (name.endsWith(ending)) await rm(join(folder, name));
+    // The second start finds the empty journal of the first.
+    for (let start = 0; start < 2; start++) {
+      a = await aHolder('a', undefined, { data });
+      expect(partitionsOf(a).lost()).toEqual([partition]);
+      await a.close();
+    }
+  });
+
+  it('marks a copy as complete again after its folder was deleted', async () => {
+    const data = await aFolder();
+    const a = await aHolder('a', undefined, { data });
+    const copy = partitionsOf(a).local(partitionsOf(a).of('key'))!;
+    const folder = join(data, 'partitions', `${copy.partition}`);
+    await rm(folder, { recursive: true });
+    a.storeOf('key').counter('key').increment();
+    await expect.poll(() => copy.parts.dataFolder!.journal.save()).toBe(true);
+    await expect.poll(() => readdir(folder)).toContain('complete');
+    await a.close();
+    expect((await aHolder('a', undefined, { data })).storeOf('key').counter('key').value()).toBe(1);
   });
 
   it('refuses to start if its only copy of a partition is damaged', async () => {

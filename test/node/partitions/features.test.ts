@@ -3,7 +3,9 @@ import { readdir } from 'node:fs/promises';
 import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
+import { replicate } from '../../../property-tests/store/exchange.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import type { NodeExit } from '../../../src/node/node-exit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
 import { aClient, aFolder, atTheEnd, urlOf } from '../nodes.js';
@@ -71,6 +73,27 @@ it('bounded counters sell exactly their stock while partitions move', async () =
     sell();
     expect(new Set(counts())).toEqual(new Set([12]));
   });
+});
+
+it('a dropped copy passes on the rights that are on their way to it', async () => {
+  const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
+  const [stays, leaves] = [a, b].map((node) => node.storeOf('seats').bounded('seats', { min: 0 }));
+  stays!.increment(12);
+  await expect.poll(() => leaves!.value()).toBe(12);
+  // The refusal requests rights, just before the copy makes its last write.
+  const { node, parts } = partitionsOf(b).local(partitionsOf(b).of('seats'))!;
+  const { exit } = node as unknown as { exit: NodeExit };
+  const redirect = exit.redirectClients.bind(exit);
+  vi.spyOn(exit, 'redirectClients').mockImplementationOnce(async () => {
+    await redirect();
+    expect(() => leaves!.decrement(3)).toThrow(expect.objectContaining({ code: 'INSUFFICIENT_RIGHTS' }));
+    parts.engine.rights.run(parts.driver.now());
+    const giver = engineOf(a.storeOf('seats'));
+    replicate(parts.engine, giver);
+    giver.rights.run(partitionsOf(a).host.driver.now());
+  });
+  await b.leave();
+  await vi.waitFor(() => stays!.decrement(12));
 });
 
 it('a cluster can be confirmed as new at a node that has given its partitions away', async () => {

@@ -62,6 +62,22 @@ class Trio {
 }
 
 describe('a restarted node', () => {
+  it('writes as a new actor while a member that only its disk names may have its lost writes', () => {
+    const trio = new Trio();
+    trio.get('b').store.increment('calls');
+    trio.lab.run(100);
+    const saved = trio.get('b').replicator.membership.savedMembers.tableToSave;
+    const lab = new Lab();
+    const a = lab.start('a', { incarnation: 10, isFirst: () => false });
+    const b = lab.start('b', { incarnation: 11, isFirst: () => false, joining: true });
+    replicate(trio.get('a').store, a.store);
+    b.replicator.membership.savedMembers.load(saved);
+    lab.link(a, b);
+    lab.run(500);
+    b.store.increment('calls');
+    expect(b.store.vv()).toEqual({ 'b@2': 1, 'b@11': 1 });
+  });
+
   it('continues with the dots of its earlier incarnation', () => {
     const trio = new Trio();
     for (const name of NAMES) trio.get(name).store.increment('calls');
