@@ -173,17 +173,26 @@ export class InitialRights {
     const isEnding = cluster.isEnding();
     // Leave the list alone until this node has joined a cluster and knows all its nodes.
     const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && (cluster.isServing() || isEnding);
-    if (!isInCluster) return false;
+    if (!isInCluster) {
+      // A partition must be able to move, with its rights, before an operator has confirmed the cluster.
+      if (this.#replica.scope !== undefined && cluster.isServing()) this.#becomeKnown(current);
+      return false;
+    }
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
-    // A leaving member can give rights to this node only if it knows this node's actor, and it learns of an actor only
-    // from a write. So if this node has never written, it rewrites the list just to become known.
-    const hasWritten = this.#replica.vv.get(this.#replica.self) > 0;
-    const mustBecomeKnown = !hasWritten && !isEnding && current !== UNASSIGNED && cluster.mayInheritRights();
-    if (mustBecomeKnown) this.#write(next);
+    if (!isEnding && current !== UNASSIGNED) this.#becomeKnown(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
+  }
+
+  /**
+   * A leaving member can give rights to this node only if it knows this node's actor, and it learns of an actor only
+   * from a write. So if this node has never written, it rewrites the list just to become known.
+   */
+  #becomeKnown(ownerships: readonly Ownership[]): void {
+    const { cluster, self, vv } = this.#replica;
+    if (vv.get(self) === 0 && cluster.mayInheritRights()) this.#write(ownerships);
   }
 
   /**

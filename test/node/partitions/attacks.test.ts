@@ -64,7 +64,9 @@ describe('a node with partitions', () => {
       starts.push(aHolder(`n${i}`, undefined, { listen, join: addresses, joinMs: 50 }));
       if (order === 'in turn') await starts[i];
     }
-    await settled(await Promise.all(starts));
+    const nodes = await Promise.all(starts);
+    await settled(nodes);
+    expect(storesOf(nodes, 'key')).toHaveLength(1);
   });
 
   it.each(['complete', '.journal'])('does not serve a folder that lacks the file %s', async (ending) => {

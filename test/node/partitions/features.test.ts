@@ -96,6 +96,19 @@ it('a dropped copy passes on the rights that are on their way to it', async () =
   await vi.waitFor(() => stays!.decrement(12));
 });
 
+it('rights move with their partition in a cluster that is not confirmed yet', async () => {
+  const a = await aHolder('a', undefined, { join: ['http://127.0.0.1:1'], joinMs: 0 });
+  partitionsOf(a).resetLost();
+  await settled([a]);
+  a.storeOf('stock').bounded('stock', { min: 0 }).increment(5);
+  const b = await aHolder('b', a, HEAVY);
+  await settled([a, b]);
+  const stock = b.storeOf('stock').bounded('stock', { min: 0 });
+  a.bootstrap();
+  await vi.waitFor(() => stock.decrement(5));
+  expect(stock.value()).toBe(0);
+});
+
 it('a cluster can be confirmed as new at a node that has given its partitions away', async () => {
   // The fixture confirms only a node without seeds.
   const a = await aHolder('a', undefined, { join: ['http://127.0.0.1:1'], joinMs: 0 });
