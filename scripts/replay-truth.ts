@@ -2,7 +2,7 @@
  * Replays a file of calls through three regions, with links cut and one region killed, and compares the figures of each region
  * with figures computed from the file alone (the truth).
  *
- * usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N]     exit status 1 at the first difference
+ * usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N [--partitions N]]     exit status 1 at the first difference
  *
  * With `--nodes`, each region has N nodes with partitions, of which one is killed; one more joins, and one leaves.
  *
@@ -18,14 +18,17 @@ type View = Record<string, unknown>;
 
 const REPLAY = fileURLToPath(new URL('../examples/call-centre/replay.ts', import.meta.url));
 const REGIONS = ['us', 'eu', 'ap'] as const;
-const { values, positionals } = parseArgs({ allowPositionals: true, options: { nodes: { type: 'string' } } });
-const FAULTS = values.nodes === undefined ? ['--kill'] : ['--nodes', values.nodes];
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { nodes: { type: 'string' }, partitions: { type: 'string', default: '64' } },
+});
+const FAULTS = values.nodes === undefined ? ['--kill'] : ['--nodes', values.nodes, '--partitions', values.partitions];
 /** For one replay, which takes about a minute with one node per region. */
 const LIMIT_SECONDS = 300 * Number(values.nodes ?? 1);
 
 const [file, truthFile, runs = '1'] = positionals;
 if (file === undefined || truthFile === undefined) {
-  console.error('usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N]');
+  console.error('usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N [--partitions N]]');
   process.exit(2);
 }
 

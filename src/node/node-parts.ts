@@ -84,8 +84,12 @@ export interface NodeResources {
   readonly host?: CopyHost;
 }
 
-/** Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. */
-const COPY_SCRUB_MS = 600_000;
+/**
+ * Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. They also wait longer
+ * before they repeat anything, because their messages queue behind those of all other copies. The node detects a link
+ * that is really silent, and ends its channels.
+ */
+const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000 };
 /** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
 const COPY_RIGHTS_CHECK_MS = 1_000;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
@@ -288,7 +292,7 @@ export class NodeParts {
       // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
       mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
       hasChannels: partitions > 1 && host === undefined,
-      ...(host && { scrubMs: COPY_SCRUB_MS }),
+      ...(host && { ...COPY_TIMES, isKnownAlive: host.isKnownAlive }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: Date.now,

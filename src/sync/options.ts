@@ -4,6 +4,7 @@
  */
 import { registeredTags } from '../crdt/registry.js';
 import { DEFAULT_MAX_SKEW_MS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
+import type { IncarnationId } from './membership/member-table.js';
 import type { Compression } from './wire/compressed-message.js';
 import type { Identity } from './wire/identity.js';
 import type { MemoryReport } from './wire/heartbeat-message.js';
@@ -77,6 +78,11 @@ export interface ReplicatorOptions {
   readonly silenceMs?: number;
   /** A member without a link counts as down after this time. */
   readonly downAfterMs?: number;
+  /**
+   * Whether a silent member is known to run, and so need not be suspected. The copies of partitions leave that to their
+   * node. One broken link would otherwise cause a suspicion and a signed refutation in every partition.
+   */
+  readonly isKnownAlive?: (member: IncarnationId) => boolean;
   /** Temporary members that are down for this long are evicted. */
   readonly temporaryMs?: number;
   /** Once the member table has over twice this many departed or evicted nodes, it is trimmed to this many. */
@@ -154,6 +160,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   heartbeatMs: 1000,
   silenceMs: 5000,
   downAfterMs: 3000,
+  isKnownAlive: () => false,
   temporaryMs: 86_400_000,
   keptMembers: 32,
 

@@ -9,7 +9,7 @@
  */
 import { KeyScope } from '../../store/key-scope.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
-import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted, type IncarnationId } from '../../sync/membership/member-table.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { Gateway } from '../clients/gateway.js';
 import type { DriverGroup } from '../driver-group.js';
@@ -127,17 +127,26 @@ export class Copy {
    * itself, from the same facts.
    */
   evictEndedCopies(): void {
-    const { host, reports } = this.#context;
+    const { host } = this.#context;
     const { driver, replicator } = this.parts;
     for (const member of replicator.membership.members.others()) {
       if (!member.down) continue;
       const row = host.replicator.membership.table.get(member.node);
-      const report = reports.of(member.node);
       const hasNodeEnded = row === undefined ? host.replicator.membership.own.complete : hasLeftOrWasEvicted(row);
-      const hasLostCopy =
-        report !== undefined && report.at > member.incarnation && report.states[this.partition] === undefined;
-      if (hasNodeEnded || hasLostCopy) driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
+      if (hasNodeEnded || this.#isReportedGone(member))
+        driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
     }
+  }
+
+  /** Whether the node of another copy has reported, after that copy began, that it has none. */
+  #isReportedGone({ node, incarnation }: IncarnationId): boolean {
+    const report = this.#context.reports.of(node);
+    return report !== undefined && report.at > incarnation && report.states[this.partition] === undefined;
+  }
+
+  #isKnownAlive(other: IncarnationId): boolean {
+    const itsNode = this.#context.host.replicator.membership.members.get(other.node);
+    return itsNode?.down === false && itsNode.incarnation < other.incarnation && !this.#isReportedGone(other);
   }
 
   async #takeDataOf(previous: Copy): Promise<void> {
@@ -166,6 +175,7 @@ export class Copy {
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
       mayReuseActor: () => this.#reachesAllCopies(),
+      isKnownAlive: (other) => this.#isKnownAlive(other),
       blocker: () => this.#blocker(),
       knowsAllCopies: () => (this.#knowsAllCopies ||= this.#hasMetAllCopies()),
     };

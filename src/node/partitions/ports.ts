@@ -5,6 +5,7 @@
 import type { Objects } from '../../objects/objects.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { Store } from '../../store/store.js';
+import type { IncarnationId } from '../../sync/membership/member-table.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { ClientTally } from '../clients/tally.js';
@@ -109,6 +110,8 @@ export interface CopyHost {
   blocker(this: void): string | undefined;
   /** Whether the copy's member table names all copies of the partition (sync/membership/completeness.ts). */
   knowsAllCopies(this: void): boolean;
+  /** Whether the node of another copy is up, and still has that copy. */
+  isKnownAlive(this: void, copy: IncarnationId): boolean;
   /** Whether no unknown copy can have writes of an earlier run of this one. Such a copy would be refused for ever. */
   mayReuseActor(this: void): boolean;
 }

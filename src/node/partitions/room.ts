@@ -60,7 +60,11 @@ export class Room {
       Math.max(0, ...map.servers(partition).map(({ node }) => this.#sizesAt(node)[partition] ?? 0));
     let bytes = -this.#host.memory.releasableBytes;
     for (const { partition, state } of this.#held.values()) if (state === 'copying') bytes += sizeOf(partition);
+    // Usually all fit, and one measurement of the memory is enough.
+    const total = wanted.reduce((sum, partition) => sum + sizeOf(partition), bytes);
+    const allFit = wanted.length === 0 || this.#host.memory.limit.staysBelow(MAX_SHARE.usual, total);
     const fitting = wanted.filter((partition) => {
+      if (allFit) return true;
       const isRescue = map.servers(partition).every(({ ending }) => ending === 'stopping');
       const size = sizeOf(partition);
       if (!this.#fits(bytes + size, isRescue ? MAX_SHARE.rescue : MAX_SHARE.usual)) return false;

@@ -193,13 +193,13 @@ export class Members {
    * Suspects silent members after half of `downAfterMs`, and marks them as down after all of it. Returns the members
    * that have gone down in this call.
    */
-  checkSilence(now: number, downAfterMs: number): Member[] {
+  checkSilence(now: number, downAfterMs: number, isKnownAlive?: (member: Member) => boolean): Member[] {
     const newlyDown: Member[] = [];
     for (const member of this.#current.values()) {
       if (member.down || isLinked(member)) continue;
       // The member has this long to show a sign of life, and as long again to refute the suspicion.
       const patienceMs = downAfterMs / 2;
-      if (msSince(member.silentSince, now) >= patienceMs) this.#suspect(member, now);
+      if (msSince(member.silentSince, now) >= patienceMs && isKnownAlive?.(member) !== true) this.#suspect(member, now);
       const hasFailedToRefute = msSince(member.suspectedAt, now) >= patienceMs * member.suspicionFactor;
       if (hasFailedToRefute && now - member.contactAt >= downAfterMs) newlyDown.push(member);
     }

@@ -81,6 +81,8 @@ export interface MembershipOptions
   readonly silenceMs: number;
   /** How long a new member counts as a newcomer. */
   readonly newcomerMs: number;
+  /** Whether a silent member need not be suspected (options.ts). */
+  readonly isKnownAlive?: (member: Member) => boolean;
 }
 
 export class Membership {
@@ -378,8 +380,8 @@ export class Membership {
 
   /** Detects silent members, and sends changed rows. */
   tick(now: number): void {
-    const { downAfterMs, heartbeatMs } = this.#options;
-    for (const { node } of this.members.checkSilence(now, downAfterMs))
+    const { downAfterMs, heartbeatMs, isKnownAlive } = this.#options;
+    for (const { node } of this.members.checkSilence(now, downAfterMs, isKnownAlive))
       this.#links.report('down', node, `${node} counts as down`);
     // Stop waiting for the acknowledgements of joining members that do not catch up.
     this.members.checkJoiners(this.#store.replica.vv, (node) => this.hasServed(node), now);

@@ -120,6 +120,23 @@ describe('partitions', () => {
     await expect.poll(() => valuesAt([a])).toEqual(ONCE);
   });
 
+  it('suspect a silent copy only if its node is down', async () => {
+    const [a] = await aRegion(['a', 'b'], { copies: 2 });
+    const { host, copy } = { host: partitionsOf(a).host, copy: partitionsOf(a).local(0)!.parts };
+    const { membership } = copy.replicator;
+    const isSuspected = (): boolean => {
+      membership.tick(copy.driver.now());
+      return membership.table.get('b')?.state === 'suspect';
+    };
+    const [silent, itsNode] = [membership.members.get('b')!, host.replicator.membership.members.get('b')!];
+    const { linkId } = silent;
+    Object.assign(silent, { linkId: undefined, silentSince: Number.NEGATIVE_INFINITY });
+    expect(isSuspected()).toBe(false);
+    itsNode.down = true;
+    expect(isSuspected()).toBe(true);
+    [itsNode.down, silent.linkId] = [false, linkId];
+  });
+
   it('refuse writes into a dropped copy', async () => {
     const a = await aHolder('a');
     const stale = new Map(KEYS.map((key) => [key, a.storeOf(key).counter(key)]));
