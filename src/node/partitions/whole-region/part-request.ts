@@ -31,10 +31,15 @@ export async function* requestPart(
       throw error;
     }
   }
-const { partition, task, body } = request;
-const path = `/v1/parts/${task.action}?partition=${partition}&task=${encodeURIComponent(JSON.stringify(task))}`;
-try {
-const answer = await partitions.requests.send(node, { method: 'POST', path, body: body && watch(body), signal: ended.signal });
+  const { partition, task, body } = request;
+  const path = `/v1/parts/${task.action}?partition=${partition}&task=${encodeURIComponent(JSON.stringify(task))}`;
+  try {
+    const answer = await partitions.requests.send(node, {
+      method: 'POST',
+      path,
+      body: body && watch(body),
+      signal: ended.signal,
+    });
     if (answer.statusCode !== 200) throw await refusalIn(answer);
     yield* answer;
   } catch (error) {
@@ -42,7 +47,7 @@ const answer = await partitions.requests.send(node, { method: 'POST', path, body
     if (bodyError !== undefined || error instanceof MerganserError) throw bodyError ?? error;
     const cause = `the request to ${node} for partition ${partition} has failed (${(error as Error).message})`;
     throw new MerganserError('PARTITION_UNAVAILABLE', `${cause}: see merganser partitions, and repeat the command`);
-}
+  }
 }
 
 async function refusalIn(answer: IncomingMessage): Promise<Error> {
