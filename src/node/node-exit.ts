@@ -43,6 +43,8 @@ import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
+/** In a move, the serving copies of the region get this much longer. Without the last writes, they could repeat them. */
+const SLOW_COPY_MS = 8_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 export const ONLY_COPY_MS = 600_000;
 /** The disk gets at least this long for any progress in closing its files, even if `stopMs` is lower. */
@@ -663,16 +665,24 @@ export class NodeExit {
    * which of these writes were executed.
    */
   async redirectClients(): Promise<void> {
-    const { endpoints, engine, replicator, waits } = this.#parts;
+    const { driver, endpoints, engine, host, replicator, waits } = this.#parts;
+    // The copy of a partition redirects its clients at each move, while its node keeps running.
+    const isMove = host !== undefined && this.#activeLeaves > 0 && !this.#refusesClients;
     this.#refusesClients = true;
     if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
+    if (isMove) endpoints.gateway?.sessions.storeConnected();
     this.#flushChanges();
+    // Members answer a barrier on arrival. An acknowledgement would wait for the next round of their copies.
+    if (isMove) driver.endBarrier(driver.beginBarrier());
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
-    const linkedMembersHaveAll = (): boolean => !members.membersLacking(vv).some(({ linked }) => linked);
-    await waits.waitUntil(linkedMembersHaveAll, LAST_WRITES_MS);
+    const lacking = (): { node: string }[] => members.membersLacking(vv).filter(({ linked }) => linked);
+    await waits.waitUntil(() => lacking().length === 0, LAST_WRITES_MS);
+    const mayGetClients = ({ node }: { node: string }): boolean =>
+      members.get(node)?.region === this.#options.region && replicator.membership.hasServed(node);
+    if (isMove) await waits.waitUntil(() => !lacking().some(mayGetClients), SLOW_COPY_MS);
     endpoints.disconnectClients();
   }
 }

@@ -75,6 +75,8 @@ export class Replicator {
   readonly scrub: Scrub;
   /** Decides whether a restarted node may continue to write under its earlier identity (*actor*). */
   readonly actorReuse: ActorReuse;
+  /** For the copy of a partition: the replicator of its node, which counts its frames and outlives it. */
+  carrier: Replicator | undefined;
   readonly #store: Engine;
   readonly #options: Required<ReplicatorOptions>;
   readonly #links: Links;
@@ -487,7 +489,8 @@ export class Replicator {
       // `top` is the version vector that the frame leads to. The peer sent the frame, so it has all of these writes.
       link.admittedMember.acknowledged.join(outcome.top);
       this.#sender.noteReceived(link, outcome.top);
-      const traffic = this.#links.traffic(link);
+      const traffic =
+        this.carrier?.membership.members.get(link.admittedMember.node)?.traffic ?? this.#links.traffic(link);
       traffic.receivedFrames++;
       traffic.receivedCells += outcome.cells;
     }

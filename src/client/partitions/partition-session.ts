@@ -58,6 +58,8 @@ export class PartitionSession {
       },
       closingError: (error) => {
         this.#problem = `${error.code}: ${error.message}`;
+        // The copy has handed over its writes, so a return to it would only waste two attempts.
+        if (error.code === 'SHUTTING_DOWN') this.#lastNode = '';
         // The first can be caused by a late HELLO of this client. The second ends the connection too, if it lasts.
         if (error.code !== 'SESSION_TAKEN' && error.code !== 'NOT_AUTHENTICATED')
           owner.closingError(error.code, error.message);

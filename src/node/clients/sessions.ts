@@ -242,6 +242,20 @@ export class ClientSessions {
     this.#sessions.delete(session.id);
   }
 
+  /**
+   * Gives each connected session a window, because it will continue at a new copy of its partition. For `settleMs`, that
+   * copy would refuse an unknown session whose first write is under way.
+   */
+  storeConnected(): void {
+    const { internalErrors, store } = this.#options;
+    if (store.isFenced) return;
+    for (const session of this.#sessions.values()) {
+      if (session.connection === undefined || session.isStored) continue;
+      session.refresh();
+      internalErrors.run(() => session.ensureStored());
+    }
+  }
+
   /** Cancels all timers because the node stops. The shares end with the process. */
   stop(): void {
     this.#isStopped = true;

@@ -61,6 +61,7 @@ export class Copy {
     this.isComplete = isComplete;
     this.transport = new CopyTransport(context.peers, () => this.parts);
     this.node = new MerganserNode(optionsOfCopy(context, partition), { ...resources, host: this.#asHost() });
+    this.parts.replicator.carrier = context.host.replicator;
     this.parts.engine.replica.scope = new KeyScope(partition, context.options.partitions);
   }
 

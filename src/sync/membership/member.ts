@@ -44,7 +44,7 @@ export interface Member {
   linkId: number | undefined;
   /** Whether this incarnation was ever connected to this node. */
   wasConnected: boolean;
-  /** Traffic of earlier links. */
+  /** Traffic of earlier links, and the frames that the copies of partitions have received. */
   traffic: Traffic;
 
   // Signs of life. Each message of the member sets all three times.
