@@ -380,9 +380,9 @@ export class NodeExit {
     // after it has left, so it sends them at full speed.
     endpoints.liftBandwidthLimit();
     await this.redirectClients();
+    await this.#collectLastRights();
     await this.#finishUploads(driver.now() + timeoutMs);
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
-    await this.#collectLastRights();
     this.#endWritesForLeave();
     let undeliveredSlices = 0;
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
@@ -492,7 +492,10 @@ export class NodeExit {
     }
     this.#activeLeaves--;
     const isStillEnding = this.isClosing || this.#activeLeaves > 0;
-    if (!isStillEnding) this.#hasBegunLastUploads = false;
+    if (!isStillEnding) {
+      this.#hasBegunLastUploads = false;
+      this.#parts.engine.rights.resumeRequests();
+    }
     this.#correctAnnouncement();
     this.#parts.admin.noteLeaveFailure(message);
     throw new MerganserError('TIMEOUT', message);

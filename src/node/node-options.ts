@@ -361,6 +361,8 @@ function checkPartitioning({ partitions, weight, machine, moveRate, listen }: Re
   checkBandwidth(moveRate);
   if (weight !== undefined) checkWeight(weight);
   if (machine !== undefined) checkName(machine);
+  if (partitions === 1 && (weight ?? machine) !== undefined)
+    throw new MerganserError('BAD_CONFIG', '--weight and --machine have an effect only with --partitions');
   if (checkPartitions(partitions) > 1 && listen === undefined)
     throw new MerganserError('BAD_CONFIG', 'partitions needs `listen`, because other nodes send requests to this one');
 }

@@ -123,9 +123,11 @@ export function checkMaxMemory(context: Context, request?: Request): void {
   if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
 }
 
-function isAboveMaxMemory({ server }: Context): boolean {
+function isAboveMaxMemory({ server, store }: Context): boolean {
   const { maxMemory } = server.settings;
-  return maxMemory > 0 && sumOver(server.keyspaces, ({ store }) => store.usedBytes) > maxMemory;
+  if (maxMemory === 0) return false;
+  if (server.cluster === undefined) return store.usedBytes > maxMemory;
+  return sumOver(server.keyspaces, (keyspace) => keyspace.store.usedBytes) > maxMemory;
 }
 
 /** The error reply with which the store refuses writes for lack of memory, if it does. */

@@ -314,6 +314,11 @@ export class Rights {
     if (!this.#writer.isFenced) this.#handover.withdrawAllRequests();
   }
 
+  /** Undoes `endRequests`, because the node stays after all. */
+  resumeRequests(): void {
+    this.#rebalancer.mayRequest = true;
+  }
+
   /** Gives all unused rights away, because this node leaves for good. */
   handOver(): void {
     if (this.#writer.isFenced) return;

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { aFolder, atTheEnd } from '../nodes.js';
+import { aFolder, aNode, atTheEnd } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
@@ -147,6 +147,11 @@ describe('partitions', () => {
   });
 
   it.each([1, 7])('refuse a node with %i partitions', async (partitions) => {
-    await expect(aHolder('b', await aHolder('a'), { partitions })).rejects.toThrow(/with --partitions 6/);
+    const seed = await aHolder('a');
+    await expect(aNode({ partitions, join: [seed.url as string] })).rejects.toThrow(/with --partitions 6/);
+  });
+
+  it.each([{ weight: 2 }, { machine: 'rack-1' }])('are needed for %o', async (options) => {
+    await expect(aNode(options)).rejects.toThrow(/only with --partitions/);
   });
 });
