@@ -117,8 +117,6 @@ const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, leng
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 const FIRST_CELLS = 32;
-/** Each step of growth leaves a buffer that the allocator keeps. With 64 partitions, a factor of 4 would leave 43 MB. */
-const GROWTH = 8;
 /** The bit offsets of the length and the tag in META. */
 const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
@@ -738,7 +736,7 @@ export class Cells {
   #grow(): void {
     const first = this.#segments[0] as Int32Array;
     if (this.#capacity >= SEGMENT_CELLS) return this.#addSegment(SEGMENT_CELLS);
-    const size = Math.min(this.#capacity * GROWTH, SEGMENT_CELLS);
+    const size = Math.min(this.#capacity * 4, SEGMENT_CELLS);
     this.records.words.length = 0;
     this.records.values.length = 0;
     this.#capacity = 0;
