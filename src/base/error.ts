@@ -125,7 +125,7 @@ export const ERRORS = {
   BAD_DATA_FOLDER:
     'The data folder cannot be used. The message says why: another process uses it, it belongs to another cluster, it is damaged, or a newer release wrote it. Nothing in it was changed; the message names the remedy.',
   BAD_BACKUP:
-    'The file is no complete backup that this release can read, or this cluster has not signed it. Nothing was restored. The message has the reason, and where a damaged file ends. Use another backup, or copy the file again.',
+    'The file is no complete backup that this release can read, has another number of partitions, or lacks the signature of this cluster. Nothing was restored. The message has the reason, and where a damaged file ends. If the file is damaged, copy it again or use another backup.',
   DISK_FAILED:
     'The disk does not accept data; the message has the cause. Free space, or replace the disk. A node goes on in memory meanwhile and tries again every few seconds.',
   NO_DATA_FOLDER:

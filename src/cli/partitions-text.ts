@@ -2,14 +2,14 @@
 import { styleText } from 'node:util';
 import { hashSlotsOf } from '../base/hash-slot.js';
 import type { PartitionHolder, PartitionsStatus } from '../sync/partitions/overview.js';
-import { copiesOf, describeBalance } from '../sync/partitions/overview-text.js';
+import { copiesOf, describeBalance, describeLayout } from '../sync/partitions/overview-text.js';
 import { bar } from './progress-line.js';
 import { bytes, table } from './table.js';
 
 /** The region as one: its totals, its nodes and the running moves. */
 export function describeRegion(status: PartitionsStatus, region: string): string {
-  const { count, copies, isBalanced, keys, moves, nodes } = status;
-  const size = `${keys} keys in ${count} partitions with ${copies} ${copies === 1 ? 'copy' : 'copies'}, ${bytes(status.bytes)} in all`;
+  const { isBalanced, keys, moves, nodes } = status;
+  const size = `${keys} keys in ${describeLayout(status)}, ${bytes(status.bytes)} in all`;
   const balance = styleText(isBalanced ? 'green' : 'yellow', describeBalance(status));
   const holders = table(
     ['node', 'state', 'weight', 'partitions', 'keys', 'memory'],

@@ -1,6 +1,6 @@
 /** Shows the region as one: a grid of its partitions, its nodes with their shares, and the moves between them. */
 import type { PartitionHolder, PartitionsStatus } from '../sync/partitions/overview.js';
-import { copiesOf, describeBalance } from '../sync/partitions/overview-text.js';
+import { copiesOf, describeBalance, describeLayout } from '../sync/partitions/overview-text.js';
 import { card, glossary, h, setAttributes, setText, stackingRow, stackingTable } from './dom.js';
 import { bytes, count, reasonOf } from './format.js';
 import { request } from './request.js';
@@ -41,9 +41,9 @@ export class PartitionsCard {
   show({ partitions: status, region }: Status): void {
     setAttributes(this.element, { hidden: status === undefined });
     if (status === undefined) return;
-    const { copies, keys, moves, paused, progress } = status;
+    const { keys, moves, paused, progress } = status;
     const near = status.nodes.filter((one) => one.region === region);
-    const size = `${count(keys)} keys in ${status.count} partitions with ${copies} ${copies === 1 ? 'copy' : 'copies'}`;
+    const size = `${count(keys)} keys in ${describeLayout(status)}`;
     setText(this.#summary, `${size}, ${bytes(status.bytes)} in all: ${describeBalance(status)}.`);
     setAttributes(this.#progress, { value: progress, hidden: moves.length === 0 });
     this.#rows.replaceChildren(...near.map(holderRow));

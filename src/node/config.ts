@@ -72,20 +72,6 @@ export function checkWeight(weight: number): number {
 }
 
 /**
- * The name of the cluster in handshakes and data folders. It includes the number of partitions, so that a node refuses
- * peers and folders that divide the keys in another way.
- */
-export function qualifiedCluster({ cluster, partitions }: { cluster: string; partitions: number }): string {
-  if (partitions === 1) return cluster;
-  const name = `${cluster} with --partitions ${partitions}`;
-  if (name.length <= MAX_NAME_BYTES) return name;
-  throw new MerganserError(
-    'BAD_CONFIG',
-    `shorten the name of the cluster by ${name.length - MAX_NAME_BYTES} characters`,
-  );
-}
-
-/**
  * Validates a key prefix in the options `ttl` and `cache`. Rejects `*`, because prefixes are compared literally, so a
  * glob pattern would not match the intended keys. Errors: BAD_CONFIG.
  */

@@ -361,6 +361,7 @@ export class NodeExit {
   ): Promise<void> {
     const { admin, driver, endpoints, objects, partitions, replicator, waits } = this.#parts;
     this.checkOpen();
+    partitions?.checkLeave(force);
     admin.announceLeave();
     this.#activeLeaves++;
     this.#lateLeaveFailure = undefined;

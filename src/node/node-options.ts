@@ -146,7 +146,10 @@ export interface NodeOptions {
   readonly dropAfterMs?: number;
   /** Called when this incarnation has ended: it was evicted and takes no more writes, or it has left the cluster. */
   readonly ended?: (end: NodeEnd) => void;
-  /** Under load, the longest delay for collecting writes into one frame, in milliseconds. */
+  /**
+   * Under load, the longest delay for collecting writes into one frame, in milliseconds. An overloaded node with
+   * partitions can wait up to 500 ms.
+   */
   readonly flushMs?: number;
   /** Whether to compress messages to other regions if that makes them smaller. True by default. */
   readonly compress?: boolean;

@@ -21,6 +21,7 @@
  *   `hasServed`     whether a member has finished joining, and so has received the data of the cluster
  *   backing store   an external object store, such as S3, to which a bucket is uploaded
  */
+import { qualifiedCluster } from '../base/cluster-name.js';
 import type { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
 import { isDownFor } from '../sync/membership/member.js';
@@ -34,7 +35,7 @@ import { ClusterAdmin } from './cluster.js';
 import { ClientTally } from './clients/tally.js';
 import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
-import { checkName, type ListenAddress, qualifiedCluster } from './config.js';
+import { checkName, type ListenAddress } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';

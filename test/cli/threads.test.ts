@@ -77,6 +77,7 @@ describe('a server with threads', () => {
     const [small, before] = await aPair(['--data', data]);
     await small.leave();
     expect(await order(before, 'drain')).toContain('it is connected to none');
+    expect(await order(before, 'leave')).toMatch(/BAD_ARGUMENT.*no other server|no other server.*BAD_ARGUMENT/s);
     expect(await exitStatus(before, 'SIGTERM')).toBe(0);
     const after = await aServer(['--data', data]);
     await vi.waitFor(() => expect(readdirSync(join(data, 'threads'))).toEqual([]));

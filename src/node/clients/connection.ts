@@ -64,6 +64,8 @@ export interface ConnectionGateway extends RequestGateway {
 
 /** With partitions, receives the messages of a connection first (partitions/clients/client-channels.ts). */
 export interface MessageRouter {
+  /** Whether the caller is another node, which relays a client of its own. */
+  readonly isRelay: boolean;
   /** Returns the message that the connection itself must execute, if any. An error ends the connection. */
   receive(message: Uint8Array): Uint8Array | undefined;
   usedBytes(): number;

@@ -157,8 +157,9 @@ export class Gateway implements ConnectionGateway {
   }
 
   get counts(): NodeStatus['clients'] {
+    const relays = this.newRouter === undefined ? [] : [...this.#connections].filter(({ router }) => router?.isRelay);
     return {
-      connections: this.#connections.size,
+      connections: this.#connections.size - relays.length,
       sessions: this.sessions.size,
       topics: this.topics.size,
       editors: this.rooms.editors,

@@ -25,11 +25,20 @@ export class PartitionExit {
     this.#partitions = partitions;
   }
 
+  checkLeave(force: boolean): void {
+    const { host, isPaused, self } = this.#partitions;
+    if (isPaused && !force)
+      throw new MerganserError('BAD_ARGUMENT', 'moves are paused: run merganser partitions resume, and leave again');
+    if ([...host.replicator.membership.members.others()].every(({ node }) => host.isSibling(node)))
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `the cluster has no other server that could take the partitions of ${self}: add one, or stop this one instead`,
+      );
+  }
+
   /** @param timeoutMs how long the handover may go without progress */
   async leave(timeoutMs: number, force: boolean): Promise<void> {
     const partitions = this.#partitions;
-    if (partitions.isPaused && !force)
-      throw new MerganserError('BAD_ARGUMENT', 'moves are paused: run merganser partitions resume, and leave again');
     partitions.announce('leaving');
     const countLeft = (): number =>
       partitions.unopened + [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
@@ -122,7 +131,7 @@ export class PartitionExit {
       if (this.#progress() > furthest) [furthest, progressAt] = [this.#progress(), host.driver.now()];
       if (left < fewest || peers.movedBytes > moved) progressAt = host.driver.now();
       [fewest, moved] = [Math.min(left, fewest), peers.movedBytes];
-      this.reason = `handing over ${describeCount(left)}${furthest > 0 ? ` (${Math.floor(100 * furthest)} % done)` : ''}`;
+      this.reason = `handing over its partitions: ${left} left`;
       return left === 0 || isOver() || host.driver.now() - progressAt > stallMs;
     });
     this.reason = undefined;

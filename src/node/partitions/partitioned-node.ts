@@ -121,6 +121,10 @@ export class PartitionedNode implements PartitionsPort {
     return this.#exit.drain(timeoutMs);
   }
 
+  checkLeave(force: boolean): void {
+    this.#exit.checkLeave(force);
+  }
+
   leave(timeoutMs: number, force: boolean): Promise<void> {
     return this.#exit.leave(timeoutMs, force);
   }

@@ -74,7 +74,9 @@ export interface PartitionsPort {
   problems(): string[];
   /** Hands over the partitions that only this node serves. Errors: TIMEOUT. */
   drain(timeoutMs: number): Promise<void>;
-  /** Hands over all partitions. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
+  /** Errors: BAD_ARGUMENT if there is no other server, or if moves are paused and `force` is false. */
+  checkLeave(force: boolean): void;
+  /** Hands over all partitions. Errors: TIMEOUT, SHUTTING_DOWN. */
   leave(timeoutMs: number, force: boolean): Promise<void>;
   /** Takes the node's share again, after a drain or leave has failed. */
   stay(isDrained: boolean): void;

@@ -19,6 +19,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
+import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
@@ -162,7 +163,7 @@ export class Recovery {
       const record = await new RecordReader(file).next();
       const header = record && decodeHeader(name, record);
       if (header !== undefined && header.cluster !== cluster)
-        throw new MerganserError('BAD_DATA_FOLDER', `${name} belongs to cluster ${header.cluster}, not ${cluster}`);
+        throw new MerganserError('BAD_DATA_FOLDER', `${name} ${describeOtherCluster(header.cluster, cluster)}`);
       const checksum = header && crc32(record);
       return { number, size: file.size, isCheckpoint: header?.checkpoint === true, headerChecksum: checksum };
     } finally {
@@ -272,4 +273,12 @@ function refusal(damage: string): MerganserError {
 function unsupportedData(name: string, { message }: MerganserError): MerganserError {
   const remedy = 'Start the release that wrote it, or register the type before the node starts; nothing was changed';
   return new MerganserError('BAD_DATA_FOLDER', `${name} cannot be read: ${message}. ${remedy}`);
+}
+
+/** Says why a file of the cluster `stored` does not suit a node of the cluster `given`, and names the remedy. */
+function describeOtherCluster(stored: string, given: string): string {
+  const [file, node] = [parseCluster(stored), parseCluster(given)];
+  if (file.cluster !== node.cluster) return `belongs to cluster ${stored}, not ${given}: correct --cluster or --data`;
+  const cause = `was written with --partitions ${file.partitions}, not ${node.partitions}`;
+  return `${cause}: give --data an empty folder, or start with --partitions ${file.partitions} if you need the data in this one`;
 }

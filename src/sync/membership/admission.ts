@@ -34,6 +34,7 @@
  * All checks come before any data of the peer is used.
  */
 import type { Reader } from '../../base/bytes.js';
+import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -267,8 +268,11 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */
 function checkClusterAndClock(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
   if (hello.cluster !== cluster) {
+    const [theirs, own] = [parseCluster(hello.cluster), parseCluster(cluster)];
+    // Both nodes show this text, and neither knows which one is wrong. It must fit into a close frame.
+    const remedy = `restart the new node: ${hello.node} with --partitions ${own.partitions}, or ${ownName} with --partitions ${theirs.partitions}`;
     const clusters = `${hello.node} is in cluster "${hello.cluster}", ${ownName} in "${cluster}"`;
-    throw new MerganserError('WRONG_CLUSTER', clusters);
+    throw new MerganserError('WRONG_CLUSTER', theirs.cluster === own.cluster ? remedy : clusters);
   }
   if (Math.abs(hello.wall - wall()) > maxSkewMs) {
     const clocks = `${hello.node} has ${hello.wall}, ${ownName} has ${wall()} milliseconds since 1970`;

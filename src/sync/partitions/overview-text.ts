@@ -10,6 +10,12 @@ export function listPartitions(partitions: readonly number[]): string {
   return `${partitions.length === 1 ? 'partition' : 'partitions'} ${partitions.slice(0, MAX_LISTED).join(', ')}${rest}`;
 }
 
+/** Example: `64 partitions with 1 copy (--copies 2 needs 2 machines)`. */
+export function describeLayout({ count, copies, possibleCopies }: PartitionsStatus): string {
+  const shortage = possibleCopies < copies ? ` (--copies ${copies} needs ${copies} machines)` : '';
+  return `${count} partitions with ${possibleCopies} ${possibleCopies === 1 ? 'copy' : 'copies'}${shortage}`;
+}
+
 /** Example: `rebalancing, 40 % done, 12 moves left; 3 with too few copies`. */
 export function describeBalance(status: PartitionsStatus): string {
   const { isBalanced, paused, moves, progress, lost, unavailable, underReplicated } = status;

@@ -31,6 +31,8 @@ export interface PartitionsStatus {
   readonly count: number;
   /** How many nodes of each region should hold a partition. */
   readonly copies: number;
+  /** `copies`, or the number of machines in the region if that is lower. */
+  readonly possibleCopies: number;
   readonly paused: boolean;
   /** Whether each partition is served by exactly the nodes of the region on which it is placed. */
   readonly isBalanced: boolean;
@@ -50,11 +52,14 @@ export interface PartitionsStatus {
   readonly lost: readonly number[];
   /** Partitions that have a complete copy, but that no reachable node serves. */
   readonly unavailable: readonly number[];
-  /** Partitions that are served, but by fewer nodes of the region than `copies` and its machines allow. */
+  /** Partitions that are served, but by fewer nodes of the region than `possibleCopies`. */
   readonly underReplicated: readonly number[];
 }
 
-export interface Overview extends Pick<PartitionsStatus, 'isBalanced' | 'lost' | 'unavailable' | 'underReplicated'> {
+export interface Overview extends Pick<
+  PartitionsStatus,
+  'possibleCopies' | 'isBalanced' | 'lost' | 'unavailable' | 'underReplicated'
+> {
   readonly nodes: readonly Omit<PartitionHolder, 'keys' | 'bytes'>[];
   readonly moves: readonly Omit<PartitionMove, 'progress'>[];
 }
@@ -62,15 +67,16 @@ export interface Overview extends Pick<PartitionsStatus, 'isBalanced' | 'lost' |
 export function overviewOf(map: PartitionMap): Overview {
   const { partitions, placement, ownRegion, settings } = map;
   const machines = new Set(ownRegion.filter(({ ending }) => ending !== 'leaving').map(({ machine }) => machine));
-  const wanted = Math.min(settings.copies, machines.size);
+  const possibleCopies = Math.min(settings.copies, machines.size);
   const unserved = partitions.filter((one) => map.servers(one).length === 0);
   const isShort = (one: number): boolean =>
-    map.servers(one).filter(({ region }) => region === settings.region).length < wanted;
+    map.servers(one).filter(({ region }) => region === settings.region).length < possibleCopies;
   const hasItsShare = ({ node, states, isUp }: MapNode): boolean =>
     placement.every(
       (placed, one) => (isUp ? states[one] : undefined) === (placed.includes(node) ? 'serving' : undefined),
     );
   return {
+    possibleCopies,
     isBalanced: unserved.length === 0 && ownRegion.every(hasItsShare),
     lost: unserved.filter((one) => map.holders(one).length === 0),
     unavailable: unserved.filter((one) => map.holders(one).length > 0),

@@ -104,6 +104,7 @@ describe('partitions', () => {
     const b = await aHolder('b', a);
     expect([a, b].map(shareOf)).toEqual([PARTITIONS, 0]);
     await expect(a.leave()).rejects.toThrow(/moves are paused/);
+    await expect(a.leave()).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
     partitionsOf(b).pause(false);
     await settled([a, b]);
   });
@@ -148,7 +149,13 @@ describe('partitions', () => {
 
   it.each([1, 7])('refuse a node with %i partitions', async (partitions) => {
     const seed = await aHolder('a');
-    await expect(aNode({ partitions, join: [seed.url as string] })).rejects.toThrow(/with --partitions 6/);
+    const data = await aFolder();
+    await expect(aNode({ node: 'b', partitions, data, join: [seed.url as string] })).rejects.toThrow(
+      /restart .*b with --partitions 6/,
+    );
+    await expect(aHolder('b', seed, { data })).rejects.toThrow(
+      `--partitions ${partitions}, not 6: give --data an empty folder`,
+    );
   });
 
   it.each([{ weight: 2 }, { machine: 'rack-1' }])('are needed for %o', async (options) => {

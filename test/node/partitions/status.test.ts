@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode, PartitionsStatus } from '../../../src/node/index.js';
 import { publishFigures } from '../../../src/node/partitions/status/figures.js';
 import { run } from '../../cli/run.js';
-import { aFolder, aNode, holdMessages } from '../nodes.js';
+import { aClient, aFolder, aNode, holdMessages, urlOf } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from './region.js';
 
 const shown = (node: MerganserNode): PartitionsStatus => node.status().partitions!;
@@ -88,6 +88,18 @@ describe('the status of a node with partitions', () => {
     const c = await aHolder('c', a);
     await expect.poll(() => shown(c)).toMatchObject({ moves: [], unavailable: [] });
     expect(shown(c).nodes[2]!.partitions.serving.length).toBeGreaterThanOrEqual(2);
+  });
+
+  it('shows only as many copies as the region has machines', async () => {
+    const [a] = await aRegion(['a', 'b'], { copies: 2, machine: 'one' });
+    expect((await run(['status', '--at', a.url!])).out).toContain('with 1 copy (--copies 2 needs 2 machines)');
+  });
+
+  it('counts a client once, at the node that it has dialled', async () => {
+    const nodes = await aRegion(['a', 'b']);
+    const db = await aClient(urlOf(nodes[0]));
+    for (const node of nodes) await db.counter(aKeyAt(node)).increment();
+    expect(nodes.map((node) => node.status().clients.connections)).toEqual([1, 0]);
   });
 
   it('reports a node with another number of copies', async () => {

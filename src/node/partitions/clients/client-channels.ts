@@ -71,6 +71,10 @@ export class ClientChannels implements MessageRouter {
     socket.on('pong', (content) => this.#receivePong(String(content)));
   }
 
+  get isRelay(): boolean {
+    return this.#caller?.isRelay === true;
+  }
+
   usedBytes(): number {
     let bytes = this.#unsent.overheadBytes + this.#nextPings.length * PING_BYTES;
     for (const { end } of this.#channels.values()) if (end instanceof LocalChannel) bytes += end.usedBytes();
@@ -122,7 +126,7 @@ export class ClientChannels implements MessageRouter {
     if (hello === undefined || hello.token !== this.#caller?.token)
       throw malformed('a channel needs a hello with the token of its connection');
     if (this.#channels.has(partition)) throw malformed(`a second channel for partition ${partition}`);
-    const node = this.#caller?.isRelay === true ? self : this.#chooseNode(partition, opening);
+    const node = this.isRelay ? self : this.#chooseNode(partition, opening);
     const copy = this.#partitions.local(partition);
     if (node !== self) {
       const end = this.#relayTo(node);

@@ -64,11 +64,14 @@ export function totalMembers(members: readonly MemberStatus[], copies: readonly 
   return members.map((one) => ({ ...one, missingWrites: one.missingWrites + (missing.get(one.node) ?? 0) }));
 }
 
-/** The counters since the start need no sum, because all gateways of a node share them. */
+/**
+ * The counters since the start need no sum, because all gateways of a node share them. Nor do the connections: those of
+ * a copy are channels within the node's own.
+ */
 export function totalClients(own: NodeStatus['clients'], copies: readonly Copy[]): NodeStatus['clients'] {
   const all = [own, ...copies.flatMap(({ parts }) => parts.endpoints.clients ?? [])];
   const total = { ...own };
-  for (const name of ['connections', 'sessions', 'topics', 'editors', 'documents'] as const)
+  for (const name of ['sessions', 'topics', 'editors', 'documents'] as const)
     total[name] = sumOver(all, (one) => one[name]);
   return total;
 }
