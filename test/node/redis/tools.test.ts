@@ -36,8 +36,8 @@ it('MONITOR shows the commands of all clients, and those of scripts, without cre
 
 it('Redis Insight recognises a single server, and finds the figures of its overview', async () => {
   const client = await RawClient.open(urlOf(await aNode()));
-  for (const probe of ['CLUSTER INFO', 'SENTINEL MASTERS'])
-    expect(String(await client.call(...probe.split(' ')))).toContain('unknown command');
+  expect(String(await client.call('CLUSTER', 'INFO'))).toContain('ERR This instance has cluster support disabled');
+  expect(String(await client.call('SENTINEL', 'MASTERS'))).toContain('unknown command');
   expect(await client.call('MODULE', 'LIST')).toEqual([]);
   expect(await client.call('COMMAND', 'INFO', 'ft.info', 'json.get')).toEqual([null, null]);
   expect(await client.call('CONFIG', 'GET', 'databases')).toEqual(['databases', '16']);
