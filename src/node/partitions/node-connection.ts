@@ -7,6 +7,7 @@
 import { once } from 'node:events';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { onAbort } from '../../base/abort.js';
 import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { channelId } from '../access/channel.js';
@@ -17,6 +18,8 @@ export const GREETING_PATH = '/v1/partitions/greeting';
 export const GREETING_HEADER = 'merganser-node';
 /** The time for connecting to one address, with the greeting. */
 const CONNECT_MS = 3000;
+/** The further time for a busy node. Its system opens connections at once, but it accepts only one in each turn. */
+const BUSY_MS = 30_000;
 const MAX_HEAD_CHARACTERS = 8192;
 
 /** The words with which `node` answers a greeting: one proof per secret, or its name if there is no secret. */
@@ -25,16 +28,22 @@ export function greetingProofs({ secret }: AccessControl, node: string, socket: 
   return secret?.fingerprints.map((one) => secret.prove('answering node', covered, one)) ?? [encodeURIComponent(node)];
 }
 
-/**
- * Connects to `node` at one of its peer addresses. Throws if anything else answers there.
- * @param isSelf whether the address is that of this node's listener, for which its certificate need not be valid
- */
+interface ConnectOptions {
+  /** Whether the address is that of this node's listener, for which its certificate need not be valid. */
+  readonly isSelf?: boolean;
+  /** Whether an open connection gets BUSY_MS for its greeting, because no other address is more promising. */
+  readonly isPatient?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** Connects to `node` at one of its peer addresses. Throws if anything else answers there. */
 export async function connectToNode(
   access: AccessControl,
   node: string,
   address: string,
-  isSelf = false,
+  { isSelf = false, isPatient = false, signal }: ConnectOptions = {},
 ): Promise<Socket> {
+  signal?.throwIfAborted();
   const url = httpUrlAt(address, GREETING_PATH);
   const isEncrypted = url.protocol === 'https:';
   const host = url.hostname.replaceAll(/[[\]]/g, '');
@@ -49,7 +58,12 @@ export async function connectToNode(
     : connectPlain(target);
   // The user of the socket sees each error as well. This listener covers the time before it has the socket.
   socket.setNoDelay(true).on('error', () => undefined);
-  const timer = setTimeout(() => socket.destroy(new Error(`${url.host} does not answer`)), CONNECT_MS);
+  const giveUp = (): void => void socket.destroy(new Error(`${url.host} does not answer`));
+  let timer = setTimeout(() => {
+    if (isPatient && !socket.connecting) timer = setTimeout(giveUp, BUSY_MS);
+    else giveUp();
+  }, CONNECT_MS);
+  const removeAbortListener = signal && onAbort(signal, giveUp);
   try {
     await once(socket, isEncrypted ? 'secureConnect' : 'connect');
     if (!isSelf && access.admitCertificate(socket)?.has(node) === false)
@@ -76,6 +90,7 @@ export async function connectToNode(
     throw error;
   } finally {
     clearTimeout(timer);
+    removeAbortListener?.();
   }
 }
 

@@ -57,6 +57,8 @@ interface Pool {
   readonly sockets: Map<Socket, URL>;
   /** The address that has worked last. It is tried first. */
   address?: string;
+  /** Ends the connections that are still being opened. */
+  readonly closed: AbortController;
 }
 
 export class NodeRequests {
@@ -138,9 +140,10 @@ export class NodeRequests {
 
   /** Closes the connections to the nodes that are not up. Their requests fail. */
   keepOnly(isUp: (node: string) => boolean): void {
-    for (const [node, { sockets }] of this.#pools) {
+    for (const [node, { sockets, closed }] of this.#pools) {
       if (isUp(node)) continue;
       this.#pools.delete(node);
+      closed.abort(new Error('it is down'));
       for (const socket of sockets.keys()) socket.destroy();
     }
   }
@@ -148,7 +151,11 @@ export class NodeRequests {
   #poolOf(node: string): Pool {
     const known = this.#pools.get(node);
     if (known !== undefined) return known;
-    const pool: Pool = { agent: new Agent({ keepAlive: true, timeout: IDLE_MS }), sockets: new Map() };
+    const pool: Pool = {
+      agent: new Agent({ keepAlive: true, timeout: IDLE_MS }),
+      sockets: new Map(),
+      closed: new AbortController(),
+    };
     const createConnection = (_: unknown, settle: (error: unknown, socket?: Socket) => void): void =>
       void this.#connect(node, pool).then((socket) => settle(null, socket), settle);
     Object.assign(pool.agent, { createConnection });
@@ -162,7 +169,11 @@ export class NodeRequests {
     for (const address of addresses.sort((a, b) => Number(b === pool.address) - Number(a === pool.address))) {
       try {
         const { access, engine } = this.#host;
-        const socket = await connectToNode(access, node, address, node === engine.replica.node);
+        const socket = await connectToNode(access, node, address, {
+          isSelf: node === engine.replica.node,
+          isPatient: address === pool.address || address === addresses.at(-1),
+          signal: pool.closed.signal,
+        });
         if (this.#pools.get(node) !== pool) {
           socket.destroy();
           throw new Error('it is down');

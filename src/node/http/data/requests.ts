@@ -77,7 +77,7 @@ interface Exchange {
 /** How long a write with `?durable` waits to reach other regions or the disk. */
 const DURABLE_MS = 30_000;
 /** How long a read waits for the writes of other regions. */
-const FRESH_MS = 2000;
+export const FRESH_MS = 2000;
 /** Approximate memory of a wait for other regions, with its request and response. */
 export const WAIT_BYTES = 9000;
 /** The reason with which a wait is aborted when its connection closes. It never reaches a client. */

@@ -18,6 +18,8 @@ const PASSED_HEADERS = [
 ];
 /** The header with which a copy marks its answers. */
 export const COPY_HEADER = 'merganser-partition';
+/** The header that names the regions whose writes a fresh read may lack. */
+export const UNREACHABLE_HEADER = 'merganser-unreachable';
 const HOP_HEADERS: ReadonlySet<string> = new Set(['connection', 'keep-alive', 'transfer-encoding', COPY_HEADER]);
 
 export interface Call {

@@ -16,7 +16,7 @@ import { PAGE_KEYS } from '../../http/data/store-commands.js';
 import { HEADERS, JSON_TYPE, send } from '../../http/data/value-answers.js';
 import { REPLAY_HEADER } from '../../http/data/write-request.js';
 import type { RequestToNode } from '../node-requests.js';
-import { type Call, errorIn, relay } from './call.js';
+import { type Call, errorIn, relay, UNREACHABLE_HEADER } from './call.js';
 import { POLICY_PARTITION } from './destination.js';
 import type { Forwarder } from './forwarder.js';
 
@@ -26,7 +26,6 @@ const CONCURRENCY = 8;
 const PARSED_FACTOR = 4;
 /** The limit for the answers of all partitions together, because the node merges them without a pause. */
 const MAX_MERGED_BYTES = 32 << 20;
-const UNREACHABLE_HEADER = 'merganser-unreachable';
 /** The parameters of `take` that are not part of its query, and the fields that a read would take for options. */
 const TAKE_OPTIONS: ReadonlySet<string> = new Set(['take', 'atLeastOnce', 'durable']);
 const READ_OPTIONS = /^(?:keys|watch|unique|count|explain|policy|fresh)$/;

@@ -11,19 +11,22 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
 import { isBackingUrl } from '../../http/data/backing.js';
+import { FRESH_MS } from '../../http/data/requests.js';
 import { NodeUnreachable, type RequestToNode } from '../node-requests.js';
 import type { Partitions } from '../partitions.js';
-import { COPY_HEADER, isRead } from './call.js';
+import { COPY_HEADER, isRead, UNREACHABLE_HEADER } from './call.js';
 
-/** How long a request waits for a copy that serves, and the pause between its attempts. */
+/** How long a request waits for a copy that serves after its first attempts have failed, and the pause between attempts. */
 const MOVE_MS = 2000;
 const RETRY_MS = 20;
 /** How long a copy may take to answer. Longer than the wait of a durable write. */
 const ANSWER_MS = 60_000;
-/** The longest wait for the latest writes. It suffices within a region, and distant ones must not delay clients. */
+/** The longest wait for the latest writes if other regions take part, because they must not delay clients. */
 const CATCH_UP_MS = 250;
+/** How many fresh reads may time out within a region. Together they outlast the link to a frozen node. */
+const CATCH_UP_READS = 4;
 /** Only the wait of this read matters, not its result. */
-const FRESH_READ = { path: '/v1/keys/-', headers: { 'cache-control': 'no-cache' }, timeoutMs: CATCH_UP_MS };
+const FRESH_READ = { path: '/v1/keys/-', headers: { 'cache-control': 'no-cache' } };
 
 /** The node whose copy has all writes that were routed here, once `pending` is over. Undefined if no copy has. */
 interface UpToDate {
@@ -42,7 +45,7 @@ export class Forwarder {
   /** Resolves with the answer of a copy. Errors: PARTITION_UNAVAILABLE; TIMEOUT if a write may have been executed. */
   async send(partition: number, message: RequestToNode): Promise<IncomingMessage> {
     const { partitions } = this;
-    const deadline = performance.now() + MOVE_MS;
+    let deadline: number | undefined;
     let failure: MerganserError | undefined;
     do {
       const others = partitions.remote(partition).map(({ node }) => node);
@@ -56,6 +59,7 @@ export class Forwarder {
         throw partitions.unavailable(partition);
       await pause(RETRY_MS);
       message.signal?.throwIfAborted();
+      deadline ??= performance.now() + MOVE_MS;
     } while (performance.now() < deadline);
     throw failure ?? partitions.unavailable(partition);
   }
@@ -101,15 +105,25 @@ export class Forwarder {
   async #catchUp(partition: number, node: string): Promise<void> {
     if (this.#upToDate.get(partition)?.node !== node) {
       const known: UpToDate = { node };
-      known.pending = this.partitions.requests
-        .send(node, { ...FRESH_READ, partition })
-        .then(
-          (answer) => answer.resume().headers[COPY_HEADER] !== undefined,
-          (error: unknown) => error instanceof NodeUnreachable && error.wasSent,
-        )
+      known.pending = this.#readFresh(partition, node)
+        .catch((error: unknown) => error instanceof NodeUnreachable && error.wasSent)
         .then((wasReached) => Object.assign(known, { node: wasReached ? node : undefined, pending: undefined }));
       this.#upToDate.set(partition, known);
     }
     await this.#upToDate.get(partition)?.pending;
+  }
+
+  /** Lets the copy at `node` fetch the writes of the others. Returns false if that node has no copy. */
+  async #readFresh(partition: number, node: string): Promise<boolean> {
+    const { map, options, requests } = this.partitions;
+    const isNear = map.servers(partition).every(({ region }) => region === options.region);
+    const read = { ...FRESH_READ, partition, timeoutMs: isNear ? ANSWER_MS : CATCH_UP_MS };
+    for (let reads = 1; ; reads++) {
+      const began = performance.now();
+      const { headers } = (await requests.send(node, read)).resume();
+      // A quick answer with this header only means that a copy is down.
+      const hasTimedOut = headers[UNREACHABLE_HEADER] !== undefined && performance.now() - began > FRESH_MS / 2;
+      if (!hasTimedOut || reads === CATCH_UP_READS) return headers[COPY_HEADER] !== undefined;
+    }
   }
 }
