@@ -29,6 +29,7 @@ async function aPair(flags: readonly string[] = [], env = {}): Promise<[Merganse
   for (const key of KEYS) small.storeOf(key).counter(key).increment(1);
   const server = await aServer(['--threads', '2', '--join', small.url as string, ...flags], env);
   await vi.waitFor(() => expect(partitionsOf(small).held.size).toBeLessThan(3));
+  await expect.poll(() => partitionsOf(small).map.nodes.size).toBe(3);
   return [small, server];
 }
 
@@ -65,8 +66,8 @@ describe('a server with threads', () => {
     const [small, server] = await aPair();
     const states = (): string[] => small.members().flatMap(({ node, state }) => (node === 'small' ? [] : [state]));
     expect(await order(server, 'drain')).toContain('drained');
-    expect(states()).toEqual(['stopping', 'stopping']);
     expectAllKeysAt(small);
+    await expect.poll(states).toEqual(['stopping', 'stopping']);
     expect(await order(server, 'leave')).toContain('"left"');
     expect(await exitStatus(server)).toBe(0);
     await vi.waitFor(() => expect(states()).toEqual(['closed', 'closed']));

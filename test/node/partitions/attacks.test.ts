@@ -40,7 +40,7 @@ describe('a node with partitions', () => {
   });
 
   it('creates no empty partitions while it cannot reach its seed', async () => {
-    const seeds = { join: [`ws://127.0.0.1:${await freePort(new Set())}`], joinMs: 50 };
+    const seeds = { join: ['ws://127.0.0.1:1'], joinMs: 50 };
     const [a, b, first] = await Promise.all([
       aHolder('a'),
       aHolder('b', undefined, seeds),
@@ -57,8 +57,8 @@ describe('a node with partitions', () => {
   });
 
   it.each(['in turn', 'together'])('founds a cluster whose nodes are all seeds, and start %s', async (order) => {
-    const taken = new Set<number>();
-    const addresses = [`127.0.0.1:${await freePort(taken)}`, `127.0.0.1:${await freePort(taken)}`];
+    const port = await freePort(new Set());
+    const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${await freePort(new Set([port]))}`];
     const starts: Promise<MerganserNode>[] = [];
     for (const [i, listen] of addresses.entries()) {
       starts.push(aHolder(`n${i}`, undefined, { listen, join: addresses, joinMs: 50 }));

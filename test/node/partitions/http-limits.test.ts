@@ -24,6 +24,8 @@ test('a forwarded stream obeys the allowed origins, and ends with its token', as
   const origin = 'https://app.example';
   const [a, b] = await aRegion(['a', 'b'], { secret: SECRET, allowOrigins: [origin] });
   const reader = { authorization: `Bearer ${await aToken(a, 'reader', ['read:*'])}` };
+  // A token is valid at another node only once it has arrived there.
+  await b.fresh();
   const paths = [`/v1/counters/${aKeyAt(b)}?`, '/v1/collections/d?count&'];
   for (const path of paths) {
     const { headers } = await at(a)(`GET ${path}`, undefined, { ...reader, origin });

@@ -4,7 +4,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { joinTokens, splitToken } from '../../../src/protocol/partitions/compound-token.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
 import { eventsAt, type Http, httpTo, nextOf } from '../http/data/http.js';
-import { aFolder } from '../nodes.js';
+import { aFolder, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from './region.js';
 
 const at = (node: MerganserNode): Http => httpTo(node.url as string);
@@ -62,6 +62,7 @@ test('a collection spans all partitions', async () => {
 });
 
 test('clients notice nothing while partitions move', async () => {
+  withoutFailureDetection();
   const a = await aHolder('a');
   const http = at(a);
   for (const n of NUMBERS) await http(`PUT /v1/collections/d/${n}`, '{"n":0}');
@@ -74,7 +75,7 @@ test('clients notice nothing while partitions move', async () => {
     for (let sum = 1; !moves.areOver; sum++) {
       expect((await http(`POST /v1/counters/c${n}`, INCREMENT)).body).toBe('');
       expect((await http(`GET /v1/counters/c${n}`)).json).toBe(sum);
-      expect((await http('GET /v1/keys?prefix=d')).json).toHaveLength(NUMBERS.length);
+      expect((await http('GET /v1/keys?prefix=d')).json).toEqual(NUMBERS.map((id) => `d:${id}`).sort());
     }
   };
   const move = async (): Promise<void> => {
@@ -112,6 +113,8 @@ test('a forwarded request has the permissions of its client, with TLS between th
   const key = aKeyAt(b);
   const path = `/v1/counters/${key}`;
   const reader = { authorization: `Bearer ${await aToken(plain, 'reader', ['read:key*'])}` };
+  // A token is valid at another node only once it has arrived there.
+  await b.fresh();
   await administer(plain, path, { increment: 1 }).catch(() => undefined);
   expect((await at(plain)(`GET ${path}`, undefined, reader)).json).toBe(1);
   expect((await at(plain)('GET /v1/keys?prefix=key', undefined, reader)).json).toEqual([key]);

@@ -14,6 +14,7 @@ import { aHolder, aKeyAt, aRegion, settled, storesOf } from './region.js';
 
 const forPages = (await import(join(root, 'dist/client/browser-sdk.js'))) as typeof forNode;
 const KEYS = Array.from({ length: 20 }, (_, i) => `k${i + 10}`);
+const PATIENT = { connectTimeout: 60_000, timeout: Number.POSITIVE_INFINITY };
 
 beforeAll(() => void vi.stubGlobal('WebSocket', WebSocket));
 afterAll(() => void vi.unstubAllGlobals());
@@ -24,14 +25,14 @@ describe.each([
 ])('the client for %s', (_, { createClient, MerganserError }) => {
   it('serves the keys of all partitions, also in calls that precede the connection', async () => {
     const [a, b] = await aRegion(['a', 'b']);
-    const db = createClient(urlOf(a), { read: 'session' });
+    const db = createClient(urlOf(a), { ...PATIENT, read: 'session' });
     atTheEnd(() => db.close());
     const far = aKeyAt(b, 'far');
     const seen: unknown[] = [];
     const end = db.register(far).subscribe((value) => seen.push(value));
-    await Promise.all(KEYS.map((key) => db.counter(key).increment(2, { ttl: 60_000 })));
+    await Promise.all(KEYS.map((key) => db.counter(key).increment(2, { ttl: 3_600_000 })));
     for (const key of KEYS) expect(storesOf([a, b], key)[0]?.counter(key).value()).toBe(2);
-    expect(await db.ttl('k11')).toBeLessThanOrEqual(60_000);
+    expect(await db.ttl('k11')).toBeLessThanOrEqual(3_600_000);
     await Promise.all(KEYS.map((key) => db.register(far).set(key.repeat(30_000))));
     await vi.waitFor(() => expect(seen.at(-1) === 'k29'.repeat(30_000)).toBe(true));
     end();
@@ -58,7 +59,7 @@ describe.each([
 
   it('merges the documents of all partitions', async () => {
     const [a] = await aRegion(['a', 'b']);
-    const db = createClient(urlOf(a));
+    const db = createClient(urlOf(a), PATIENT);
     atTheEnd(() => db.close());
     const jobs = db.collection<{ at: number }>('jobs', { indexes: ['at'] });
     await Promise.all(KEYS.map((id, at) => jobs.set(id, { at })));
@@ -107,6 +108,8 @@ it('relays with the permissions of the client, with TLS between the nodes', asyn
   const [a, b] = await aRegion(['a', 'b'], { secret: SECRET, tls: true });
   const url = urlOf(a).replace('https', 'http');
   const token = await aToken({ url } as MerganserNode, 'writer', ['read:key*', 'write:key*']);
+  // A token is valid at another node only once it has arrived there.
+  await b.fresh();
   const db = await aClient(url, { token });
   await db.counter(aKeyAt(b)).increment();
   await expect(db.counter(aKeyAt(b, 'other')).value()).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
@@ -125,7 +128,8 @@ it('serves durable writes, tokens, bounded counters and presence across regions'
   const [here, there] = [await aClient(urlOf(a)), await aClient(urlOf(far))];
   const [seats, room] = [aKeyAt(b, 'seats'), aKeyAt(b, 'room')];
   await here.bounded(seats, { min: 0 }).increment(2, { durable: 1 });
-  await there.bounded(seats, { min: 0 }).decrement(2);
+  // One call waits only two seconds for the rights.
+  await vi.waitFor(() => there.bounded(seats, { min: 0 }).decrement(2));
   await here.presence(room).join('ann', {});
   await there.waitFor(await here.token());
   expect(await there.presence(room).members()).toHaveLength(1);

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode, PartitionsStatus } from '../../../src/node/index.js';
 import { publishFigures } from '../../../src/node/partitions/status/figures.js';
 import { run } from '../../cli/run.js';
-import { aClient, aFolder, aNode, holdMessages, urlOf } from '../nodes.js';
+import { aClient, aFolder, aNode, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled } from './region.js';
 
 const shown = (node: MerganserNode): PartitionsStatus => node.status().partitions!;
@@ -27,7 +27,7 @@ describe('the status of a node with partitions', () => {
     b.resumePartitions();
     await expect.poll(() => shown(a)).toMatchObject({ isBalanced: true, moves: [], progress: 1 });
     expect(shown(a).keys).toBe(60);
-    await expect.poll(() => shown(a).nodes.map(({ keys }) => keys)).toEqual([a.status().keys, b.status().keys]);
+    await vi.waitFor(() => expect(shown(a).nodes.map(({ keys }) => keys)).toEqual([a.status().keys, b.status().keys]));
     expect(a.status().clients.slowCommands).toBe(6);
     expect(log.info.mock.calls.map(([, text]) => text as string).filter((text) => text.includes('partitions'))).toEqual(
       [
@@ -43,6 +43,7 @@ describe('the status of a node with partitions', () => {
   });
 
   it('shows a peer as behind if one of its copies is', async () => {
+    withoutFailureDetection();
     const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
     const release = holdMessages(partitionsOf(b).local(partitionsOf(b).of('k0'))!.parts.driver);
     fill(a);

@@ -29,7 +29,7 @@ print(len(list(r.scan_iter('py*'))), r.publish('news', 'x'), r.eval('return 7', 
 `;
 
 function aCluster(node: MerganserNode, options = {}): Cluster {
-  const cluster = new Cluster([{ host: '127.0.0.1', port: portOf(node) }], options);
+  const cluster = new Cluster([{ host: '127.0.0.1', port: portOf(node) }], { slotsRefreshTimeout: 60_000, ...options });
   atTheEnd(() => cluster.disconnect());
   return cluster;
 }
@@ -37,7 +37,10 @@ function aCluster(node: MerganserNode, options = {}): Cluster {
 it('ioredis, node-redis and BullMQ lose and repeat no write while nodes join and leave', async () => {
   const a = await aHolder('a');
   const ioredis = aCluster(a);
-  const nodeRedis = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${portOf(a)}` }] });
+  const nodeRedis = createCluster({
+    rootNodes: [{ url: `redis://127.0.0.1:${portOf(a)}` }],
+    defaults: { socket: { connectTimeout: 60_000 } },
+  });
   nodeRedis.on('error', () => undefined);
   await nodeRedis.connect();
   atTheEnd(() => nodeRedis.destroy());

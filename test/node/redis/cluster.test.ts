@@ -142,7 +142,8 @@ describe('a node with partitions', () => {
     const { host, onChange } = partitionsOf(a);
     await a.restore(old.backup());
     const claims = host.engine.reservedPresence('redis/claims');
-    expect(claims.members()).toEqual([{ member: 'a', node: 'a', meta: '1'.repeat(PARTITIONS) }]);
+    // The node declares the unknown nodes of a backup as ended in a later step.
+    await expect.poll(() => claims.members()).toEqual([{ member: 'a', node: 'a', meta: '1'.repeat(PARTITIONS) }]);
     const { dot } = host.engine;
     for (const listener of onChange) listener();
     expect(host.engine.dot).toBe(dot);
