@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { INITIAL_ACTOR } from '../../../src/base/actor.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
-import { aFolder } from '../nodes.js';
+import { aFolder, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';
 
 function linkOf(node: MerganserNode, peer: string): number {
@@ -136,6 +136,7 @@ describe('a node with partitions', () => {
   });
 
   it('writes as a new actor after a restart, while an absent node may have writes that it has lost', async () => {
+    withoutFailureDetection();
     const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
     b.storeOf('key').counter('key').increment();
     await b.close();

@@ -1,5 +1,5 @@
 /** The placement of partitions is even, spreads copies over machines, and changes little. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Candidate, place } from '../../../src/sync/partitions/placement.js';
 
