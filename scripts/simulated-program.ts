@@ -35,7 +35,7 @@ const STUBS: readonly Edit[] = [
   stub('node/peers/eviction-relay.ts', 'deliverEviction', 'false'),
   stub('node/endpoints.ts', 'fetchEvictions', 'undefined'),
   stub('node/storage/folder-lock.ts', 'take', '{ release() {} }'),
-  stub('node/memory/system-memory.ts', 'systemMemory', '{ processBytes: 1e8, availableBytes: 1e10 }'),
+  stub('node/memory/system-memory.ts', 'systemMemory', '{ processBytes: 1e8, limitBytes: 1e10, availableBytes: 1e10 }'),
   ['node/incarnation.ts', /(?<!let )\bnewest\b/g, 'simulated().loop.current.newestIncarnation'],
 ];
 
