@@ -83,8 +83,8 @@ export class NameOwnership {
   readonly #options: NameOwnershipOptions;
   readonly #links: Links;
   readonly #parts: Parts;
-  /** For each link, when its peer first requested a name that another process has. */
-  readonly #requestedAt = new WeakMap<Link, number>();
+  /** For each link, when its peer first requested the name that the process with `key` has. */
+  readonly #requestedAt = new WeakMap<Link, { readonly key: string; readonly at: number }>();
 
   constructor(options: NameOwnershipOptions, links: Links, parts: Parts) {
     this.#options = options;
@@ -233,8 +233,10 @@ export class NameOwnership {
     if (member === undefined || link.process?.key === known.key) return 'admit';
     if (members.isPresumedDead(member, now, this.#refutationMs)) return 'admit';
     members.probe(member, now);
-    const requestedAt = this.#requestedAt.get(link) ?? now;
-    this.#requestedAt.set(link, requestedAt);
+    // If another process has taken the name during the wait, begin again: it may have died since its handshake.
+    const earlier = this.#requestedAt.get(link);
+    const requestedAt = earlier?.key === known.key ? earlier.at : now;
+    this.#requestedAt.set(link, { key: known.key, at: requestedAt });
     // A known process that is stopping or leaving will free its name soon, so the peer waits instead of being refused.
     if (isEnding(known) || !this.#hasShownLife(member, requestedAt, now)) return 'wait';
     const { node, region, addresses } = known;

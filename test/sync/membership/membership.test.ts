@@ -318,6 +318,25 @@ describe('a second process of a node', () => {
     expect(known()).toEqual([2, 2]);
   });
 
+  it('is not refused for a process that has died during its own handshake', () => {
+    const { lab, a, b } = pair();
+    lab.kill(a);
+    const second = lab.start('a', { incarnation: 2, joining: true, isEarly: true });
+    lab.link(b, second);
+    lab.run(500);
+    // It loses its power, so its link stays open.
+    lab.stall(second, 60_000);
+    const third = lab.start('a', { incarnation: 3, joining: true, isEarly: true });
+    lab.link(third, b);
+    lab.run(2000);
+    expect(row(b, 'a')?.incarnation).toBe(2);
+    expect(third.replicator.membership.ownIncarnation.duplicate).toBeUndefined();
+    lab.run(8000);
+    lab.link(third, b);
+    lab.run(100);
+    expect(row(b, 'a')?.incarnation).toBe(3);
+  });
+
   it('is refused while the first one runs, and accepts no writes', () => {
     const { lab, a, b } = pair();
     a.store.increment('calls');
