@@ -170,7 +170,8 @@ export class NodeExit {
     driver.stop();
     waits.close();
     await this.#releaseResources(isSaved);
-    engine.refuseReads(closedError);
+    // With partitions, this store has no keys of the application, and the status of the closed node still reads it.
+    if (this.#parts.partitions === undefined) engine.refuseReads(closedError);
   }
 
   /**

@@ -138,6 +138,14 @@ describe('partitions', () => {
     [itsNode.down, silent.linkId] = [false, linkId];
   });
 
+  it('leave a closed node its status, but no readable store', async () => {
+    const [a] = await aRegion(['a', 'b'], { copies: 2 });
+    const counter = a.storeOf('calls').counter('calls');
+    await a.close();
+    expect(a.status()).toMatchObject({ ready: false });
+    expect(() => counter.value()).toThrow(/was closed/);
+  });
+
   it('refuse writes into a dropped copy', async () => {
     const a = await aHolder('a');
     const stale = new Map(KEYS.map((key) => [key, a.storeOf(key).counter(key)]));
