@@ -683,11 +683,13 @@ export class NodeExit {
     if (isMove) driver.endBarrier(driver.beginBarrier());
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
-    const lacking = (): { node: string }[] => members.membersLacking(vv).filter(({ linked }) => linked);
-    await waits.waitUntil(() => lacking().length === 0, LAST_WRITES_MS);
+    await waits.waitUntil(() => !members.membersLacking(vv).some(({ linked }) => linked), LAST_WRITES_MS);
+    // A copy counts even without a link, which may be absent for only a moment.
     const mayGetClients = ({ node }: { node: string }): boolean =>
-      members.get(node)?.region === this.#options.region && replicator.membership.hasServed(node);
-    if (isMove) await waits.waitUntil(() => !lacking().some(mayGetClients), SLOW_COPY_MS);
+      members.get(node)?.region === this.#options.region &&
+      members.get(node)?.down === false &&
+      replicator.membership.hasServed(node);
+    if (isMove) await waits.waitUntil(() => !members.membersLacking(vv).some(mayGetClients), SLOW_COPY_MS);
     endpoints.disconnectClients();
   }
 }

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import type { Copy } from '../../../src/node/partitions/copy.js';
-import { aClient, holdMessages, urlOf } from '../nodes.js';
+import { aClient, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, partitionsOf, settled } from './region.js';
 
 /** A client that has read a counter at node `a`. Node `b` has the other copy. No copy ever settles. */
@@ -45,15 +45,22 @@ it('needs no step of the next copy', async () => {
   expect(await counter.value()).toBe(2);
 });
 
-it('stays until a slow copy of the region has its writes', async () => {
-  const { a, from, to } = await aSession();
+it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its writes', async (fault) => {
+  withoutFailureDetection();
+  const { a, counter, from, to } = await aSession();
   const { waits } = from.parts;
   const waitUntil = waits.waitUntil.bind(waits);
   // The wait for all members times out at once.
   vi.spyOn(waits, 'waitUntil').mockImplementation(async (test, ms) => (ms === 2000 ? undefined : waitUntil(test, ms)));
   const stop = vi.spyOn(from.gateway, 'stop');
   const release = await new Promise<() => void>((resolve) =>
-    drop(a, from, () => resolve(holdMessages(to.parts.driver))),
+    drop(a, from, () => {
+      resolve(holdMessages(to.parts.driver));
+      from.node.store.counter(counter.key).increment();
+      if (fault === 'slow') return;
+      from.transport.closeAll();
+      from.parts.driver.closed(from.parts.replicator.membership.members.get('b')?.linkId as number);
+    }),
   );
   await new Promise(setImmediate);
   const stops = stop.mock.calls.length;
