@@ -43,7 +43,7 @@ import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
-/** In a move, the serving copies of the region get this much longer. Without the last writes, they could repeat them. */
+/** In a move, the other copies of the region get this much longer. Without the last writes, they could repeat them. */
 const SLOW_COPY_MS = 8_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 export const ONLY_COPY_MS = 600_000;
@@ -684,11 +684,9 @@ export class NodeExit {
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
     await waits.waitUntil(() => !members.membersLacking(vv).some(({ linked }) => linked), LAST_WRITES_MS);
-    // A copy counts even without a link, which may be absent for only a moment.
+    // Every copy of the region counts: its link may return in a moment, and it may serve before this copy knows that.
     const mayGetClients = ({ node }: { node: string }): boolean =>
-      members.get(node)?.region === this.#options.region &&
-      members.get(node)?.down === false &&
-      replicator.membership.hasServed(node);
+      members.get(node)?.region === this.#options.region && members.get(node)?.down === false;
     if (isMove) await waits.waitUntil(() => !members.membersLacking(vv).some(mayGetClients), SLOW_COPY_MS);
     endpoints.disconnectClients();
   }
