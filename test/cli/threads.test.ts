@@ -79,8 +79,7 @@ describe('a server with threads', () => {
     await small.leave();
     expect(await order(before, 'drain')).toContain('it is connected to none');
     expect(await order(before, 'leave')).toMatch(/BAD_ARGUMENT.*no other server|no other server.*BAD_ARGUMENT/s);
-    const status = await exitStatus(before, 'SIGTERM');
-    expect(status, before.log()).toBe(0);
+    expect(await exitStatus(before, 'SIGTERM')).toBe(0);
     const after = await aServer(['--data', data]);
     await vi.waitFor(() => expect(readdirSync(join(data, 'threads'))).toEqual([]));
     expectAllKeysAt(await aHolder('far', undefined, { region: 'far', join: [after.url] }));
