@@ -4,7 +4,7 @@
  *
  * The commands are declared in the order of `--help`. shared-options.ts adds the options that many of them have.
  */
-import { Command, Option } from 'commander';
+import { Argument, Command, Option } from 'commander';
 import { DEFAULT_PORT } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
 import type { BackupFlags, RestoreFlags } from './backup.js';
@@ -16,6 +16,8 @@ import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
 import type { InviteFlags } from './invite.js';
 import type { MembersFlags } from './members.js';
+import type { PartitionsAction, PartitionsFlags } from './partitions.js';
+import type { PlanFlags } from './plan/command.js';
 import type { RedisFlags } from './redis/copy.js';
 import { SERVER_OPTIONS } from './settings/server-options.js';
 import { RELEASE } from '../node/package-folder.js';
@@ -129,7 +131,7 @@ withServerOptions(
     'secret-file': 'merganser.secret',
   },
   // The invitation contains these settings.
-  ['cluster', 'join'],
+  ['cluster', 'join', 'partitions'],
 ).action(async (address: string, code: string | undefined, flags: Flags) =>
   (await import('./invite.js')).join(address, code, flags),
 );
@@ -137,6 +139,20 @@ withServerOptions(
 withServerOptions(program.command('config').description('show each setting of a node, and where it is set'))
   .option('--json', 'print JSON')
   .action(async (flags: Flags) => (await import('./config.js')).config(flags));
+
+program
+  .command('plan')
+  .description('estimate the nodes, memory and traffic for your data; exit status 1 if it exceeds a limit')
+  .requiredOption('--keys <n>', 'number of keys, like 500m')
+  .option('--regions <n>', 'number of regions (default: 1)')
+  .option('--copies <n>', 'copies of each key in each region (default: 2)')
+  .option('--type <type>', 'register or counter (default: register)')
+  .option('--key-size <size>', 'average size of a key (default: 18b)')
+  .option('--value-size <size>', 'average size of the value of a register (default: 100b)')
+  .option('--writes <n>', 'writes per second in all regions together (default: 10k)')
+  .option('--node-memory <size>', 'the --max-memory of a node (default: 16gb)')
+  .option('--json', 'print JSON')
+  .action(async (flags: PlanFlags) => (await import('./plan/command.js')).plan(flags));
 
 const service = program.command('service').description('run the node of this folder as a service of systemd');
 const NAME = ['--name <name>', 'the name of the service (default: merganser)'] as const;
@@ -206,6 +222,18 @@ program
   .action(async (flags: MembersFlags) => (await import('./members.js')).members(flags));
 
 program
+  .command('partitions')
+  .description('show where the partitions are; pause or resume their moves; reset lost ones')
+  .addArgument(new Argument('[action]', 'what to change').choices(['pause', 'resume', 'reset']))
+  .option('--key <key>', 'show only the partition of this key, and its nodes')
+  .option(...atOption('any node of the region'))
+  .option(...YES)
+  .option('--json', 'print JSON')
+  .action(async (action: PartitionsAction | undefined, flags: PartitionsFlags) =>
+    (await import('./partitions.js')).partitions(action, flags),
+  );
+
+program
   .command('verify')
   .description(
     'compare the data of a node and its peers now; exit status 1 if anything differs, 2 if a peer was not compared',
@@ -259,7 +287,7 @@ program
   .argument('<node>', 'the name of the node to remove')
   .option(...atOption('the node that removes it'))
   .option(...YES)
-  .option('--force', 'even if the node still responds')
+  .option('--force', 'even if the node still responds, or has the only copy of a partition')
   .action(async (node: string, flags: MembersFlags) => (await import('./members.js')).evict(node, flags));
 
 program
@@ -403,6 +431,7 @@ program
   .command('demo')
   .description('run several regions on this machine, with live traffic and links that you can cut')
   .option('--regions <n>', 'number of regions, 2 to 5 (default: 3)')
+  .option('--nodes <n>', 'nodes per region, 1 to 5; several divide its partitions (default: 1)')
   .option('--port <n>', 'port of the first region; the others use the next ones (default: 7400)')
   .option('--script', 'play a cut, writes on both sides, the heal and a crash, then exit')
   .option('--apart <seconds>', 'duration of the cut (default: 8)')

@@ -4,7 +4,7 @@
  */
 import { lacksHost, withScheme, isPeerAddress } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
-import { MAX_ADDRESSES, MAX_NAME_BYTES } from '../base/limits.js';
+import { MAX_ADDRESSES, MAX_NAME_BYTES, MAX_PARTITIONS } from '../base/limits.js';
 import { maskedAddress } from '../base/masked-address.js';
 import type { FsyncPolicy } from './storage/fsync-policy.js';
 
@@ -22,6 +22,8 @@ export const DEFAULT_HOST = '127.0.0.1';
 export const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);
 /** Under load, the longest delay for collecting writes into one frame, in milliseconds. */
 export const DEFAULT_FLUSH_MS = 4;
+/** Each partition has frames of its own. Steps of 64 copies every 4 ms would take a third of the node's time. */
+export const PARTITIONED_FLUSH_MS = 25;
 /** How long a lost client's gauge shares and presences are kept. */
 export const DEFAULT_GRACE_MS = 10_000;
 /** How long a joining node waits for its seeds, the nodes in `join`, before it serves without them. */
@@ -29,6 +31,10 @@ export const DEFAULT_JOIN_MS = 5_000;
 
 /** The number of nodes in each region that have the bytes of an object. */
 export const DEFAULT_COPIES = 2;
+/** How long a node may be down before others take its partitions. Longer than a restart, so that one moves nothing. */
+export const DEFAULT_REPAIR_AFTER_MS = 60_000;
+/** The bytes per second with which a node sends partitions to their new holders: 40 % of a gigabit network. */
+export const DEFAULT_MOVE_RATE = 50_000_000;
 /** Client commands that take at least this many milliseconds appear in the slow log. */
 export const DEFAULT_SLOW_MS = 10;
 
@@ -49,6 +55,20 @@ export function checkName(name: string): string {
     );
   }
   return name;
+}
+
+/** Errors: BAD_CONFIG. */
+export function checkPartitions(count: number): number {
+  if (Number.isInteger(count) && count >= 1 && count <= MAX_PARTITIONS) return count;
+  throw new MerganserError('BAD_CONFIG', `the number of partitions must be a whole number from 1 to ${MAX_PARTITIONS}`);
+}
+
+export const MIN_WEIGHT = 0.001;
+
+/** Errors: BAD_CONFIG. */
+export function checkWeight(weight: number): number {
+  if (weight >= MIN_WEIGHT && weight <= 1e6) return weight;
+  throw new MerganserError('BAD_CONFIG', 'the weight must be a number from 0.001 to 1000000');
 }
 
 /**
@@ -79,7 +99,7 @@ export function defaultName(region: string, hostName: string, { host, port }: Li
 }
 
 /** Heartbeats and acknowledgements need at least this much, in bytes per second. */
-const MIN_BANDWIDTH = 10_000;
+export const MIN_BANDWIDTH = 10_000;
 
 /** Returns the bandwidth if a link can work with it. Errors: BAD_CONFIG. */
 export function checkBandwidth(bytesPerSecond: number): number {
@@ -91,7 +111,7 @@ export function checkBandwidth(bytesPerSecond: number): number {
 }
 
 /** The lowest memory limit, in bytes. A node without data takes about half of it. */
-const MIN_MEMORY = 128e6;
+export const MIN_MEMORY = 128e6;
 
 /** Returns the memory limit if a node can work with it. Errors: BAD_CONFIG. */
 export function checkMemory(bytes: number): number {

@@ -26,6 +26,7 @@ import { Folder } from './storage/disk.js';
 import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
+import type { JointExit } from './this-thread.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -52,6 +53,11 @@ export async function replaceEvicted(evicted: MerganserNode, options: NodeOption
  */
 export function closeFailureOf(node: MerganserNode | undefined): Error | undefined {
   return node?.closeFailure;
+}
+
+/** The steps with which a node ends. The threads of a server take them together. */
+export function exitOf(node: MerganserNode): JointExit {
+  return node.exit;
 }
 
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {
@@ -84,7 +90,7 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     const saved = folder && (await MemberFile.read(folder));
     const name = options.node ?? saved?.node ?? generateName(options.region, listening);
     const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort(options);
-    const node = new MerganserNode(options, {
+    const resources = {
       name,
       isTemporary: !hasStableName,
       previousIncarnation: saved === undefined ? 0 : incarnationIn(saved, name),
@@ -92,7 +98,12 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
       folder,
       credentials,
       storage: await openObjectStorage(options),
-    });
+    };
+    const node = new MerganserNode(options, resources);
+    if (options.partitions > 1) {
+      const { PartitionedNode } = await import('./partitions/partitioned-node.js');
+      node.parts.partitions = await PartitionedNode.open(node.parts, options, resources);
+    }
     await node.start(listener, evicted);
     return node;
   } catch (error) {

@@ -18,6 +18,7 @@ import type { InternalErrors } from './internal-errors.js';
 import { backingRequestLimit } from './memory/budgets.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { OpenedStorage } from './object-storage.js';
+import type { CopyHost } from './partitions/ports.js';
 import type { Readiness } from './readiness.js';
 import { SliceExchange } from './slice-exchange.js';
 import type { Waits } from './waits.js';
@@ -27,6 +28,9 @@ const SAVE_TIMEOUT_MS = 10_000;
 
 /** From node-parts.ts. The last three are created after the object storage, so only callbacks may read them. */
 interface Parts {
+  readonly isSibling: (node: string) => boolean;
+  readonly partitions: { machineOf(node: string): string | undefined } | undefined;
+  readonly host: CopyHost | undefined;
   readonly engine: Engine;
   readonly replicator: Replicator;
   readonly driver: Driver;
@@ -50,7 +54,9 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
         isNear: other.region === region,
         isJoining: !parts.replicator.membership.hasServed(other.node),
         mayEnd: mayEnd(parts, other),
+        isSibling: parts.isSibling(other.node),
       })),
+    machineOf: (name) => parts.partitions?.machineOf(name),
     addressesOf: (name) => addressesOf(parts, name),
     canUpload: (name, bucket) => parts.replicator.membership.hasServed(name) && hasBackingStore(parts, name, bucket),
     access: parts.access,
@@ -58,34 +64,40 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
   });
   // `freshWait.wait` waits until this node has all writes that the reachable members have now, or until a timeout.
   const freshWait = new SharedFreshWait({ catchUp: (wait) => parts.waits.catchUp(wait) });
-  return new Objects({
-    store: parts.engine,
-    ...storage,
-    cluster,
-    copies,
-    // The name of any other member that has a backing store for the bucket.
-    memberBacking: (bucket) =>
-      [...parts.replicator.membership.members.others()].find((other) => hasBackingStore(parts, other.node, bucket))
-        ?.node,
-    maxBackingRequests: backingRequestLimit(),
-    now: Date.now,
-    saved: (urgency) => waitUntilSaved(parts, region, urgency === 'background'),
-    hasMembers: () => [...parts.replicator.membership.members.others()].length > 0,
-    isReady: () => parts.readiness.isReady,
-    // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
-    caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
-    caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
-    // Returns a function that tells whether all members have received the writes that this node has now.
-    trackDelivery: () => {
-      const vv = parts.engine.replica.vv.clone();
-      return () => parts.replicator.membership.members.membersLacking(vv).length === 0;
+  return new Objects(
+    {
+      store: parts.engine,
+      ...storage,
+      cluster,
+      copies,
+      // The name of any other member that has a backing store for the bucket.
+      memberBacking: (bucket) =>
+        [...parts.replicator.membership.members.others()].find((other) => hasBackingStore(parts, other.node, bucket))
+          ?.node,
+      maxBackingRequests: backingRequestLimit(),
+      now: Date.now,
+      saved: (urgency) => waitUntilSaved(parts, region, urgency === 'background'),
+      hasMembers: () => [...parts.replicator.membership.members.others()].length > 0,
+      isReady: () => parts.readiness.isReady,
+      // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
+      caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
+      caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
+      // Returns a function that tells whether all members have received the writes that this node has now.
+      trackDelivery: () => {
+        const vv = parts.engine.replica.vv.clone();
+        return () => parts.replicator.membership.members.membersLacking(vv).length === 0;
+      },
+      recordFailed: (error) => parts.internalErrors.reportTask(error),
+      uploadFailed: (bucket, key, { code, message }) =>
+        log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
+      orderUnprotected: (bucket, key, cause) =>
+        log.warn(
+          { bucket, key, cause },
+          'changes go to a backing store without a condition, and can replace later ones',
+        ),
     },
-    recordFailed: (error) => parts.internalErrors.reportTask(error),
-    uploadFailed: (bucket, key, { code, message }) =>
-      log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
-    orderUnprotected: (bucket, key, cause) =>
-      log.warn({ bucket, key, cause }, 'changes go to a backing store without a condition, and can replace later ones'),
-  });
+    parts.host,
+  );
 }
 
 function hasBackingStore(parts: Parts, node: string, bucket: string): boolean {
@@ -93,7 +105,7 @@ function hasBackingStore(parts: Parts, node: string, bucket: string): boolean {
 }
 
 /** The addresses of another node. If this node has dialled the present link, that address comes first. */
-function addressesOf(parts: Parts, name: string): readonly string[] {
+export function addressesOf(parts: Parts, name: string): readonly string[] {
   const { membership } = parts.replicator;
   const addresses = membership.table.get(name)?.addresses ?? [];
   const link = membership.members.get(name)?.linkId;
@@ -123,7 +135,8 @@ export function runningMembers(parts: Parts): Member[] {
 async function waitUntilSaved(parts: Parts, ownRegion: string, isBackground: boolean): Promise<boolean> {
   // `dot` is the number of this node's last write.
   const { dot, replica } = parts.engine;
-  const linked = (): Member[] => runningMembers(parts).filter(({ linkId }) => linkId !== undefined);
+  const linked = (): Member[] =>
+    runningMembers(parts).filter(({ node, linkId }) => linkId !== undefined && !parts.isSibling(node));
   const isSaved = (): boolean =>
     linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) || parts.driver.isOnDisk?.(dot) === true;
   // `isOnDisk` is undefined without a data folder. Members that are still joining do not count, because they

@@ -59,6 +59,10 @@ export interface DepartureOptions {
   readonly log: NodeLog;
   /** Members that were silent for longer, in milliseconds, are not expected to return. */
   readonly dropAfterMs: number;
+  /** The copy of a partition needs no minimum stay, because it is deleted only after a staying copy has confirmed. */
+  readonly isCopy?: boolean;
+  /** Whether a member is another thread of this process, and so cannot keep the data. */
+  readonly isSibling?: (node: string) => boolean;
 }
 
 export class Departure {
@@ -85,11 +89,11 @@ export class Departure {
     const vv = store.replica.vv.clone();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
     // The minimum stay serves to notice members that become absent, so it need not exceed the timeout for them.
-    const minStayMs = Math.min(timeouts.absentMs, MIN_STAY_MS);
+    const minStayMs = this.#options.isCopy === true ? 0 : Math.min(timeouts.absentMs, MIN_STAY_MS);
     let isSafe = false;
     await waits.waitUntil(() => {
       // Divides the members into receivers and absent ones. `isDone` means that a receiver has confirmed all of `vv`.
-      const handover = replicator.handover(vv, isLeaving);
+      const handover = replicator.handover(vv, isLeaving, this.#options.isSibling);
       const isMinStayOver = this.#now() - timeouts.requestedAt >= minStayMs;
       isSafe = this.#hasNothingToLose || (handover.isDone && isMinStayOver);
       this.waitReason = isSafe ? undefined : this.#decideWait(handover, vv, timeouts);
@@ -110,7 +114,7 @@ export class Departure {
     const { members, table } = this.#options.replicator.membership;
     const { replica } = this.#options.store;
     const { cells, slots } = replica;
-    const others = [...members.others()];
+    const others = [...members.others()].filter(({ node }) => this.#options.isSibling?.(node) !== true);
     const expectsData = ({ node, stoppedAt }: Member): boolean =>
       !endsWithApplication(table.get(node) as MemberRow) && (stoppedAt === undefined || stoppedAt <= requestedAt);
     const confirmed = new VersionVector();

@@ -19,6 +19,9 @@ import type { AccessControl } from './access/access-control.js';
 import { limitStranger } from './access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
+import type { ClientTally } from './clients/tally.js';
+import type { SessionQuota } from './clients/session-quota.js';
+import type { TurnQueue } from './clients/turn-queue.js';
 import { peerAddress } from './config.js';
 import type { Driver } from './driver.js';
 import type { InternalErrors } from './internal-errors.js';
@@ -66,11 +69,16 @@ export interface EndpointsHost {
   /** A separate budget for uploads and downloads of objects. */
   readonly transferMemory: ConnectionMemory;
   readonly access: AccessControl;
+  readonly turns: TurnQueue;
+  readonly tally: ClientTally;
+  /** Whether these are the endpoints of a partition's copy. */
+  readonly isCopy: boolean;
+  readonly quotas: Set<SessionQuota>;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
 
-/** The operations of the node that clients and HTTP requests use. Passed to `serve`, as only a listener needs them. */
+/** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
 export interface EndpointsSource
   extends Omit<HttpSource, 'metrics' | 'slowCommands'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
@@ -78,12 +86,14 @@ export interface EndpointsSource
 
 export class Endpoints implements Transport {
   readonly #host: EndpointsHost;
-  // `serve` sets the next four fields. They stay undefined in a node without a listener.
+  // `open` and `serve` set the next five fields. They stay undefined in a node that serves no clients.
+  handlers: ListenerHandlers | undefined;
   #listener: Listener | undefined;
   /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
   #httpData: DataRequests | undefined;
-  #redis: RedisClients | undefined;
+  /** The Redis clients. Those of a partition's copy belong to its node, which sets this field while they use it. */
+  redis: Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> | undefined;
   /** The links to peers; undefined until `#loadTransport` is first called. */
   #peerTransport: WebSocketTransport | undefined;
   readonly #evictionFetches = new OrderRequests();
@@ -127,40 +137,50 @@ export class Endpoints implements Transport {
     return this.#peerTransport?.refusals.diallingMember;
   }
 
+  get gateway(): Gateway | undefined {
+    return this.#gateway;
+  }
+
   /** Starts serving clients, peers and HTTP on the listener. */
-  async serve(listener: Listener, source: EndpointsSource): Promise<void> {
+  serve(listener: Listener, handlers: ListenerHandlers): void {
+    this.#listener = listener;
+    listener.serve(handlers);
+  }
+
+  /** Creates the handlers for a listener. The copy of a partition has no listener: its node calls them. */
+  async open(source: EndpointsSource): Promise<ListenerHandlers> {
     const { Gateway } = await import('./clients/gateway.js');
     const { DataRequests } = await import('./http/data/requests.js');
     const { RedisClients } = await import('./redis/redis-clients.js');
-    const { objects, log, connectionMemory } = this.#host;
+    const { objects, log, connectionMemory, isCopy } = this.#host;
     const { waits, waitForCopies, fresh } = source;
     const transport = await this.#loadTransport();
     const gateway = new Gateway(this.#gatewayOptions(waits));
     const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
-    const redis = new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
-    this.#listener = listener;
+    const redis = isCopy ? undefined : new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
     this.#gateway = gateway;
     this.#httpData = data;
-    this.#redis = redis;
-    listener.serve({
+    this.redis = redis;
+    this.handlers = {
       ...source,
       ...this.#webSocketHandlers(gateway),
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
       slowCommands: () => gateway.slowLog.status,
       metrics: metricsLoader(gateway, source),
-      data: (request, response, refusal) => data.answer(request, response, refusal),
+      data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
       unavailable: () => gateway.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),
       // Clients of other protocols.
       s3: this.#s3Handler(objects, gateway),
-      redis: (socket) => redis.accept(socket),
+      redis: (socket) => redis?.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
       // Connections from other nodes.
       memberDialled: (from) => transport.refusals.noteDiallingMember(from),
       peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
       peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
-    });
+    };
+    return this.handlers;
   }
 
   #gatewayOptions(waits: NodeWaits): GatewayOptions {
@@ -182,6 +202,9 @@ export class Endpoints implements Transport {
       connectionMemory,
       access,
       slowMs,
+      tally: this.#host.tally,
+      turns: this.#host.turns,
+      quotas: this.#host.quotas,
     };
   }
 
@@ -324,21 +347,21 @@ export class Endpoints implements Transport {
 
   /** Whether a write of a client has begun, and must be completed before the node stops. */
   get isWriting(): boolean {
-    return this.#gateway?.longWrites.isAnyHalfDone === true || this.#redis?.isWriting === true;
+    return this.#gateway?.longWrites.isAnyHalfDone === true || this.redis?.isWriting === true;
   }
 
   /** Disconnects all clients, which then connect elsewhere. */
   disconnectClients(): void {
     this.#gateway?.stop();
     this.#httpData?.stop();
-    this.#redis?.stop();
+    this.redis?.stop();
   }
 
   /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
   suspendClients(): void {
     this.#gateway?.refuseClients();
     this.#httpData?.endStreams();
-    this.#redis?.stop();
+    this.redis?.stop();
   }
 
   resumeClients(): void {
@@ -360,7 +383,7 @@ export class Endpoints implements Transport {
   async closeAll(): Promise<void> {
     this.#listener?.retire();
     await Promise.all([this.disconnectPeers(), this.#gateway?.waitForClients(CLOSE_TIMEOUT_MS)]);
-    this.#redis?.destroy();
+    this.redis?.destroy();
     await this.#listener?.close();
   }
 
@@ -384,7 +407,7 @@ function metricsLoader(gateway: Gateway, source: EndpointsSource): () => Promise
   return async () => {
     const { Metrics } = await import('./http/metrics.js');
     metrics ??= new Metrics(() => ({ status: source.status(), methods: gateway.calls }));
-    gateway.durations = metrics.requests;
+    gateway.tally.durations = metrics.requests;
     return metrics;
   };
 }

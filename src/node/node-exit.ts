@@ -39,12 +39,15 @@ import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
 import { keepAlive, realTimers } from './timers.js';
+import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
+/** In a move, the other copies of the region get this much longer. Without the last writes, they could repeat them. */
+const SLOW_COPY_MS = 8_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
-const ONLY_COPY_MS = 600_000;
-/** The disk gets at least this long to sync and close its files, even if `stopMs` is lower. */
+export const ONLY_COPY_MS = 600_000;
+/** The disk gets at least this long for any progress in closing its files, even if `stopMs` is lower. */
 const CLOSE_DISK_MS = 30_000;
 /** The pause before a stopping node retries a failed handover of objects. */
 const RETRY_PAUSE_MS = 500;
@@ -54,7 +57,7 @@ const RETRY_WINDOW_MS = 5_000;
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
-/** The timeout for each of the two waits in `#awaitReceiverOfRights`. */
+/** The timeout for each wait for a takeover of rights, or for their receiver. */
 const TAKE_OVER_MS = 5_000;
 
 const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
@@ -90,7 +93,7 @@ export class NodeExit {
   /** Why a `leave` has failed after the node had sent its clients away. */
   #lateLeaveFailure: string | undefined;
   /** Set by `close` if writes or objects may have been lost, or if an evicted node's data is still in its folder. */
-  closeFailure: MerganserError | undefined;
+  closeFailure: Error | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -119,7 +122,8 @@ export class NodeExit {
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
-    const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;
+    const waitReason =
+      this.#parts.partitions?.stoppingReason ?? this.#parts.departure.waitReason ?? this.#objectProgress;
     if (waitReason !== undefined) return waitReason;
     if (this.#lateLeaveFailure !== undefined) return this.#lateLeaveFailure;
     if (this.#isDrained) return this.#hasServingPeer ? DRAINED : DRAINED_AND_ALONE;
@@ -143,6 +147,7 @@ export class NodeExit {
     const requestedAt = driver.now();
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
     const { stopMs } = this.#options;
+    if (this.#parts.partitions !== undefined) this.closeFailure = await this.#parts.partitions.close();
     const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
     // Check before the node's own last writes, which change bounded counters but lose nothing of an application.
     const areWritesAtRisk = dataFolder === undefined && departure.wouldLoseWrites(requestedAt);
@@ -165,7 +170,8 @@ export class NodeExit {
     driver.stop();
     waits.close();
     await this.#releaseResources(isSaved);
-    engine.refuseReads(closedError);
+    // With partitions, this store has no keys of the application, and the status of the closed node still reads it.
+    if (this.#parts.partitions === undefined) engine.refuseReads(closedError);
   }
 
   /**
@@ -183,7 +189,7 @@ export class NodeExit {
     await Promise.resolve();
     this.#flushChanges();
     await this.#saveAndReplicate(requestedAt);
-    await this.#redirectClients();
+    await this.redirectClients();
     const isMember = !hasLeftOrWasEvicted(replicator.membership.own);
     // A node whose disk has the pending uploads continues them after its next start.
     const areObjectsAtRisk = isMember && !(await this.#saveToDisk());
@@ -222,21 +228,33 @@ export class NodeExit {
     endpoints.refusePeers();
     this.closeFailure = (await this.#closeDiskInTime(isSaved)) ?? this.closeFailure;
     memory.close();
-    access.unwatch();
+    if (this.#parts.host === undefined) access.unwatch();
     await endpoints.closeAll();
   }
 
-  /** Like `#closeDisk`, with a timeout. The work continues after it, so the folder stays locked while it can change. */
+  /**
+   * Like `#closeDisk`, but gives up after a whole timeout without progress: a slow disk can need minutes for thousands
+   * of slices. The work continues after the timeout, so the folder stays locked while it can change.
+   */
   #closeDiskInTime(isSaved: boolean): Promise<MerganserError | undefined> {
+    const { dataFolder, objects } = this.#parts;
     const { log, stopMs } = this.#options;
     const timeoutMs = Math.max(stopMs, CLOSE_DISK_MS);
     return new Promise((resolve, reject) => {
-      const cancel = realTimers.after(timeoutMs, () => {
-        const message = `the disk has not closed its files within ${timeoutMs} ms; check it before the next start`;
-        log.error({ code: 'DISK_FAILED' }, message);
-        resolve(new MerganserError('DISK_FAILED', message));
-      });
-      this.#closeDisk(isSaved).finally(cancel).then(resolve, reject);
+      let cancel: () => void;
+      const startTimeout = (): void => {
+        const [bytes, syncs] = [dataFolder?.journal.status.bytes, objects.completedSyncs];
+        cancel = realTimers.after(timeoutMs, () => {
+          if (dataFolder?.journal.status.bytes !== bytes || objects.completedSyncs !== syncs) return startTimeout();
+          const message = `the disk has saved nothing for ${timeoutMs} ms, and has not closed its files; check it before the next start`;
+          log.error({ code: 'DISK_FAILED' }, message);
+          resolve(new MerganserError('DISK_FAILED', message));
+        });
+      };
+      startTimeout();
+      this.#closeDisk(isSaved)
+        .finally(() => cancel())
+        .then(resolve, reject);
     });
   }
 
@@ -258,21 +276,22 @@ export class NodeExit {
   }
 
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
-  async drain(timeoutMs: number): Promise<void> {
+  async drain(timeoutMs: number, meet?: Meet): Promise<void> {
     this.checkOpen();
     if (this.#draining !== undefined) return this.#draining;
     this.#requireServingPeer();
     const restoreLimit = this.#parts.endpoints.liftBandwidthLimit();
-    this.#draining = this.#drain(timeoutMs).finally(restoreLimit);
+    this.#draining = this.#drain(timeoutMs, meet).finally(restoreLimit);
     return this.#draining;
   }
 
-  async #drain(timeoutMs: number): Promise<void> {
+  async #drain(timeoutMs: number, meet?: Meet): Promise<void> {
     const { departure, driver, waits } = this.#parts;
     driver.changeMembership((membership, now) => membership.announceStopping(now));
     // Sleeps for the full time: two nodes that are drained at the same moment must learn of each other.
     await waits.waitUntil(() => false, DRAIN_NOTICE_MS);
     try {
+      await this.#parts.partitions?.drain(timeoutMs);
       const requestedAt = driver.now();
       const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs });
       if (!isHandedOver) {
@@ -288,33 +307,36 @@ export class NodeExit {
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
       this.#requireServingPeer();
+      if (meet !== undefined) await meet(0);
     } catch (error) {
       this.#draining = undefined;
       this.#correctAnnouncement();
       throw error;
     }
-    await this.#redirectClients();
+    await this.redirectClients();
     this.#isDrained = true;
   }
 
   /** Whether some other member is neither down nor about to end. It need not be linked at this moment. */
   get #hasStayingPeer(): boolean {
     const { members, table } = this.#parts.replicator.membership;
-    return [...members.others()].some(({ node, down }) => !down && !isEnding(table.get(node) as MemberRow));
+    return [...members.others()].some(
+      ({ node, down }) => !down && !this.#parts.isSibling(node) && !isEnding(table.get(node) as MemberRow),
+    );
   }
 
   /** Whether a linked member can take this node's clients. A node that serves only its embedding application cannot. */
   get #hasServingPeer(): boolean {
     const { admin, replicator } = this.#parts;
     const takesClients = ({ node }: MemberStatus): boolean =>
-      !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
+      !this.#parts.isSibling(node) && !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
     return admin.members().some((member) => member.linked && member.state === 'alive' && takesClients(member));
   }
 
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
   #requireServingPeer(): void {
     if (this.#hasServingPeer) return;
-    const others = this.#parts.admin.members().filter(({ linked }) => linked);
+    const others = this.#parts.admin.members().filter(({ node, linked }) => linked && !this.#parts.isSibling(node));
     // A member that is `alive` but takes no clients is an embedded node without an address.
     const names = others
       .map(({ node, state }) => `${node} ${state === 'alive' ? 'has no address' : `is ${state}`}`)
@@ -330,13 +352,22 @@ export class NodeExit {
    * @param force whether to leave even if no other member has all data
    * @param onLeft called once the node has handed over everything, while its listener is still open. Receives the
    * number of slices that no other node has confirmed, which is 0 without `force`
+   * @param meet waits for the other threads of the server
    */
-  async leave(timeoutMs: number, force: boolean, onLeft?: (undeliveredSlices: number) => void): Promise<void> {
-    const { admin, driver, endpoints, objects, replicator, waits } = this.#parts;
+  async leave(
+    timeoutMs: number,
+    force: boolean,
+    onLeft?: (undeliveredSlices: number) => void,
+    meet?: Meet,
+  ): Promise<void> {
+    const { admin, driver, endpoints, objects, partitions, replicator, waits } = this.#parts;
     this.checkOpen();
+    partitions?.checkLeave(force);
     admin.announceLeave();
     this.#activeLeaves++;
     this.#lateLeaveFailure = undefined;
+    if (partitions !== undefined)
+      await partitions.leave(timeoutMs, force).catch((error: Error) => this.#failLeave(error.message));
     // First pass: hand over as much as possible while still serving clients, so that a failure does not affect them.
     await this.#runLeavePass(timeoutMs, force, 'copyToOthers');
     // A bucket has no successor if it has pending uploads that no remaining node could take over.
@@ -345,10 +376,13 @@ export class NodeExit {
       this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
     }
     await this.#awaitReceiverOfRights(force);
+    const failWithSibling = ({ message }: Error): never => this.#failLeave(message);
+    if (meet !== undefined) await meet(0).catch(failWithSibling);
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
     endpoints.liftBandwidthLimit();
-    await this.#redirectClients();
+    await this.redirectClients();
+    await this.#collectLastRights();
     await this.#finishUploads(driver.now() + timeoutMs);
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
     this.#endWritesForLeave();
@@ -356,10 +390,30 @@ export class NodeExit {
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');
     await waits.waitForPeers(timeoutMs);
+    if (meet !== undefined) undeliveredSlices = await meet(undeliveredSlices).catch(failWithSibling);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.(undeliveredSlices);
     await this.close();
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
+  }
+
+  /**
+   * Receives the rights that are on their way to this node. No node could spend those that arrive after its last write.
+   * Members give rights on request, and when they leave themselves.
+   */
+  async #collectLastRights(): Promise<void> {
+    const { engine, replicator, waits } = this.#parts;
+    const { actors, cluster, self, vv } = engine.replica;
+    engine.rights.endRequests();
+    const { dot } = engine;
+    this.#flushChanges();
+    await waits.waitUntil(() => cluster.acknowledged(vv).get(self) >= dot, LAST_WRITES_MS);
+    await waits.fresh({ timeoutMs: LAST_WRITES_MS });
+    // A receiver that leaves too may have made its last write. A serving member will soon be a better one.
+    const stays = (actor: number): boolean =>
+      replicator.membership.table.get(actors.get(actor).node)?.announced !== 'leaving';
+    const hasBestReceiver = (): boolean => cluster.servers().length === 0 || cluster.receiversOfRights().some(stays);
+    if (!hasBestReceiver() && engine.rights.hasUnused()) await waits.waitUntil(hasBestReceiver, TAKE_OVER_MS);
   }
 
   /** Gives up the uploads and the rights of a leaving node, and fences its store. */
@@ -440,7 +494,10 @@ export class NodeExit {
     }
     this.#activeLeaves--;
     const isStillEnding = this.isClosing || this.#activeLeaves > 0;
-    if (!isStillEnding) this.#hasBegunLastUploads = false;
+    if (!isStillEnding) {
+      this.#hasBegunLastUploads = false;
+      this.#parts.engine.rights.resumeRequests();
+    }
     this.#correctAnnouncement();
     this.#parts.admin.noteLeaveFailure(message);
     throw new MerganserError('TIMEOUT', message);
@@ -465,7 +522,8 @@ export class NodeExit {
    */
   #correctAnnouncement(): void {
     if (this.#activeLeaves > 0) return;
-    const { driver } = this.#parts;
+    const { driver, partitions } = this.#parts;
+    partitions?.stay(/* isDrained */ this.hasBegun);
     if (this.#draining !== undefined)
       driver.changeMembership((membership, now) => membership.announceOnlyStopping(now));
     else if (!this.hasBegun) driver.changeMembership((membership, now) => membership.announceStaying(now));
@@ -611,16 +669,25 @@ export class NodeExit {
    * clients, which connect to other nodes. A client repeats its unanswered writes there, so the other nodes must know
    * which of these writes were executed.
    */
-  async #redirectClients(): Promise<void> {
-    const { endpoints, engine, replicator, waits } = this.#parts;
+  async redirectClients(): Promise<void> {
+    const { driver, endpoints, engine, host, replicator, waits } = this.#parts;
+    // The copy of a partition redirects its clients at each move, while its node keeps running.
+    const isMove = host !== undefined && this.#activeLeaves > 0 && !this.#refusesClients;
     this.#refusesClients = true;
+    if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
+    if (isMove) endpoints.gateway?.sessions.storeConnected();
     this.#flushChanges();
+    // Members answer a barrier on arrival. An acknowledgement would wait for the next round of their copies.
+    if (isMove) driver.endBarrier(driver.beginBarrier());
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
-    const linkedMembersHaveAll = (): boolean => !members.membersLacking(vv).some(({ linked }) => linked);
-    await waits.waitUntil(linkedMembersHaveAll, LAST_WRITES_MS);
+    await waits.waitUntil(() => !members.membersLacking(vv).some(({ linked }) => linked), LAST_WRITES_MS);
+    // Every copy of the region counts: its link may return in a moment, and it may serve before this copy knows that.
+    const mayGetClients = ({ node }: { node: string }): boolean =>
+      members.get(node)?.region === this.#options.region && members.get(node)?.down === false;
+    if (isMove) await waits.waitUntil(() => !members.membersLacking(vv).some(mayGetClients), SLOW_COPY_MS);
     endpoints.disconnectClients();
   }
 }

@@ -21,6 +21,7 @@
  *   `hasServed`     whether a member has finished joining, and so has received the data of the cluster
  *   backing store   an external object store, such as S3, to which a bucket is uploaded
  */
+import { qualifiedCluster } from '../base/cluster-name.js';
 import type { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
 import { isDownFor } from '../sync/membership/member.js';
@@ -31,6 +32,9 @@ import type { Credentials } from './access/credentials.js';
 import { Tokens } from './access/tokens.js';
 import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
+import { ClientTally } from './clients/tally.js';
+import type { SessionQuota } from './clients/session-quota.js';
+import { TurnQueue } from './clients/turn-queue.js';
 import { checkName, type ListenAddress } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
@@ -46,6 +50,7 @@ import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
 import { RELEASE } from './package-folder.js';
 import type { OpenedStorage } from './object-storage.js';
+import type { CopyHost, PartitionsPort } from './partitions/ports.js';
 import { Deflation } from './peers/deflate.js';
 import { advertisedAddresses } from './peers/advertised-addresses.js';
 import { MemberDialler } from './peers/member-dialler.js';
@@ -60,6 +65,7 @@ import { StoredData } from './storage/stored-data.js';
 import { realTimers } from './timers.js';
 import { describeTransfer } from './transfer-progress.js';
 import { Waits } from './waits.js';
+import { thisThread } from './this-thread.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -75,7 +81,22 @@ export interface NodeResources {
   readonly credentials: Credentials;
   /** The object storage: where the bytes of objects are. The data of keys is in `folder`. */
   readonly storage: OpenedStorage;
+  /** Set if these are the parts of a partition's copy (partitions/copy.ts): what it shares with its node. */
+  readonly host?: CopyHost;
 }
+
+/**
+ * Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. They also wait longer
+ * before they repeat anything, because their messages queue behind those of all other copies. The node detects a link
+ * that is really silent, and ends its channels.
+ */
+const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000 };
+/** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
+const COPY_RIGHTS_CHECK_MS = 1_000;
+/** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
+const RESTING_MEMORY_SHARE = 0.6;
+/** Their journals are compacted earlier, or a node with little data would read gigabytes at its start. */
+const COPY_CHECKPOINT_BYTES = 4 << 20;
 
 export class NodeParts {
   readonly engine: Engine;
@@ -110,6 +131,17 @@ export class NodeParts {
   readonly history: History;
   /** Checks the credentials and permissions of clients. */
   readonly access: AccessControl;
+  /** The work of clients that was postponed to later turns of the event loop. */
+  readonly turns: TurnQueue;
+  readonly tally: ClientTally;
+  /** The quotas of sessions of the node and its copies of partitions, which count together. */
+  readonly quotas: Set<SessionQuota>;
+  /** Set for the copy of a partition. */
+  readonly host: CopyHost | undefined;
+  /** Set by `createNode` for a node with partitions. */
+  partitions: PartitionsPort | undefined;
+  /** Whether a member ends together with this node. Never for a copy, which can move to another thread. */
+  readonly isSibling = (node: string): boolean => this.host === undefined && thisThread.isSibling(node);
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
@@ -126,28 +158,27 @@ export class NodeParts {
   readonly #listening: ListenAddress | undefined;
 
   constructor(options: ResolvedOptions, resources: NodeResources) {
-    const { listening, folder, credentials, storage } = resources;
+    const { listening, folder, credentials, storage, host } = resources;
     const { log, dropAfterMs, maxMemory } = options;
     this.#options = options;
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
-    this.internalErrors = new InternalErrors(log);
+    this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
+    this.turns = host?.turns ?? new TurnQueue();
+    this.tally = host?.tally ?? new ClientTally();
+    this.quotas = host?.quotas ?? new Set();
+    this.host = host;
 
     // The data, in memory and on disk.
     const engine = makeEngine(options, resources);
     this.engine = engine;
-    this.memory = new MemoryControl(engine, {
-      maxBytes: maxMemory,
-      folder: folder?.path,
-      log,
-      fullMember: () => this.replicator.fullMember,
-    });
+    this.memory = this.#makeMemoryControl(folder);
     // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
     const budget = (): number =>
       connectionBudget(maxMemory, this.memory.releasableBytes + this.engine.replica.snapshotCopies.bytes);
     const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
-    this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
-    this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);
+    this.connectionMemory = host?.connectionMemory ?? new ConnectionMemory(budget, log, clientLimit);
+    this.transferMemory = host?.transferMemory ?? new ConnectionMemory(() => transferBudget(maxMemory), log);
     this.dataFolder = folder && this.#makeStoredData(folder);
     // Access tokens expire by `likelyTime`: the wall clock, unless it has jumped and another node contradicts it.
     const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
@@ -156,7 +187,7 @@ export class NodeParts {
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
-    this.access = new AccessControl({ credentials, tokens, timers: realTimers, log });
+    this.access = host?.access ?? new AccessControl({ credentials, tokens, timers: realTimers, log });
     this.objects = createObjects(this, options, storage);
     this.endpoints = new Endpoints({
       store: engine,
@@ -168,15 +199,28 @@ export class NodeParts {
       connectionMemory: this.connectionMemory,
       transferMemory: this.transferMemory,
       access: this.access,
+      turns: this.turns,
+      tally: this.tally,
+      isCopy: resources.host !== undefined,
+      quotas: this.quotas,
       readyForMs: () => this.readiness.readyForMs,
     });
 
     // The parts behind the methods of the node, and behind its start and stop.
-    const { driver, replicator } = this;
+    const { driver, replicator, isSibling } = this;
     this.waits = new Waits(engine, driver);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
-    this.departure = new Departure({ store: engine, replicator, driver, waits: this.waits, log, dropAfterMs });
+    this.departure = new Departure({
+      store: engine,
+      replicator,
+      driver,
+      waits: this.waits,
+      log,
+      dropAfterMs,
+      isCopy: host !== undefined,
+      isSibling,
+    });
     this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
       this.internalErrors.reportRejection(this.endpoints.dialMembers(urls)),
     );
@@ -235,17 +279,21 @@ export class NodeParts {
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, credentials, storage }: NodeResources): Replicator {
-    const { cluster, region, compress } = this.#options;
+  #makeReplicator({ isTemporary, listening, credentials, storage, host }: NodeResources): Replicator {
+    const { partitions, region, compress } = this.#options;
     return new Replicator(this.engine, {
       identity: newIdentity(),
-      cluster,
+      cluster: qualifiedCluster(this.#options),
       region,
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
-      buckets: storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
-      isFirst: () => this.isBootstrapped,
+      buckets: (host ?? storage).backed.map(({ bucket }) => hashOfBucket(bucket)),
+      isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
+      // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
+      mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
+      hasChannels: partitions > 1 && host === undefined,
+      ...(host && { ...COPY_TIMES, isKnownAlive: host.isKnownAlive }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: Date.now,
@@ -255,20 +303,32 @@ export class NodeParts {
     });
   }
 
+  #makeMemoryControl(folder: Folder | undefined): MemoryControl {
+    return new MemoryControl(this.engine, {
+      maxBytes: this.#options.maxMemory,
+      folder: folder?.path,
+      log: this.#options.log,
+      fullMember: () => this.replicator.fullMember,
+      host: this.host?.memory,
+    });
+  }
+
   #makeStoredData(folder: Folder): StoredData {
-    const { cluster, fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
+    const { fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
     return new StoredData({
       folder,
       store: this.engine,
-      cluster,
+      cluster: qualifiedCluster(this.#options),
       fsync,
       log,
       onSynced: () => this.driver.notifySoon(),
       isAlone: () => this.isAlone,
-      hasSeeds: join.length > 0,
+      hasSeeds: join.length > 0 || this.host?.hasOtherHolders === true,
       acceptDamage,
+      ...(this.host && { checkpointBytes: COPY_CHECKPOINT_BYTES }),
       checkMemory: () => this.memory.checkWhileLoading(),
-      ghostBytes: ghostBudget(maxMemory),
+      // The copies of partitions read their journals at the same time.
+      ghostBytes: ghostBudget(maxMemory) / this.#options.partitions,
     });
   }
 
@@ -295,7 +355,8 @@ export class NodeParts {
   #makeHistory(): History {
     const { node } = this.engine.replica;
     const { region } = this.#options;
-    const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: this.peers() });
+    const peers = () => this.partitions?.admin.peers(this.peers()) ?? this.peers();
+    const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: peers() });
     return new History(realTimers, Date.now, measure);
   }
 
@@ -307,7 +368,7 @@ export class NodeParts {
       journal: this.dataFolder?.journal,
       memberFile: this.dataFolder?.members,
       flushMs,
-      transport: {
+      transport: this.host?.transport ?? {
         send: (link, bytes) => this.endpoints.send(link, bytes),
         close: (link, code, message) => this.endpoints.close(link, code, message),
       },
@@ -315,10 +376,21 @@ export class NodeParts {
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
-      relayEviction: (order) => this.internalErrors.reportRejection(this.endpoints.relayEviction(order)),
+      relayEviction: (order) => {
+        // Each copy of a partition derives its evictions by itself.
+        if (this.host === undefined) this.internalErrors.reportRejection(this.endpoints.relayEviction(order));
+      },
       fetchEvictions: (link) => this.internalErrors.reportRejection(this.endpoints.fetchEvictions(link)),
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
+      onChannels: (link, items) => this.partitions?.received(link, items),
+      group: this.host?.drivers,
+      needsIdleSteps: () =>
+        !this.readiness.isReady ||
+        this.waits.hasPending ||
+        this.engine.replica.expiryIndex.count > 0 ||
+        this.memory.limit.share > RESTING_MEMORY_SHARE,
+      onWritable: () => this.partitions?.writableChanged(),
     });
   }
 
@@ -340,7 +412,8 @@ export class NodeParts {
       peers: () => this.peers(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
-      hasOwnData: () => this.hasOwnData,
+      hasOwnData: this.host?.isComplete ?? (() => this.hasOwnData),
+      copyBlocker: this.host?.blocker,
       // The members that have reported writes which this node lacks, to this run or before a restart.
       membersAhead: () => [
         ...membership.members.membersAhead(this.engine.replica.vv),
@@ -348,7 +421,7 @@ export class NodeParts {
       ],
       predatesData: (member) => this.#predatesData(member),
       // A joining node is *searching* while it may still find a member with data.
-      searching: () => membership.searching,
+      searching: () => (this.host === undefined ? membership.searching : []),
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.recentLinkRefusal,
@@ -357,9 +430,10 @@ export class NodeParts {
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
-      // A lack of memory delays the start only if no other member is full too.
+      // A lack of memory delays the start only if no other member is full too. A copy of a partition may be the
+      // last one, so it serves anyway.
       soleMemoryShortage: () =>
-        this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
+        !this.host && this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
       ready: (missingSeeds) => {
@@ -384,9 +458,10 @@ export class NodeParts {
   /** Called when the node becomes ready. Announces that to the members, and resumes the uploads of the previous run. */
   #beginServing(): void {
     const { membership } = this.replicator;
-    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
     this.#awaitedMembers.forget();
     this.driver.changeMembership((_, now) => membership.announceServing(now));
+    if (this.host !== undefined) return;
+    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
     const areAllMembersUp = runningMembers(this).length === [...membership.members.others()].length;
     // Defer these tasks to a later turn, because this method runs inside a step of the driver.
     realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
@@ -396,27 +471,32 @@ export class NodeParts {
   /** The last part of each step of the driver. */
   #finishStep(): void {
     const now = this.driver.now();
-    this.memory.check();
+    this.memory.check(/* mayMeasure */ this.host?.drivers.claimMeasurement(now));
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
+    this.partitions?.step();
     this.waits.check();
     // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
+    if (this.host !== undefined) return;
     if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
     this.memberDialler.check(now);
   }
 }
 
 /** Creates the empty store of a new run of the node. */
-function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previousIncarnation }: NodeResources): Engine {
+function makeEngine(
+  { ttl, cache, maxMemory }: ResolvedOptions,
+  { name, previousIncarnation, host }: NodeResources,
+): Engine {
   const node = checkName(name);
   const engine = new Engine({ node, incarnation: nextIncarnation(previousIncarnation), clock: Date.now });
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.
-  engine.rights.assignInitialRights();
+  engine.rights.assignInitialRights(host && COPY_RIGHTS_CHECK_MS);
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;

@@ -46,6 +46,7 @@ import type { ResolvedOptions } from './node-options.js';
 import { NodeParts, type NodeResources } from './node-parts.js';
 import type { NodeStatus, StorageStatus } from './status.js';
 import { runObjectStorage } from './object-storage.js';
+import type { PartitionAdminPort, WholeRegionPort } from './partitions/ports.js';
 import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
@@ -53,15 +54,22 @@ import { DownloadLimit } from './storage/download-limit.js';
 import { exportKeys, ImportMemory, type ImportOptions, importKeys } from './storage/export.js';
 import { membersOf } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
-import { type Fresh, type Verification, type VerifyOptions, WAIT_OPTION_KEYS, type WaitOptions } from './waits.js';
+import {
+  type Fresh,
+  type Verification,
+  type VerifyOptions,
+  WAIT_OPTION_KEYS,
+  type KeyedWaitOptions,
+  type WaitOptions,
+} from './waits.js';
+import { thisProcess } from './process-requests.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
-const HAND_OVER_MS = 30_000;
+export const HAND_OVER_MS = 30_000;
 /** The timeout for writing restored or imported data to disk. Below the five-minute timeout of a client's `fetch`. */
 const DISK_MS = 240_000;
 
 export class MerganserNode {
-  readonly store: Store;
   /** Objects of any size, in buckets. */
   readonly objects: ObjectStore;
   readonly name: string;
@@ -83,11 +91,36 @@ export class MerganserNode {
     this.#log = options.log;
     this.#parts = new NodeParts(options, resources);
     this.#exit = new NodeExit(resources.name, options, this.#parts, resources.isTemporary);
-    this.store = this.#parts.engine.publicStore;
     this.objects = this.#parts.objects;
     this.name = resources.name;
     this.region = options.region;
     this.cluster = options.cluster;
+  }
+
+  /** All keys, with synchronous calls. Errors: CROSS_PARTITION with the option `partitions`; use `storeOf` then. */
+  get store(): Store {
+    if (this.#parts.partitions === undefined) return this.#parts.engine.publicStore;
+    const remedy = 'use node.storeOf(key) for the keys at this node, or connect(node.url) for all keys';
+    throw new MerganserError('CROSS_PARTITION', `a node with partitions has no store with all keys: ${remedy}`);
+  }
+
+  /**
+   * The store of the partition of `key`; without partitions, `store`. Ask again for each use, because partitions move.
+   * Errors: BAD_KEY, WRONG_NODE, PARTITION_UNAVAILABLE.
+   */
+  storeOf(key: string, options?: NoOptions): Store {
+    refuseOptions(options);
+    return this.#parts.partitions?.storeOf(key) ?? this.store;
+  }
+
+  /** @internal */
+  get parts(): NodeParts {
+    return this.#parts;
+  }
+
+  /** @internal */
+  get exit(): NodeExit {
+    return this.#exit;
   }
 
   /**
@@ -96,12 +129,15 @@ export class MerganserNode {
    * @internal
    */
   async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
-    const { endpoints, driver, replicator } = this.#parts;
+    const { endpoints, driver, host, partitions, replicator } = this.#parts;
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
-    if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
+    if (listener !== undefined || host !== undefined) {
+      const handlers = await endpoints.open(this.#httpSource());
+      if (listener !== undefined) endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
+    }
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
@@ -111,17 +147,21 @@ export class MerganserNode {
   }
 
   #startBackgroundWork(): void {
-    const { access, history, internalErrors, objects, readiness } = this.#parts;
-    access.watch();
-    this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
+    const { access, history, host, internalErrors, objects, readiness } = this.#parts;
+    if (host === undefined) access.watch();
+    // The copy of a partition has no objects, but saves its documents in the buckets of its node.
+    if (host === undefined || host.backed.length > 0)
+      this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
     readiness.begin();
-    history.start();
+    if (host === undefined) history.start();
   }
 
   /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
   async ready(options?: NoOptions): Promise<void> {
     refuseOptions(options);
-    return keepAlive(this.#parts.readiness.waitUntilReady());
+    const { partitions, readiness } = this.#parts;
+    await keepAlive(readiness.waitUntilReady());
+    if (partitions !== undefined) await keepAlive(partitions.ready());
   }
 
   /**
@@ -129,8 +169,7 @@ export class MerganserNode {
    * and is not stopping.
    */
   get isReady(): boolean {
-    // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
-    return this.#isServing && this.#parts.readiness.lateTransfer === undefined;
+    return this.#isServing && this.joiningReason === undefined;
   }
 
   /**
@@ -154,7 +193,9 @@ export class MerganserNode {
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */
   get joiningReason(): string | undefined {
     if (this.#exit.isClosing) return undefined;
-    if (this.#parts.readiness.isReady) return this.#parts.readiness.lateTransfer;
+    const { partitions, readiness } = this.#parts;
+    // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
+    if (readiness.isReady) return readiness.lateTransfer ?? partitions?.joiningReason;
     const { storage } = this;
     if (storage?.read !== undefined && storage.read < 1)
       return `reading ${storage.folder} (${Math.floor(100 * storage.read)} %)`;
@@ -216,8 +257,11 @@ export class MerganserNode {
    * was taken (`store.token()`). Errors: BAD_TOKEN; LOST_WRITES as soon as it is certain that some of the writes exist
    * on no node; TIMEOUT, which names the missing writes; BAD_ARGUMENT, SHUTTING_DOWN.
    */
-  async waitFor(token: string, options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForToken(token, checkKnown(options, WAIT_OPTION_KEYS));
+  async waitFor(token: string, options: KeyedWaitOptions = NO_OPTIONS): Promise<void> {
+    await (this.#parts.partitions ?? this.#parts).waits.waitForToken(
+      token,
+      checkKnown(options, { ...WAIT_OPTION_KEYS, key: true }),
+    );
   }
 
   /**
@@ -225,7 +269,7 @@ export class MerganserNode {
    * timeout. The result names the regions for which this is uncertain. Errors: BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async fresh(options: WaitOptions = NO_OPTIONS): Promise<Fresh> {
-    return this.#parts.waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
+    return (this.#parts.partitions ?? this.#parts).waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -233,7 +277,7 @@ export class MerganserNode {
    * the disk of this node has it. Errors: TOO_FEW_REGIONS, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async durable(copies: number | 'disk', options: WaitOptions = NO_OPTIONS): Promise<void> {
-    await this.#parts.waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
+    await (this.#parts.partitions ?? this.#parts).waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
   }
 
   /**
@@ -241,17 +285,18 @@ export class MerganserNode {
    * bounded counter requests the missing rights from other regions. Gives up after two seconds by default.
    * Errors: INSUFFICIENT_RIGHTS and all errors of `work`; SHUTTING_DOWN.
    */
-  async acquire<T>(work: (store: Store) => Synchronous<T>, options: WaitOptions = NO_OPTIONS): Promise<T> {
-    return this.#parts.waits.retryWithRights(
-      () => this.store.transaction<T>(work),
-      checkKnown(options, WAIT_OPTION_KEYS),
-    );
+  async acquire<T>(work: (store: Store) => Synchronous<T>, options: KeyedWaitOptions = NO_OPTIONS): Promise<T> {
+    const { partitions, waits } = this.#parts;
+    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true });
+    const attempt = (store: Store): T => store.transaction<T>(work);
+    return partitions?.waits.acquire(attempt, checked) ?? waits.retryWithRights(() => attempt(this.store), checked);
   }
 
   /** Saves and loads the documents of a collection whose policy names a bucket. Errors: BAD_KEY. */
   backing<T = AnyDocument>(collection: string, options?: NoOptions): CollectionBacking<T> {
     refuseOptions(options);
     checkCollectionName(collection);
+    if (this.#wholeRegion !== undefined) return this.#wholeRegion.backing(collection);
     const { collections } = this.#parts.objects;
     return {
       save: (id) => keepAlive(collections.save(collection, id)),
@@ -266,7 +311,7 @@ export class MerganserNode {
    */
   async verify(options: VerifyOptions = NO_OPTIONS): Promise<Verification[]> {
     const { repair = false, ...wait } = checkKnown(options, { ...WAIT_OPTION_KEYS, repair: true });
-    return auditCall(this.#log, 'verify', () => this.#parts.waits.verify(repair, wait));
+    return auditCall(this.#log, 'verify', () => (this.#wholeRegion ?? this.#parts.waits).verify(repair, wait));
   }
 
   /**
@@ -277,7 +322,7 @@ export class MerganserNode {
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
     refuseOptions(options);
-    return auditCall(this.#log, 'backup', () => this.#parts.backups.write());
+    return auditCall(this.#log, 'backup', () => this.#wholeRegion?.backup() ?? this.#parts.backups.write());
   }
 
   /**
@@ -299,11 +344,29 @@ export class MerganserNode {
 
   /**
    * Removes a member that will not return. The other nodes then stop keeping tombstones for it. Errors: NOT_FOUND,
-   * BAD_ARGUMENT, MEMBER_ALIVE.
+   * BAD_ARGUMENT; without `force`, MEMBER_ALIVE, or PARTITION_UNAVAILABLE if it has the only copy of a partition.
    */
   evict(node: string, options: { readonly force?: boolean } = NO_OPTIONS): MemberStatus {
     const { force } = checkKnown(options, { force: true });
-    return auditCall(this.#log, 'evict', () => this.#parts.admin.evict(node, force === true), node);
+    return auditCall(this.#log, 'evict', () => this.#evict(node, force === true), node);
+  }
+
+  /** Pauses the moves of partitions in all regions. Moves that have begun are completed. Errors: BAD_ARGUMENT, NOT_READY. */
+  pausePartitions(options?: NoOptions): void {
+    refuseOptions(options);
+    auditCall(this.#log, 'partitions pause', () => this.#partitionAdmin().pause(true));
+  }
+
+  /** Lets partitions move again. Errors: BAD_ARGUMENT, NOT_READY. */
+  resumePartitions(options?: NoOptions): void {
+    refuseOptions(options);
+    auditCall(this.#log, 'partitions resume', () => this.#partitionAdmin().pause(false));
+  }
+
+  /** Gives up the data of lost partitions, so that they serve again. Returns their numbers. Errors: BAD_ARGUMENT, NOT_READY. */
+  resetPartitions(options?: NoOptions): number[] {
+    refuseOptions(options);
+    return auditCall(this.#log, 'partitions reset', () => this.#partitionAdmin().reset());
   }
 
   /**
@@ -343,7 +406,7 @@ export class MerganserNode {
   status(options?: NoOptions): NodeStatus {
     refuseOptions(options);
     const { engine, endpoints, memory, connectionMemory, admin } = this.#parts;
-    return nodeStatus(engine, {
+    const source = {
       node: this.name,
       region: this.region,
       cluster: this.cluster,
@@ -365,7 +428,8 @@ export class MerganserNode {
       seeds: endpoints.seeds(),
       members: admin.members(),
       problems: partProblems(this.#parts),
-    });
+    };
+    return this.#parts.partitions?.admin.nodeStatus(source) ?? nodeStatus(engine, source);
   }
 
   /**
@@ -374,7 +438,7 @@ export class MerganserNode {
    */
   async digest(options?: NoOptions): Promise<ExactDigest> {
     refuseOptions(options);
-    return this.#parts.digests.compute();
+    return this.#wholeRegion?.digest() ?? this.#parts.digests.compute();
   }
 
   /**
@@ -390,6 +454,10 @@ export class MerganserNode {
   /** Set by `close` if writes or objects may be lost, or an evicted node's data is still in its folder. @internal */
   get closeFailure(): Error | undefined {
     return this.#exit.closeFailure;
+  }
+
+  get #wholeRegion(): WholeRegionPort | undefined {
+    return this.#parts.partitions?.wholeRegion;
   }
 
   /** The members that this evicted node knew. The table is not complete, because others may have joined since. */
@@ -432,23 +500,27 @@ export class MerganserNode {
 
   /** The data and functions behind the HTTP endpoints. */
   #httpSource(): EndpointsSource {
-    const { admin, backups, driver, engine, internalErrors, waits } = this.#parts;
+    const { backups, driver, engine, internalErrors, waits } = this.#parts;
+    const region = this.#wholeRegion;
     const exportLimit = new DownloadLimit('exports');
     return {
       node: engine.replica.node,
+      isReady: () => this.isReady,
       status: () => this.status(),
       reportError: (error) => internalErrors.report(error),
       digest: () => this.digest(),
       history: () => this.#parts.history.report(),
       vv: () => engine.vv(),
-      verify: (repair) => waits.verify(repair, {}),
+      verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
       joining: () => this.joiningReason,
-      backup: () => backups.write(),
+      backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
-      exportKeys: (prefix) => exportLimit.admit(exportKeys(engine, prefix)),
-      importKeys: (lines, options) => this.#importKeys(lines, options),
-      evict: (node, force) => admin.evict(node, force),
+      evict: (node, force) => this.#evict(node, force),
+      partitionAdmin: () => this.#partitionAdmin(),
+      exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? exportKeys(engine, prefix)),
+      importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
+      ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
       evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
@@ -464,6 +536,7 @@ export class MerganserNode {
       objects: this.#parts.objects,
       access: this.#parts.access,
       log: this.#log,
+      ...(this.#parts.host === undefined && thisProcess.requests?.(this)),
     };
   }
 
@@ -492,6 +565,17 @@ export class MerganserNode {
     throw new MerganserError('DISK_FAILED', `${state}: ${reason}`);
   }
 
+  #evict(node: string, force: boolean): MemberStatus {
+    if (!force) this.#parts.partitions?.admin.checkEviction(node);
+    return this.#parts.admin.evict(node, force);
+  }
+
+  #partitionAdmin(): PartitionAdminPort {
+    this.#exit.checkOpen();
+    if (this.#parts.partitions !== undefined) return this.#parts.partitions.admin;
+    throw new MerganserError('BAD_ARGUMENT', 'the cluster has no partitions, so each node holds all keys');
+  }
+
   #bootstrap(): void {
     this.#parts.isBootstrapped = true;
     // The store may have writes of non-members, for example from another cluster's backup. Declare those nodes ended.
@@ -500,7 +584,7 @@ export class MerganserNode {
 
   async #restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary> {
     this.#exit.checkOpen();
-    const summary = await this.#parts.backups.restore(backup, options);
+    const summary = await (this.#wholeRegion ?? this.#parts.backups).restore(backup, options);
     await this.#waitForDisk();
     return summary;
   }

@@ -27,6 +27,11 @@ export interface WaitOptions {
 /** The keys of `WaitOptions`, with which `checkKnown` rejects unknown options. */
 export const WAIT_OPTION_KEYS: Readonly<Record<keyof WaitOptions, true>> = { timeoutMs: true, signal: true };
 
+export interface KeyedWaitOptions extends WaitOptions {
+  /** With partitions: selects the store, as in `node.storeOf(key)`. */
+  readonly key?: string;
+}
+
 export interface VerifyOptions extends WaitOptions {
   /** Also repairs differences whose cause can only be guessed. */
   readonly repair?: boolean;
@@ -67,7 +72,7 @@ export interface Verification {
 }
 
 /** Default timeouts: of most waits, and of `verify`. */
-const DEFAULT_WAIT_MS = 10_000;
+export const DEFAULT_WAIT_MS = 10_000;
 const DEFAULT_VERIFY_MS = 60_000;
 /** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
 export const RIGHTS_MS = 2_000;
@@ -76,7 +81,7 @@ export const RIGHTS_RETRY_MS = 10;
 /** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
 const BARRIER_INTERVAL_MS = 500;
 /** The number of different cells that a verification lists. */
-const MAX_NAMES = 100;
+export const MAX_NAMES = 100;
 const UNFINISHED: ComparisonResult = {
   compared: false,
   reason: 'the comparison has not finished',
@@ -255,6 +260,10 @@ export class Waits {
   /** Checks all conditions; called after each step. */
   check(): void {
     for (const waiting of this.#pending) settleIfOver(waiting.attempt, waiting);
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
   }
 
   /** Rejects the present waits because the node stops. */

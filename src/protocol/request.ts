@@ -24,6 +24,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { Reader, Writer } from '../base/bytes.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
@@ -156,11 +157,24 @@ export function encodeBye(): Uint8Array {
   return Uint8Array.of(BYE);
 }
 
+export function isBye(message: Uint8Array): boolean {
+  return message[0] === BYE;
+}
+
+/** Decodes a HELLO; undefined for another kind of message. Errors: MALFORMED_MESSAGE, UNSUPPORTED_VERSION. */
+export function helloIn(message: Uint8Array): ClientHello | undefined {
+  return message[0] === HELLO ? readHello(new Reader(message.subarray(1))) : undefined;
+}
+
+/** The writer of the last finished batch. Allocating one takes longer than encoding a short batch. */
+let idleWriter: Writer | undefined;
+
 /** Builds a batch item by item. `ClientMessageHandler` explains the header fields and the items. */
 export class BatchWriter {
-  readonly #writer: Writer = new Writer();
+  readonly #writer: Writer = IN_PAGE ? new Writer() : (idleWriter ?? new Writer());
 
   constructor(first: number, acked: number, durable: number) {
+    if (!IN_PAGE) idleWriter = undefined;
     this.#writer.byte(BATCH);
     this.#writer.uint(first);
     this.#writer.uint(acked);
@@ -216,8 +230,11 @@ export class BatchWriter {
     return this.#writer.length;
   }
 
+  /** Must be the last call. */
   finish(): Uint8Array {
-    return this.#writer.finish();
+    if (IN_PAGE) return this.#writer.finish();
+    idleWriter = this.#writer;
+    return idleWriter.take();
   }
 }
 

@@ -38,6 +38,7 @@ import type { Counter } from './handles/counter.js';
 import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
 import { Presence } from './handles/presence.js';
+import { OwnRegister } from './handles/own-register.js';
 import { Register } from './handles/register.js';
 import { SessionSums } from './handles/session-sums.js';
 import { counterOfSums } from './session-entries.js';
@@ -125,6 +126,11 @@ export class Engine extends Store {
     return new Register<T>(this.#access, RESERVED + name);
   }
 
+  /** Like `reservedRegister`, for one that is written often, and rarely by other nodes. */
+  ownRegister<T>(name: string): OwnRegister<T> {
+    return new OwnRegister<T>(this.#access, RESERVED + name);
+  }
+
   /** A map under a reserved name. */
   reservedMap(name: string): MapHandle {
     return new MapHandle(this.#access, RESERVED + name);
@@ -207,6 +213,11 @@ export class Engine extends Store {
   /** Runs writes under the higher memory limit that applies to writes replicated from other nodes. */
   withReplicationMemoryLimit<T>(work: () => T): T {
     return this.#access.guard.withReplicationMemoryLimit(work);
+  }
+
+  /** Runs writes that are never refused for lack of memory. */
+  withoutMemoryCheck<T>(work: () => T): T {
+    return this.#access.guard.withoutMemoryCheck(work);
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { registeredTags } from '../crdt/registry.js';
 import { DEFAULT_MAX_SKEW_MS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
+import type { IncarnationId } from './membership/member-table.js';
 import type { Compression } from './wire/compressed-message.js';
 import type { Identity } from './wire/identity.js';
 import type { MemoryReport } from './wire/heartbeat-message.js';
@@ -56,8 +57,12 @@ export interface ReplicatorOptions {
   readonly isFirst?: () => boolean;
   /** Whether no other node can connect to this one. Such a node may also assume that it knows all members. */
   readonly isAlone?: () => boolean;
+  /** False while a node that is no known member may have writes of an earlier run (replication/actor-reuse.ts). */
+  readonly mayReuseActor?: () => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
   readonly hasSecret?: boolean;
+  /** Whether the links also carry the channels of partitions (partitions/channels.ts). */
+  readonly hasChannels?: boolean;
   readonly memory?: MemoryPort;
   readonly disk?: DiskPort;
   /** Without it, messages are neither sent nor accepted in compressed form. */
@@ -73,6 +78,11 @@ export interface ReplicatorOptions {
   readonly silenceMs?: number;
   /** A member without a link counts as down after this time. */
   readonly downAfterMs?: number;
+  /**
+   * Whether a silent member is known to run, and so need not be suspected. The copies of partitions leave that to their
+   * node. One broken link would otherwise cause a suspicion and a signed refutation in every partition.
+   */
+  readonly isKnownAlive?: (member: IncarnationId) => boolean;
   /** Temporary members that are down for this long are evicted. */
   readonly temporaryMs?: number;
   /** Once the member table has over twice this many departed or evicted nodes, it is trimmed to this many. */
@@ -139,7 +149,9 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   },
   isFirst: () => true,
   isAlone: () => false,
+  mayReuseActor: () => true,
   hasSecret: false,
+  hasChannels: false,
   memory: UNLIMITED_MEMORY,
   disk: NO_DISK,
   compression: undefined,
@@ -148,6 +160,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   heartbeatMs: 1000,
   silenceMs: 5000,
   downAfterMs: 3000,
+  isKnownAlive: () => false,
   temporaryMs: 86_400_000,
   keptMembers: 32,
 

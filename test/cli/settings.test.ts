@@ -25,6 +25,8 @@ describe('a setting', () => {
     expect(readSettings({}, {})).toEqual({
       node: {
         region: 'local',
+        moveRate: 50_000_000,
+        repairAfterMs: 60_000,
         cluster: 'merganser',
         listen: { host: '127.0.0.1', port: 7400 },
         dropAfterMs: 3_600_000,
@@ -257,4 +259,9 @@ it('docs/server.md lists all settings; `vitest -u` writes the list', async () =>
   const text = await readFile(page, 'utf8');
   const [before = '', after = ''] = text.split(/\| flag \| environment \|.*?(?=\n\n)/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
+});
+
+it('collects writes for longer with partitions, unless --flush is set', () => {
+  expect(readSettings({ partitions: '64' }, {}).node.flushMs).toBe(25);
+  expect(readSettings({ partitions: '64', flush: '4' }, {}).node.flushMs).toBe(4);
 });

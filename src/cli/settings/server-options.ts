@@ -12,10 +12,15 @@ import {
   checkBandwidth,
   checkMemory,
   checkName,
+  checkPartitions,
+  checkWeight,
+  DEFAULT_MOVE_RATE,
+  DEFAULT_REPAIR_AFTER_MS,
   DEFAULT_CLUSTER,
   DEFAULT_COPIES,
   DEFAULT_DROP_AFTER_MS,
   DEFAULT_FLUSH_MS,
+  PARTITIONED_FLUSH_MS,
   DEFAULT_FSYNC,
   DEFAULT_GRACE_MS,
   DEFAULT_HOST,
@@ -42,11 +47,12 @@ import {
   prefixIn,
 } from './option-values.js';
 
-/** The options of the node, plus the logging options of the process that runs it. */
+/** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
   readonly listen?: ListenAddress;
   readonly jsonLogs?: boolean;
   readonly logLevel?: string;
+  readonly threads?: number | 'auto';
 }
 
 export interface ServerOption {
@@ -173,7 +179,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     name: 'flush',
     value: '<time>',
     help: 'under load, how long a write waits for others to share its frame',
-    details: 'A write after a pause is sent at once',
+    details: `A write after a pause is sent at once. With partitions, the default is ${PARTITIONED_FLUSH_MS}, and an overloaded node can wait up to 500 ms`,
     defaultText: `${DEFAULT_FLUSH_MS}`,
     read: ([time]) => ({ flushMs: millisecondsIn(time, MAX_NODE_MS.flushMs) }),
   },
@@ -233,10 +239,54 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'copies',
     value: '<number>',
-    help: 'how many nodes of each region have the bytes of an object',
+    help: 'how many nodes of each region hold a partition, and the bytes of an object',
     details: 'Give all nodes the same',
     defaultText: `${DEFAULT_COPIES}`,
     read: ([text]) => ({ copies: countIn(text) }),
+  },
+  {
+    name: 'partitions',
+    value: '<number>',
+    help: 'divides the keys among the nodes of each region; 64 suits most clusters',
+    details: 'Give all nodes the same. It cannot be changed later; see [partitions](partitions.md)',
+    withoutValue: 'every node holds all keys',
+    read: ([text]) => ({ partitions: checkPartitions(Number(text)) }),
+  },
+  {
+    name: 'threads',
+    value: '<number>',
+    help: 'with --partitions, how many cores to use, or auto; each thread takes the next port',
+    details: 'See [threads](#threads)',
+    withoutValue: 'one',
+    read: ([text]) => ({ threads: text === 'auto' ? text : countIn(text) }),
+  },
+  {
+    name: 'weight',
+    value: '<number>',
+    help: "this node's share of the partitions, relative to the others of its region",
+    withoutValue: 'its memory limit in GB',
+    read: ([text]) => ({ weight: checkWeight(Number(text)) }),
+  },
+  {
+    name: 'machine',
+    value: '<name>',
+    help: 'nodes with the same name here fail together, and never hold the same partition',
+    withoutValue: 'the name of the node',
+    read: ([name]) => ({ machine: checkName(name) }),
+  },
+  {
+    name: 'repair-after',
+    value: '<time>',
+    help: 'how long a node may be down before the others of its region take its partitions',
+    defaultText: `${DEFAULT_REPAIR_AFTER_MS}`,
+    read: ([time]) => ({ repairAfterMs: millisecondsIn(time, MAX_NODE_MS.repairAfterMs) }),
+  },
+  {
+    name: 'move-rate',
+    value: '<bytes>',
+    help: 'limit for sending partitions to their new holders, per second',
+    defaultText: `${DEFAULT_MOVE_RATE / 1e6}mb`,
+    read: ([amount]) => ({ moveRate: checkBandwidth(bytesIn(amount, 'a rate per second; it looks like 10mb')) }),
   },
   {
     name: 'objects-memory',

@@ -43,7 +43,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_CLIENT_MESSAGE_BYTES } from '../../base/limits.js';
 import { LATER } from '../../base/steps.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
-import { readClientMessage, type UnreadItems } from '../../protocol/request.js';
+import { isBye, readClientMessage, type UnreadItems } from '../../protocol/request.js';
 import { PROGRESS_PING, Outlet } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
@@ -60,6 +60,16 @@ export interface ConnectionGateway extends RequestGateway {
   checkSuspension(): void;
   /** Calls `push` of the connection in the next step of the driver. */
   requestPush(connection: ClientConnection): void;
+}
+
+/** With partitions, receives the messages of a connection first (partitions/clients/client-channels.ts). */
+export interface MessageRouter {
+  /** Whether the caller is another node, which relays a client of its own. */
+  readonly isRelay: boolean;
+  /** Returns the message that the connection itself must execute, if any. An error ends the connection. */
+  receive(message: Uint8Array): Uint8Array | undefined;
+  usedBytes(): number;
+  close(): void;
 }
 
 /** Interval of keep-alive pongs during long work. The SDK drops a connection that is silent for seconds. */
@@ -86,6 +96,7 @@ export class ClientConnection implements RequestConnection {
   onCredentials: (() => void) | undefined;
   /** Like `onCredentials`, but called when the credentials have expired or were revoked. */
   onCredentialsEnd: (() => void) | undefined;
+  router: MessageRouter | undefined;
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
@@ -109,6 +120,8 @@ export class ClientConnection implements RequestConnection {
   /** Whether the client has shown a sign of life since the last `probe`. If not, the gateway terminates it. */
   isActive = true;
   #turnOfLastMessage = -1;
+  /** With partitions, the last turn in which any channel of this client has received a message. They share the object. */
+  sharedTurn: { last: number } | undefined;
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
@@ -148,17 +161,29 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Executes a message from the socket, or queues it if the connection must wait. */
-  receive(bytes: Uint8Array, isBinary: boolean): void {
+  receive(received: Uint8Array, isBinary: boolean): void {
     if (this.#isClosed) return;
     this.isActive = true;
     this.#lastSignOfLifeAt = performance.now();
+    const bytes = this.router === undefined ? received : this.#route(this.router, received);
+    if (bytes === undefined) return this.#outlet.noteReceived(received.length);
     const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
-    this.#pauseBeforeMessage(bytes.length);
+    // The goodbye of a channel must not wait, because the client closes the connection right after it.
+    if (this.sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
     if (this.#mustWait) this.#waitingMessages.push(message);
     else this.#runAndAnswer(() => this.#execute(message));
     // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
+  }
+
+  #route(router: MessageRouter, message: Uint8Array): Uint8Array | undefined {
+    try {
+      return router.receive(message);
+    } catch (error) {
+      this.fail(this.#gateway.internalErrors.report(error));
+      return undefined;
+    }
   }
 
   /**
@@ -181,6 +206,10 @@ export class ClientConnection implements RequestConnection {
     this.#turnOfLastMessage = turn;
     if (isFurtherMessageOfTurn) this.#pauseIfTimeIsUp();
     else if (isTurnFull && length > SHORT_MESSAGE_BYTES) this.#outlet.pauseForOthers();
+    if (this.sharedTurn === undefined) return;
+    // Otherwise the client would get a time slice for each of its channels.
+    if (isTurnFull && this.sharedTurn.last === turn) this.#outlet.pauseForOthers();
+    this.sharedTurn.last = turn;
   }
 
   /** Whether no message may be executed now. */
@@ -383,7 +412,7 @@ export class ClientConnection implements RequestConnection {
 
   /** Memory used for this connection beyond the socket's buffers. */
   usedBytes(): number {
-    const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, this.router?.usedBytes() ?? 0);
     return this.#outlet.usedBytes + waiting + this.#requests.bytes + (this.#longOperation?.usedBytes?.() ?? 0);
   }
 
@@ -489,6 +518,7 @@ export class ClientConnection implements RequestConnection {
    */
   #closeAndDropWork(): void {
     this.#isClosed = true;
+    this.router?.close();
     this.#waitingMessages = [];
     const operation = this.#longOperation;
     if (operation !== undefined && this.#mayContinue(operation)) return;

@@ -23,11 +23,11 @@ import type { Engine } from '../../store/engine.js';
 import { CODES, methodWithCode } from '../../protocol/methods.js';
 import type { ClientHello } from '../../protocol/request.js';
 import type { MethodCount } from '../http/metrics.js';
-import { ClientConnection, type ConnectionGateway } from './connection.js';
+import { ClientConnection, type ConnectionGateway, type MessageRouter } from './connection.js';
 import { LongWrites } from './long-writes.js';
 import type { GatewayIdentity } from './requests.js';
 import type { ClientSession, SessionConnection } from './session.js';
-import { ClientSessions, type FoundSession, type SessionTimes } from './sessions.js';
+import { ClientSessions, type FoundSession, type SessionTimes, type SessionsOptions } from './sessions.js';
 import { Rooms } from '../yjs/rooms.js';
 import { type Copies, DurabilityQueue, type DurabilityWaiter, unreachableDurability } from './durability.js';
 import type { InternalErrors } from '../internal-errors.js';
@@ -39,11 +39,12 @@ import type { NodeStatus } from '../status.js';
 import type { Timers } from '../timers.js';
 import type { NodeWaits } from './replication-waits.js';
 import { SlowLog } from './slow-log.js';
+import { ClientTally } from './tally.js';
 import { SuspensionDetector } from './suspension.js';
 import { Topics } from './topics.js';
 import { TURN_MS, TurnQueue } from './turn-queue.js';
 
-export interface GatewayOptions {
+export interface GatewayOptions extends Pick<SessionsOptions, 'quotas'> {
   readonly store: Engine;
   readonly identity: GatewayIdentity;
   readonly timers: Timers;
@@ -61,6 +62,9 @@ export interface GatewayOptions {
   readonly access: AccessControl;
   /** Commands that take at least this many milliseconds appear in the slow log. */
   readonly slowMs: number;
+  readonly tally?: ClientTally;
+  /** The queue that this gateway shares with the others of its node, which has one for each partition. */
+  readonly turns?: TurnQueue;
 }
 
 /**
@@ -83,10 +87,12 @@ export class Gateway implements ConnectionGateway {
   /** Backpressure for reads with large answers. */
   readonly readPace: ReadPace;
   /** The work of clients that was postponed to later turns of the event loop. */
-  readonly turns: TurnQueue = new TurnQueue();
+  readonly turns: TurnQueue;
   /** The Yjs docs that are edited over /doc/KEY. Their connections are called editors. */
   readonly rooms: Rooms;
   readonly sessions: ClientSessions;
+  /** Set at a node with partitions, whose own store serves no client. */
+  newRouter: ((socket: WebSocket, connection: ClientConnection) => MessageRouter) | undefined;
   readonly #options: GatewayOptions;
   readonly #durability: DurabilityQueue;
   readonly #connections = new Set<ClientConnection>();
@@ -98,21 +104,19 @@ export class Gateway implements ConnectionGateway {
   });
   /** Cancels the timer for the next `#probeAndRefresh`. */
   #stopProbing: () => void;
+  readonly #stopCounting: readonly (() => void)[];
   #isStopping = false;
   /** True between `refuseClients` and `resume`, while all peers refuse this node. */
   #isRefusedByPeers = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
-  /** Number of writes that clients sent, and their size in bytes. */
-  #writes = 0;
-  #writeBytes = 0;
   /** How often each method was called, by its code. */
-  readonly #calls = new Float64Array(CODES);
-  /** The histogram of message durations, in seconds. Set when metrics are first requested. */
-  durations: { observe(seconds: number): void } | undefined;
+  readonly #calls: Float64Array;
+  readonly tally: ClientTally;
 
   constructor(options: GatewayOptions) {
     this.#options = options;
+    this.turns = options.turns ?? new TurnQueue();
     this.store = options.store;
     this.identity = options.identity;
     this.log = options.log;
@@ -120,44 +124,48 @@ export class Gateway implements ConnectionGateway {
     this.access = options.access;
     this.waits = options.waits;
     this.readPace = options.connectionMemory.readPace;
-    this.slowLog = new SlowLog(options.slowMs);
+    this.tally = options.tally ?? new ClientTally();
+    this.slowLog = this.tally.slowLog ??= new SlowLog(options.slowMs);
+    this.#calls = this.tally.calls ??= new Float64Array(CODES);
     this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options, this.turns);
     this.rooms = new Rooms({ ...options, isReady: () => this.refusal === undefined }, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);
-    this.#countSharedMemory();
+    this.#stopCounting = this.#countSharedMemory();
     this.#stopProbing = options.timers.after(PROBE_MS, () => this.#probeAndRefresh());
   }
 
   /** Counts the memory that belongs to no single connection towards the budget for connections. */
-  #countSharedMemory(): void {
+  #countSharedMemory(): (() => void)[] {
     const { sessions, store } = this;
     const { connectionMemory } = this.#options;
-    connectionMemory.add({
+    const stopDocuments = connectionMemory.add({
       purpose: 'documents',
       name: 'documents of SDK clients',
       isCache: true,
       usedBytes: () => store.docCopies.usedBytes(),
       release: () => store.docCopies.release(),
     });
-    connectionMemory.add({
+    const stopSessions = connectionMemory.add({
       purpose: 'clients',
       name: 'sessions without a connection',
       usedBytes: () => sessions.usedBytes(),
       release: () => sessions.release(),
     });
+    return [stopDocuments, stopSessions];
   }
 
   get counts(): NodeStatus['clients'] {
+    const relays = this.newRouter === undefined ? [] : [...this.#connections].filter(({ router }) => router?.isRelay);
     return {
-      connections: this.#connections.size,
+      connections: this.#connections.size - relays.length,
       sessions: this.sessions.size,
       topics: this.topics.size,
       editors: this.rooms.editors,
       documents: this.rooms.docs,
-      writes: this.#writes,
-      writeBytes: this.#writeBytes,
+      writes: this.tally.writes,
+      writeBytes: this.tally.writeBytes,
       faults: this.internalErrors.count,
       slowCommands: this.slowLog.count,
     };
@@ -170,6 +178,7 @@ export class Gateway implements ConnectionGateway {
    */
   accept(socket: WebSocket, refusal?: MerganserError, from = ''): ClientConnection {
     const connection = new ClientConnection(this, socket, from);
+    connection.router = this.newRouter?.(socket, connection);
     this.#connections.add(connection);
     socket.on('message', (data, isBinary) => {
       this.checkSuspension();
@@ -195,6 +204,11 @@ export class Gateway implements ConnectionGateway {
 
   checkSuspension(): void {
     this.#suspension.check();
+  }
+
+  /** Whether `refusal` is undefined. Creates no error. */
+  get isServing(): boolean {
+    return !this.#isStopping && !this.#isRefusedByPeers && this.#options.isReady();
   }
 
   /** The reason why no client can be served now; undefined if the node serves clients. */
@@ -267,8 +281,8 @@ export class Gateway implements ConnectionGateway {
 
   countWrite(code: number, bytes: number): void {
     this.#calls[code]! += 1;
-    this.#writes++;
-    this.#writeBytes += bytes;
+    this.tally.writes++;
+    this.tally.writeBytes += bytes;
   }
 
   countRead(code: number): void {
@@ -281,6 +295,10 @@ export class Gateway implements ConnectionGateway {
       const method = count > 0 ? methodWithCode(code) : undefined;
       return method === undefined ? [] : [{ ...method, count }];
     });
+  }
+
+  get durations(): ClientTally['durations'] {
+    return this.tally.durations;
   }
 
   requestPush(connection: ClientConnection): void {
@@ -328,6 +346,7 @@ export class Gateway implements ConnectionGateway {
   stop(): void {
     this.#isStopping = true;
     this.#stopProbing();
+    for (const stop of this.#stopCounting) stop();
     this.#suspension.stop();
     this.sessions.stop();
     const error = new MerganserError('SHUTTING_DOWN', 'the node is stopping');

@@ -50,6 +50,8 @@ export interface SessionsOptions {
   readonly times: SessionTimes;
   readonly log: NodeLog;
   readonly internalErrors: InternalErrors;
+  /** The quotas of the node's other stores. */
+  readonly quotas?: Set<SessionQuota>;
   /** Wall clock in milliseconds since 1970. */
   readonly wall: () => number;
 }
@@ -71,7 +73,7 @@ export class ClientSessions {
   readonly #shareRemoval: ShareRemoval;
   readonly #closing: SessionClosing;
   /** Limits the number of `exactlyOnce` sessions per access token. */
-  readonly #quota = new SessionQuota();
+  readonly #quota: SessionQuota;
   /** Connected and lost sessions, by id. */
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
@@ -93,12 +95,17 @@ export class ClientSessions {
     this.#options = options;
     this.#connectedTabs = new ConnectedTabs(timers);
     this.#shareRemoval = new ShareRemoval(timers, log, internalErrors);
+    this.#quota = new SessionQuota(options.quotas);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
+    // Each batch saves the name of the process, so it is built only when it changes.
+    let [incarnation, process] = [-1, ''];
     this.#context = {
       store,
       region: identity.region,
       get process() {
-        return `${identity.node}@${identity.incarnation}`;
+        if (incarnation === identity.incarnation) return process;
+        ({ incarnation } = identity);
+        return (process = `${identity.node}@${incarnation}`);
       },
       newExpiry: () => Math.max(...this.#clocks()) + times.graceMs + times.retentionMs,
       removal: this.#shareRemoval,
@@ -235,12 +242,27 @@ export class ClientSessions {
     this.#sessions.delete(session.id);
   }
 
+  /**
+   * Gives each connected session a window, because it will continue at a new copy of its partition. For `settleMs`, that
+   * copy would refuse an unknown session whose first write is under way.
+   */
+  storeConnected(): void {
+    const { internalErrors, store } = this.#options;
+    if (store.isFenced) return;
+    for (const session of this.#sessions.values()) {
+      if (session.connection === undefined || session.isStored) continue;
+      session.refresh();
+      internalErrors.run(() => session.ensureStored());
+    }
+  }
+
   /** Cancels all timers because the node stops. The shares end with the process. */
   stop(): void {
     this.#isStopped = true;
     this.#stopSweeping();
     this.#shareRemoval.stop();
     this.#closing.stop();
+    this.#quota.close();
     for (const session of this.#sessions.values()) session.snapshots.end();
     for (const cleanUp of this.#stateCleanups.values()) cleanUp();
     this.#stateCleanups.clear();

@@ -139,6 +139,14 @@ export function connectionLimit(maxMemory: number, isEncrypted: boolean): Connec
   return limits.reduce((lowest, limit) => (limit.count < lowest.count ? limit : lowest));
 }
 
-function processLimit(maxMemory: number): number {
+/** The memory that the process may use: `maxMemory`, or less if the machine or container has less. */
+export function processLimit(maxMemory: number): number {
   return Math.min(maxMemory, systemMemory().limitBytes);
+}
+
+/** Adds up the memory of the parts that share a budget, such as a node's copies of partitions. */
+export function sumOver<T>(parts: Iterable<T>, bytesOf: (part: T) => number): number {
+  let sum = 0;
+  for (const part of parts) sum += bytesOf(part);
+  return sum;
 }

@@ -67,12 +67,13 @@ export class MemoryLimit {
   /** Whether writes were refused at the last `check`, because this node or another one was full. */
   #isRefusing = false;
 
-  constructor(options: MemoryLimitOptions) {
+  /** @param shared another limit of the same process, whose measurements this one uses */
+  constructor(options: MemoryLimitOptions, shared?: MemoryLimit) {
     const { source, now } = options;
     this.#options = options;
-    this.#source = source;
-    this.#gauge = new MemoryGauge(source, now);
-    this.#commands = new CommandMemory(source, this.#gauge, now);
+    this.#source = shared ? shared.#source : source;
+    this.#gauge = shared ? shared.#gauge : new MemoryGauge(source, now);
+    this.#commands = shared ? shared.#commands : new CommandMemory(source, this.#gauge, now);
   }
 
   /** The last measurement of the heap or of the process, whichever is closer to its limit. */
@@ -115,10 +116,10 @@ export class MemoryLimit {
    * Refreshes the measurement, and calls `onChange` if the node starts or stops refusing writes. Called regularly, and
    * when a peer reports its memory.
    */
-  check(): void {
+  check(mayMeasure = true): void {
     // Collect the garbage of refused commands, so that it does not make the node look full.
     this.#commands.cleanUpIfDue();
-    this.#gauge.measureIfDue();
+    if (mayMeasure) this.#gauge.measureIfDue();
     const refusal = this.#refusal();
     const isRefusing = refusal !== undefined;
     if (isRefusing === this.#isRefusing) return;
@@ -186,6 +187,12 @@ export class MemoryLimit {
     const { limitBytes, roomBytes } = this.use;
     const reserveBytes = RESERVE_BYTES + RESERVE_SHARE * limitBytes;
     return (bytes + this.#gauge.grownBytes) * HEAP_FACTOR + reserveBytes <= roomBytes;
+  }
+
+  /** Whether the node would use less than `share` of its limits with `bytes` of further data. */
+  staysBelow(share: number, bytes: number, collects = false): boolean {
+    if (collects) this.#gauge.collectAndUpdate();
+    return this.#excessOver(share, bytes) === 0 && shareOf(this.#source.measureHeap()) < share;
   }
 
   // Indexes

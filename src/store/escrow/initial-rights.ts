@@ -68,6 +68,7 @@ export class InitialRights {
   readonly #writer: CellWriter;
   /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
   #needsOwners = false;
+  #checkMs = CHECK_MS;
   #checkedAt = Number.NEGATIVE_INFINITY;
   /** The state of each part, after the last check. UNASSIGNED until any node writes the list of owners. */
   #ownerships: readonly Ownership[] = UNASSIGNED;
@@ -91,7 +92,8 @@ export class InitialRights {
   }
 
   /** From now on, applies for parts without an owner, because counters with initial rights exist or are expected. */
-  requireOwners(): void {
+  requireOwners(checkMs: number = CHECK_MS): void {
+    this.#checkMs = checkMs;
     this.#needsOwners = true;
   }
 
@@ -161,7 +163,7 @@ export class InitialRights {
    * @param now milliseconds of a monotonic clock
    */
   update(now: number): boolean {
-    if (now - this.#checkedAt < CHECK_MS) return false;
+    if (now - this.#checkedAt < this.#checkMs) return false;
     this.#checkedAt = now;
     const { cluster } = this.#replica;
     const previouslyOwned = this.#ownedAtLastCheck;
@@ -171,17 +173,26 @@ export class InitialRights {
     const isEnding = cluster.isEnding();
     // Leave the list alone until this node has joined a cluster and knows all its nodes.
     const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && (cluster.isServing() || isEnding);
-    if (!isInCluster) return false;
+    if (!isInCluster) {
+      // A partition must be able to move, with its rights, before an operator has confirmed the cluster.
+      if (this.#replica.scope !== undefined && cluster.isServing()) this.#becomeKnown(current);
+      return false;
+    }
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
-    // A leaving member can give rights to this node only if it knows this node's actor, and it learns of an actor only
-    // from a write. So if this node has never written, it rewrites the list just to become known.
-    const hasWritten = this.#replica.vv.get(this.#replica.self) > 0;
-    const mustBecomeKnown = !hasWritten && !isEnding && current !== UNASSIGNED && cluster.mayInheritRights();
-    if (mustBecomeKnown) this.#write(next);
+    if (!isEnding && current !== UNASSIGNED) this.#becomeKnown(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
+  }
+
+  /**
+   * A leaving member can give rights to this node only if it knows this node's actor, and it learns of an actor only
+   * from a write. So if this node has never written, it rewrites the list just to become known.
+   */
+  #becomeKnown(ownerships: readonly Ownership[]): void {
+    const { cluster, self, vv } = this.#replica;
+    if (vv.get(self) === 0 && cluster.mayInheritRights()) this.#write(ownerships);
   }
 
   /**

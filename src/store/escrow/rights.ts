@@ -262,9 +262,10 @@ export class Rights {
   /**
    * Starts to divide the rights of future counters among the nodes (initial-rights.ts). Should be called before the
    * first counter exists: once the rights are divided, a new counter can be used even while members are down.
+   * @param checkMs replaces the usual interval at which the division is checked, until the first counter needs it
    */
-  assignInitialRights(): void {
-    this.#initialRights.requireOwners();
+  assignInitialRights(checkMs?: number): void {
+    this.#initialRights.requireOwners(checkMs);
   }
 
   /**
@@ -305,6 +306,17 @@ export class Rights {
   /** Whether this node has rights that it could give away. Cost: visits every cell. */
   hasUnused(): boolean {
     return this.#handover.hasUnusedRights();
+  }
+
+  /** Withdraws all requests for rights, and makes no further ones, because this node leaves for good. */
+  endRequests(): void {
+    this.#rebalancer.mayRequest = false;
+    if (!this.#writer.isFenced) this.#handover.withdrawAllRequests();
+  }
+
+  /** Undoes `endRequests`, because the node stays after all. */
+  resumeRequests(): void {
+    this.#rebalancer.mayRequest = true;
   }
 
   /** Gives all unused rights away, because this node leaves for good. */

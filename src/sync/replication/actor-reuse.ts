@@ -43,6 +43,7 @@ export interface ActorReuseOptions {
   /** A member that is silent for this long counts as down. */
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
+  readonly mayReuseActor: () => boolean;
 }
 
 /** The longest time that a node waits for the reuse of an actor before it serves clients, in units of `downAfterMs`. */
@@ -127,10 +128,12 @@ export class ActorReuse {
 
   /**
    * Whether each node that has written is a member or has ended. An unknown node cannot be asked, and could have dots
-   * of the earlier actor that all members lack.
+   * of the earlier actor that all members lack. So could a member that only the disk names, even if it has never
+   * written.
    */
   get #knowsAllWriters(): boolean {
-    return knowsAllWriters(this.#replica, this.#membership);
+    if (this.#membership.savedMembers.unmet.length > 0) return false;
+    return knowsAllWriters(this.#replica, this.#membership) && this.#options.mayReuseActor();
   }
 
   /** Whether this process is still joining and has not written yet, and an earlier actor exists. */

@@ -1,0 +1,187 @@
+/**
+ * An event stream at a node with partitions. The node follows the streams of copies as a browser would: when one ends,
+ * it connects again with the id of the last event. So the client's own stream stays open while partitions move.
+ *
+ * Cost: one connection for each partition that the read concerns.
+ */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { setTimeout as pause } from 'node:timers/promises';
+import { MerganserError } from '../../../base/error.js';
+import { stringify } from '../../../store/export/json-text.js';
+import type { Address } from '../../http/data/address.js';
+import { HEADERS } from '../../http/data/event-stream.js';
+import { HEARTBEAT_MS } from '../../http/data/event-streams.js';
+import { problemEvent } from '../../http/problem.js';
+import { type Call, errorIn } from './call.js';
+import { holdForMerge, jsonIn, mergeResults } from './fan-out.js';
+import type { Forwarder } from './forwarder.js';
+
+/** The pause before the node connects again, and the time in which it collects changes for one merged event. */
+const PAUSE_MS = 10;
+/** Approximate memory of a connection to a copy. */
+const CONNECTION_BYTES = 16_000;
+const DATA_LINE = '\ndata: ';
+
+export class RoutedStream {
+  readonly #forwarder: Forwarder;
+  readonly #call: Call;
+  readonly #signal: AbortSignal;
+  /** For a query: the last event of each partition. */
+  readonly #events = new Map<number, string>();
+  /** The id of the last event that the client has. */
+  #lastId: string | undefined;
+  #isMergeDue = false;
+
+  constructor(forwarder: Forwarder, call: Call) {
+    this.#forwarder = forwarder;
+    this.#call = call;
+    this.#signal = call.message.signal as AbortSignal;
+    this.#lastId = call.request.headers['last-event-id'] as string | undefined;
+  }
+
+  /** Passes on the events of one partition. Throws only before the stream has begun. */
+  async relay(partition: number): Promise<void> {
+    this.#reserve(1);
+    const hold = (bytes: number): void => void (this.#call.heldBytes += bytes);
+    await this.#follow(partition, this.#lastId, hold, async (event) => {
+      this.#write(event);
+      await this.#drained();
+    }).catch((error: unknown) => this.#fail(error));
+  }
+
+  /** Sends the merged result of a query, once all partitions have sent theirs. Throws as `relay`. */
+  async merge(address: Address): Promise<void> {
+    const all = this.#forwarder.partitions.map.partitions;
+    this.#reserve(all.length);
+    // Unfinished events have a limit of their own, because they will replace those that the node keeps.
+    const unfinished = { heldBytes: 0 };
+    const hold = (bytes: number): void => {
+      this.#call.heldBytes += bytes;
+      holdForMerge(unfinished, bytes);
+    };
+    const following = all.map((partition) =>
+      this.#follow(partition, undefined, hold, (event) => {
+        holdForMerge(this.#call, event.length - (this.#events.get(partition)?.length ?? 0));
+        this.#events.set(partition, event);
+        if (this.#events.size < all.length || this.#isMergeDue) return;
+        this.#sendMerged(address).catch((error: unknown) => this.#fail(error));
+      }),
+    );
+    await Promise.all(following).catch((error: unknown) => this.#fail(error));
+  }
+
+  /** Errors: OVER_BUDGET. */
+  #reserve(connections: number): void {
+    this.#call.heldBytes += connections * CONNECTION_BYTES;
+    if (this.#forwarder.partitions.requests.reserve(connections, this.#signal)) return;
+    const remedy = 'close some, give their collections a hash tag, or use an SDK';
+    throw new MerganserError(
+      'OVER_BUDGET',
+      `the event streams of this node use all its connections to partitions; ${remedy}`,
+    );
+  }
+
+  async #sendMerged(address: Address): Promise<void> {
+    this.#isMergeDue = true;
+    await pause(PAUSE_MS);
+    await this.#drained();
+    this.#isMergeDue = false;
+    const events = [...this.#events].sort(([a], [b]) => a - b).map(([, event]) => event);
+    const problem = events.find((event) => idIn(event) === '');
+    const json = problem ?? stringify(mergeResults(address, events.map(dataIn)));
+    const id = createHash('sha256').update(json).digest('base64url').slice(0, 16);
+    if (id !== this.#lastId) this.#write(problem ?? `id: ${id}${DATA_LINE}${json}\n\n`);
+    this.#lastId = id;
+  }
+
+  async #follow(
+    partition: number,
+    firstId: string | undefined,
+    hold: (bytes: number) => void,
+    deliver: (event: string) => Promise<void> | void,
+  ): Promise<void> {
+    const { message } = this.#call;
+    const { 'last-event-id': _, ...others } = message.headers ?? {};
+    for (let lastId = firstId ?? ''; !this.#signal.aborted; await pause(PAUSE_MS)) {
+      const { refusal } = this.#forwarder.partitions.host.endpoints.gateway ?? {};
+      if (refusal !== undefined) throw refusal;
+      const headers = lastId === '' ? others : { ...others, 'last-event-id': lastId };
+      const answer = await this.#forwarder.send(partition, { ...message, headers });
+      if (answer.statusCode !== 200) throw errorIn(await jsonIn(this.#call, answer));
+      this.#begin();
+      for await (const event of eventsIn(answer, hold)) {
+        const id = idIn(event);
+        // A problem without an id is the last event of its stream.
+        if (id === undefined) throw errorIn(dataIn(event));
+        lastId = id;
+        await deliver(event);
+      }
+    }
+  }
+
+  #begin(): void {
+    const { response } = this.#call;
+    if (response.headersSent || this.#signal.aborted) return;
+    response.writeHead(200, HEADERS).flushHeaders();
+    const heartbeat = setInterval(() => {
+      if (this.#forwarder.partitions.host.endpoints.gateway?.isServing !== true) response.end();
+      else if (!response.writableNeedDrain) this.#write(':\n\n');
+    }, HEARTBEAT_MS).unref();
+    response.once('close', () => clearInterval(heartbeat));
+  }
+
+  #write(text: string): void {
+    if (!this.#call.response.writableEnded) this.#call.response.write(text);
+  }
+
+  async #drained(): Promise<void> {
+    if (this.#call.response.writableNeedDrain) await once(this.#call.response, 'drain', { signal: this.#signal });
+  }
+
+  #fail(error: unknown): void {
+    if (this.#signal.aborted) return;
+    if (!this.#call.response.headersSent) throw error;
+    const { code, message } = this.#forwarder.partitions.host.internalErrors.report(error);
+    this.#write(problemEvent(code, message));
+    this.#call.response.end();
+  }
+}
+
+/**
+ * Yields each complete event, without heartbeats, until the stream ends or breaks.
+ * @param hold counts the growth of the unfinished event, and may refuse it
+ */
+async function* eventsIn(answer: IncomingMessage, hold: (bytes: number) => void): AsyncGenerator<string> {
+  let event = '';
+  let isAtLineStart = false;
+  try {
+    for await (const chunk of answer.setEncoding('utf8') as AsyncIterable<string>) {
+      for (const piece of chunk.match(/[^\n]+|\n/g) ?? []) {
+        event += piece;
+        hold(piece.length);
+        if (piece === '\n' && isAtLineStart) {
+          const complete = event;
+          event = '';
+          hold(-complete.length);
+          if (!complete.startsWith(':')) yield complete;
+        }
+        isAtLineStart = piece === '\n';
+      }
+    }
+  } catch (error) {
+    // After an error of the connection, the caller connects again.
+    if (error instanceof MerganserError) throw error;
+  } finally {
+    hold(-event.length);
+  }
+}
+
+function idIn(event: string): string | undefined {
+  return /^id: (.*)/.exec(event)?.[1];
+}
+
+function dataIn(event: string): unknown {
+  return JSON.parse(event.slice(event.indexOf(DATA_LINE) + DATA_LINE.length));
+}
