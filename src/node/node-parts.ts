@@ -373,6 +373,7 @@ export class NodeParts {
         close: (link, code, message) => this.endpoints.close(link, code, message),
       },
       onEvent: (event) => {
+        if (['down', 'evicted', 'left'].includes(event.event)) this.objects.noteLostNode();
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },

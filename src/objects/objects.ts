@@ -105,6 +105,7 @@ export class Objects implements ObjectStore {
   readonly #host: Objects;
   /** The collections that save their documents here: `collections`, and those of the node's copies of partitions. */
   readonly #allCollections = new Set<BackedCollections>();
+  #hasLostNode = false;
 
   /** @param host for the copy of a partition: the storage of its node, and the keys of the partition */
   constructor(
@@ -329,7 +330,8 @@ export class Objects implements ObjectStore {
     await endSlowUploads(this.#writes.incomingBodies, this.#slices.roomBytes);
     const fingerprint = describeUploaders(this.#cluster, this.#backed.keys());
     // A hash over the running nodes assigns the uploads of a lost node, so a new node changes the assignment too.
-    const haveNodesChanged = fingerprint !== this.#clusterFingerprint;
+    const haveNodesChanged = this.#hasLostNode || fingerprint !== this.#clusterFingerprint;
+    this.#hasLostNode = false;
     this.#clusterFingerprint = fingerprint;
     if (haveNodesChanged) await this.#takeOverUploads();
     await this.collections.queueUnsaved();
@@ -396,6 +398,11 @@ export class Objects implements ObjectStore {
     this.#fetches.close();
     this.#keeper.copyQueue.clear();
     this.#copies.close();
+  }
+
+  /** Makes the next `tick` look for uploads to take over. It would miss a node that came and went between two ticks. */
+  noteLostNode(): void {
+    this.#hasLostNode = true;
   }
 
   /** Grows while `closeDisk` makes progress. */

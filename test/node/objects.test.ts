@@ -8,6 +8,7 @@ import { DeleteObjectCommand, GetObjectCommand, ListObjectsV2Command, PutObjectC
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createNode } from '../../src/node/create-node.js';
 import { silentLog } from '../../src/node/log.js';
+import type { Objects } from '../../src/objects/objects.js';
 import { aServerWith } from '../cli/run.js';
 import { bytesOf, inChunks, md5, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { CREDENTIALS, startS3 } from '../objects/minio.js';
@@ -79,6 +80,10 @@ it('loses nothing with a node that is killed while it receives, sends, uploads a
   await server.client.send(new PutObjectCommand({ Bucket: 'box', Key: 'deleted', Body: 'a' }));
   const address = `s3://box?endpoint=${proxy.endpoint}`;
   const survivor = await aNode({ region: 'us', objects: [address] });
+  // The victim joins and dies between two ticks of the survivor.
+  const objects = survivor.objects as Objects;
+  await objects.tick();
+  const tick = vi.spyOn(objects, 'tick').mockResolvedValue();
   const victim = await aServerWith(
     {},
     '--node',
@@ -106,6 +111,7 @@ it('loses nothing with a node that is killed while it receives, sends, uploads a
   await expect(unfinished).rejects.toBeInstanceOf(Error);
   // Otherwise the survivor would wait some seconds for the node to return.
   survivor.evict('v', { force: true });
+  tick.mockRestore();
   proxy.refusesWrites = false;
   const stored = async (): Promise<unknown> =>
     (await server.client.send(new ListObjectsV2Command({ Bucket: 'box' }))).Contents?.map(({ Key, ETag }) => [
