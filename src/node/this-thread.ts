@@ -1,6 +1,6 @@
 /**
- * What a node must know if it is one of several threads of a server (`--threads`, cli/threads/). Each thread loads its
- * own instance of this module. Everywhere else, the defaults apply: the node has its process for itself.
+ * The shared resources of a node that runs as one thread of a server (`--threads`, cli/threads/). Each thread loads its
+ * own instance of this module. Without threads, the defaults apply: the node has its process for itself.
  */
 
 /**
@@ -26,7 +26,7 @@ interface ThisThread {
 
 export const thisThread: ThisThread = { count: 1, needs: undefined, isSibling: () => false };
 
-/** Tells the other threads how much memory this one needs. */
+/** Publishes the memory that this thread needs to the other threads. */
 export function publishNeed(bytes: number): void {
   const { needs } = thisThread;
   if (needs !== undefined) needs.bytes[needs.index] = bytes;

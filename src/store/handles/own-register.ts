@@ -1,4 +1,4 @@
-/** A register under a reserved name that can tell, without decoding its value, whether it still has a local write. */
+/** A reserved register that detects, without decoding its value, whether another write has followed its last `set`. */
 import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { NO_BLOCK } from '../../crdt/slots.js';
