@@ -33,18 +33,18 @@ import { MerganserError } from '../base/error.js';
 import type { HandoverOptions } from '../objects/slice-handover.js';
 import { within } from '../objects/within.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../sync/membership/member-table.js';
+import { LONG_WRITES_MS } from './clients/long-writes.js';
 import { describeLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
+import { awaitMovedShares, prepareHandover } from './partitions/client-handover.js';
 import { DRAINED } from './status.js';
 import { keepAlive, realTimers } from './timers.js';
 import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 const LAST_WRITES_MS = 2_000;
-/** In a move, the other copies of the region get this much longer. Without the last writes, they could repeat them. */
-const SLOW_COPY_MS = 8_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 export const ONLY_COPY_MS = 600_000;
 /** The disk gets at least this long for any progress in closing its files, even if `stopMs` is lower. */
@@ -53,8 +53,6 @@ const CLOSE_DISK_MS = 30_000;
 const RETRY_PAUSE_MS = 500;
 /** How long a failed handover of objects is retried. */
 const RETRY_WINDOW_MS = 5_000;
-/** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
-const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
 /** The timeout for each wait for a takeover of rights, or for their receiver. */
@@ -381,7 +379,7 @@ export class NodeExit {
     // Second pass: stop serving, and hand over the writes accepted during the first pass. The node cannot send them
     // after it has left, so it sends them at full speed.
     endpoints.liftBandwidthLimit();
-    await this.redirectClients();
+    await this.redirectClients(/* isMove */ this.#parts.host !== undefined);
     await this.#collectLastRights();
     await this.#finishUploads(driver.now() + timeoutMs);
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
@@ -668,27 +666,32 @@ export class NodeExit {
    * Completes the writes that are half done, waits until the linked members have all writes, and then disconnects the
    * clients, which connect to other nodes. A client repeats its unanswered writes there, so the other nodes must know
    * which of these writes were executed.
+   * @param isMove whether this is the copy of a partition that is dropped. Errors: TIMEOUT; it then serves again
    */
-  async redirectClients(): Promise<void> {
-    const { driver, endpoints, engine, host, replicator, waits } = this.#parts;
-    // The copy of a partition redirects its clients at each move, while its node keeps running.
-    const isMove = host !== undefined && this.#activeLeaves > 0 && !this.#refusesClients;
+  async redirectClients(isMove = false): Promise<void> {
+    const { endpoints, engine, replicator, waits } = this.#parts;
+    if (isMove && !this.#refusesClients) return this.#moveClients();
     this.#refusesClients = true;
     if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
-    if (isMove) endpoints.gateway?.sessions.storeConnected();
     this.#flushChanges();
-    // Members answer a barrier on arrival. An acknowledgement would wait for the next round of their copies.
-    if (isMove) driver.endBarrier(driver.beginBarrier());
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
     await waits.waitUntil(() => !members.membersLacking(vv).some(({ linked }) => linked), LAST_WRITES_MS);
-    // Every copy of the region counts: its link may return in a moment, and it may serve before this copy knows that.
-    const mayGetClients = ({ node }: { node: string }): boolean =>
-      members.get(node)?.region === this.#options.region && members.get(node)?.down === false;
-    if (isMove) await waits.waitUntil(() => !members.membersLacking(vv).some(mayGetClients), SLOW_COPY_MS);
     endpoints.disconnectClients();
+  }
+
+  async #moveClients(): Promise<void> {
+    const { endpoints } = this.#parts;
+    if (!(await prepareHandover(this.#parts))) {
+      // The node may have been drained meanwhile.
+      if (!this.#refusesClients) endpoints.gateway?.resumeExecuting();
+      this.#failLeave('another copy has not confirmed the last writes, or a client still needs this one');
+    }
+    this.#refusesClients = true;
+    endpoints.disconnectClients();
+    await awaitMovedShares(this.#parts);
   }
 }
 

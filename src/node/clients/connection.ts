@@ -424,6 +424,10 @@ export class ClientConnection implements RequestConnection {
     this.#outlet.stopExecuting();
   }
 
+  resumeExecuting(): void {
+    this.#outlet.resumeExecuting();
+  }
+
   /** Pings the client. The gateway calls this periodically, and terminates a client that stays silent between calls. */
   probe(): void {
     this.isActive = false;

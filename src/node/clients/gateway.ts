@@ -93,6 +93,8 @@ export class Gateway implements ConnectionGateway {
   readonly sessions: ClientSessions;
   /** Set at a node with partitions, whose own store serves no client. */
   newRouter: ((socket: WebSocket, connection: ClientConnection) => MessageRouter) | undefined;
+  /** Whether the clients wait for the outcome of a move (partitions/client-handover.ts). New ones then wait too. */
+  isHandingOver = false;
   readonly #options: GatewayOptions;
   readonly #durability: DurabilityQueue;
   readonly #connections = new Set<ClientConnection>();
@@ -189,7 +191,8 @@ export class Gateway implements ConnectionGateway {
       logSocketError(this.log, connection.hasSession, {}, error, 'a client connection failed'),
     );
     socket.on('close', () => connection.closed(() => this.#forget(connection)));
-    const error = refusal ?? this.refusal;
+    if (this.isHandingOver) connection.stopExecuting();
+    const error = this.isHandingOver ? refusal : (refusal ?? this.refusal);
     if (error === undefined) connection.greet();
     else connection.fail(error);
     return connection;
@@ -342,9 +345,17 @@ export class Gateway implements ConnectionGateway {
     for (const connection of this.#connections) connection.stopExecuting();
   }
 
+  /** Undoes `stopExecuting`, because the move of a partition is abandoned. */
+  resumeExecuting(): void {
+    if (!this.isHandingOver) return;
+    this.#isStopping = this.isHandingOver = false;
+    for (const connection of this.#connections) connection.resumeExecuting();
+  }
+
   /** Disconnects every client because the node stops. Clients reconnect to this node or another one. */
   stop(): void {
     this.#isStopping = true;
+    this.isHandingOver = false;
     this.#stopProbing();
     for (const stop of this.#stopCounting) stop();
     this.#suspension.stop();

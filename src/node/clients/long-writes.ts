@@ -56,3 +56,6 @@ export class LongWrites {
     }
   }
 }
+
+/** How long a node that sends its clients away waits for their half-done writes. */
+export const LONG_WRITES_MS = 10_000;

@@ -13,7 +13,7 @@
  *   state      begins when                                   ends when
  *   full       too many unsent bytes are in the socket       they have fallen below half of the limit
  *   paused     the client has used up its turn               the other clients were served
- *   stopping   the node stops (`stopExecuting`)              never
+ *   stopping   the node stops (`stopExecuting`)              the move of a partition is abandoned
  */
 import type { WebSocket } from 'ws';
 import { isErrorCode, type MerganserError } from '../../base/error.js';
@@ -86,7 +86,7 @@ export class Outlet {
   #isFull = false;
   /** Set by `pauseForOthers`, until this client's next turn. */
   #isPaused = false;
-  /** Set by `stopExecuting`, and never cleared. */
+  /** Set by `stopExecuting`, until `resumeExecuting`. */
   #isStopping = false;
   /** Bytes read, and bytes sent in fragments, since the last pause. */
   #readBytesInTurn = 0;
@@ -130,6 +130,11 @@ export class Outlet {
   stopExecuting(): void {
     this.#isStopping = true;
     this.#socket.pause();
+  }
+
+  resumeExecuting(): void {
+    this.#isStopping = false;
+    this.#resume();
   }
 
   /** Counts received bytes, and pauses the client after `TURN_READ_BYTES`. */

@@ -418,7 +418,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
-      else session.writeShare(target, operation);
+      else session.restoreShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
       if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();

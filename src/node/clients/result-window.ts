@@ -13,6 +13,7 @@
  */
 import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
+import type { PreviousCopy } from '../../store/handles/moved-shares.js';
 import { SUMS_PREFIX } from '../../store/session-entries.js';
 import type { FailureRun } from './failure-runs.js';
 
@@ -37,6 +38,8 @@ export interface ResultWindow {
   readonly sums?: 'open' | 'closed';
   /** The name of the client's access token, if it has one. */
   readonly owner?: string;
+  /** While a partition moves: the copy that still shows the client's shares, and how many are not restored yet. */
+  readonly moving?: { readonly from: PreviousCopy; readonly left: number };
 }
 
 /** A write's number and result. For a document, `prefix` is its collection's key prefix, for permission checks. */

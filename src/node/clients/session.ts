@@ -22,6 +22,7 @@
 import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
 import type { Share } from '../../store/data-type.js';
 import type { Counter } from '../../store/handles/counter.js';
+import type { PreviousCopy } from '../../store/handles/moved-shares.js';
 import type { OwnRegister } from '../../store/handles/own-register.js';
 import type { Engine } from '../../store/engine.js';
 import type { FailedRun } from '../../protocol/answer.js';
@@ -94,6 +95,7 @@ export class ClientSession {
   expiresAt = 0;
   /** The option `exactlyOnce`: each increment of a counter counts once, even if several nodes execute it. */
   isExactlyOnce = false;
+  #moving: ResultWindow['moving'];
 
   constructor(context: SessionContext, id: string) {
     this.id = id;
@@ -112,7 +114,8 @@ export class ClientSession {
    */
   refresh(): boolean {
     let hasOtherWriter = false;
-    for (const { region, process, done, acked, failures, results = [], owner = '', sums } of this.#window.values()) {
+    for (const window of this.#window.values()) {
+      const { region, process, done, acked, failures, results = [], owner = '', sums, moving } = window;
       this.isStored = true;
       // Only the window of a session with `exactlyOnce` has the field `sums`, which is 'open' or 'closed'.
       if (sums !== undefined) this.isExactlyOnce = true;
@@ -122,7 +125,9 @@ export class ClientSession {
       if (region !== this.#context.region) this.doneElsewhere = Math.max(this.doneElsewhere, done);
       this.failures.join(failures);
       this.results.join(results);
-      if (process !== this.#context.process) hasOtherWriter = true;
+      if (process === this.#context.process) continue;
+      hasOtherWriter = true;
+      this.#moving = moving?.from.join('@') === process ? moving : undefined;
     }
     this.#forgetAcknowledged();
     return hasOtherWriter;
@@ -253,6 +258,7 @@ export class ClientSession {
       ...(results.length > 0 && { results }),
       ...(this.#owner !== '' && { owner: this.#owner }),
       ...(this.isExactlyOnce && { sums: state }),
+      ...(this.#moving !== undefined && { moving: this.#moving }),
     });
     this.expiresAt = until;
     this.isStored = true;
@@ -293,6 +299,32 @@ export class ClientSession {
     // `change` calls `open` if the session has no share of this key yet, and then applies the operation to the share.
     const open = (): Share => target.newShare(this.#context.store);
     this.#shares.change(type, key, open, (share) => void perform(share, operation));
+  }
+
+  /** Like `writeShare`, for a share that the client sends again. After a move, the previous copy still shows it. */
+  restoreShare(target: Target, operation: Operation): void {
+    if (this.#moving === undefined || operation.code === Op.store.stateSum) return this.writeShare(target, operation);
+    const { from, left } = this.#moving;
+    const { removal, store } = this.#context;
+    const isGauge = target.type === 'gauge';
+    const isRestored = isGauge && this.#shares.has(target.type, target.key);
+    this.writeShare(target, operation);
+    if (isRestored || from[0] === store.replica.node) return;
+    const note = isGauge ? store.noteMovedShare(target.key, from, operation.n) : undefined;
+    if (note !== undefined) removal.removeLater(target.key, note);
+    this.#moving = left > 1 ? { from, left: left - 1 } : undefined;
+    if (this.#moving === undefined) this.save();
+  }
+
+  /** Tells the next copy of the partition that this one keeps showing the shares; undefined withdraws that. */
+  announceMove(from: PreviousCopy | undefined): void {
+    this.#moving = from !== undefined && this.hasShares ? { from, left: this.#shares.countOperations() } : undefined;
+    this.save();
+  }
+
+  /** Whether no other copy has reported since `announceMove` that it has all shares. */
+  get hasMovingShares(): boolean {
+    return this.#window.values().some(({ moving }) => moving !== undefined);
   }
 
   /**

@@ -68,6 +68,8 @@ const SESSION_BYTES = 3000;
 const SWEEP_MS = 600_000;
 
 export class ClientSessions {
+  /** Whether a snapshot from this time, by `performance.now`, delays the running move of the partition. */
+  delaysMove: (takenAt: number) => boolean = () => false;
   readonly #options: SessionsOptions;
   readonly #context: SessionContext;
   readonly #shareRemoval: ShareRemoval;
@@ -85,6 +87,8 @@ export class ClientSessions {
   readonly #ended = new Map<string, () => void>();
   /** The id of a lost or ended session → the cleanup to run when it leaves that state, such as cancelling its timer. */
   readonly #stateCleanups = new Map<string, () => void>();
+  /** The sessions whose shares `beginMove` has announced. */
+  readonly #moving: ClientSession[] = [];
   #stopSweeping: () => void;
   #isStopped = false;
   /** Each sweep scans a part of the store for expired windows. The next sweep continues at this cell. */
@@ -244,16 +248,36 @@ export class ClientSessions {
 
   /**
    * Gives each connected session a window, because it will continue at a new copy of its partition. For `settleMs`, that
-   * copy would refuse an unknown session whose first write is under way.
+   * copy would refuse an unknown session whose first write is under way. The window also announces the shares.
    */
-  storeConnected(): void {
-    const { internalErrors, store } = this.#options;
+  beginMove(): void {
+    const { identity, internalErrors, store } = this.#options;
     if (store.isFenced) return;
     for (const session of this.#sessions.values()) {
-      if (session.connection === undefined || session.isStored) continue;
-      session.refresh();
-      internalErrors.run(() => session.ensureStored());
+      if (session.connection === undefined || (session.isStored && !session.hasShares)) continue;
+      const hasMoved = session.refresh();
+      if (hasMoved || !session.isOpen) continue;
+      if (session.hasShares) this.#moving.push(session);
+      internalErrors.run(() => session.announceMove([identity.node, identity.incarnation]));
     }
+  }
+
+  abandonMove(): void {
+    for (const session of this.#moving.splice(0))
+      if (session.isOwn) this.#options.internalErrors.run(() => session.announceMove(undefined));
+  }
+
+  /** Whether a client has not yet restored its shares at another copy, since `beginMove`. */
+  get hasMovingShares(): boolean {
+    while (this.#moving.at(-1)?.hasMovingShares === false) this.#moving.pop();
+    return this.#moving.length > 0;
+  }
+
+  /** Whether a move must wait for a snapshot of a connected client. */
+  get keepsSnapshots(): boolean {
+    for (const { connection, snapshots } of this.#sessions.values())
+      if (connection !== undefined && snapshots.bytes > 0 && this.delaysMove(snapshots.lastTakenAt)) return true;
+    return false;
   }
 
   /** Cancels all timers because the node stops. The shares end with the process. */

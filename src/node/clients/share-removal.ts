@@ -80,11 +80,12 @@ export class ShareRemoval {
       this.#quotaLeft -= FAILURE_COST;
       const { code } = this.#internalErrors.report(error);
       this.#log.warn({ key, code }, 'cannot remove the share of an ended session yet');
-      this.#retryLater(key, share);
+      this.removeLater(key, share);
     }
   }
 
-  #retryLater(key: string, share: Share): void {
+  /** Removes a share after RETRY_MS. */
+  removeLater(key: string, share: Share): void {
     const retry = (): void => {
       this.#retries.delete(share);
       this.remove(key, share);

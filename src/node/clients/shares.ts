@@ -5,6 +5,7 @@
  */
 import type { TypeName } from '../../crdt/crdt.js';
 import type { Share } from '../../store/data-type.js';
+import { PresenceShare } from '../../store/handles/presence-share.js';
 import type { ShareRemoval } from './share-removal.js';
 
 export class Shares {
@@ -18,6 +19,17 @@ export class Shares {
 
   get size(): number {
     return this.#shares.size;
+  }
+
+  /** The number of operations with which the client restores its shares: one per gauge, and one per member. */
+  countOperations(): number {
+    let count = 0;
+    for (const { share } of this.#shares.values()) count += share instanceof PresenceShare ? share.size : 1;
+    return count;
+  }
+
+  has(type: TypeName, key: string): boolean {
+    return this.#shares.has(`${type} ${key}`);
   }
 
   /**

@@ -25,6 +25,8 @@ const SNAPSHOT_BYTES = 6000;
 let snapshotCount = 0;
 
 export class ClientSnapshots {
+  /** By `performance.now`. */
+  lastTakenAt = 0;
   readonly #store: Engine;
   readonly #timers: Timers;
   readonly #processId: string;
@@ -65,6 +67,7 @@ export class ClientSnapshots {
     const id = `${this.#processId}/${++snapshotCount}`;
     const view = this.#store.snapshotView();
     this.#open.set(id, { view, cancelTimeout: this.#timers.after(MAX_SNAPSHOT_MS, () => this.#close(id)) });
+    this.lastTakenAt = performance.now();
     return { id, time: view.time };
   }
 

@@ -9,6 +9,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
+import { MAX_SNAPSHOT_MS } from '../../base/limits.js';
 import type { CopyState } from '../../sync/partitions/partition-map.js';
 import { Copy, type CopyContext } from './copy.js';
 import { Pins } from './pins.js';
@@ -17,6 +18,8 @@ import { Pins } from './pins.js';
 const LEAVE_MS = 5_000;
 /** The pause after a failure of the disk, or of a drop. */
 const RETRY_MS = 2_000;
+/** Less than the time for which `merganser leave` waits for progress. */
+const SNAPSHOT_IN_LEAVE_MS = 20_000;
 
 export class HeldPartition {
   readonly partition: number;
@@ -36,6 +39,8 @@ export class HeldPartition {
   #markedRepairs: number | undefined;
   /** The running `restoreMark`. It never rejects. */
   #marking: Promise<void> | undefined;
+  /** The time of the first attempt to drop the partition, so that new snapshots cannot delay that for ever. */
+  #dropBegan: number | undefined;
 
   /**
    * @param isComplete whether the partition is new, or its data folder is complete
@@ -143,7 +148,10 @@ export class HeldPartition {
   async #drop(copy: Copy): Promise<void> {
     const { folders, map, options, peers } = this.#context;
     const { partition } = this;
-    await this.pins.released(this.#closing.signal);
+    const { sessions } = copy.gateway;
+    const began = (this.#dropBegan ??= performance.now());
+    sessions.delaysMove = (takenAt) => performance.now() - Math.min(takenAt, began) < this.#snapshotMs;
+    await this.pins.released(this.#closing.signal, () => sessions.keepsSnapshots);
     let token: string | undefined;
     try {
       // Nodes that start together each create the partition, and their copies may not have met yet.
@@ -155,6 +163,7 @@ export class HeldPartition {
       options.log.warn({ partition, cause: String(error) }, 'cannot drop a partition yet');
       if (copy.gateway.isServing) {
         await this.#pause();
+        if (map().placement[partition]?.includes(copy.node.name) === true) this.#dropBegan = undefined;
         return this.#enter('serving');
       }
     }
@@ -169,6 +178,13 @@ export class HeldPartition {
     await this.#retry(async () => folders?.remove(partition));
     options.log.debug({ partition, keepers: asked }, 'dropped a partition');
     this.#enter(undefined);
+  }
+
+  /** How long a drop waits for a snapshot, which cannot move to another copy. */
+  get #snapshotMs(): number {
+    const { engine, replicator } = this.#context.host;
+    if (this.#closing.signal.aborted || engine.replica.isMemoryFull()) return 0;
+    return replicator.membership.own.announced === 'leaving' ? SNAPSHOT_IN_LEAVE_MS : MAX_SNAPSHOT_MS;
   }
 
   async #closeCopy(copy: Copy): Promise<void> {

@@ -26,9 +26,9 @@ export class Pins {
     this.#running--;
   }
 
-  /** Resolves once no work runs or is reserved, or the signal is aborted. */
-  async released(signal: AbortSignal): Promise<void> {
-    while (this.#running + this.#reservations.length > 0 && !signal.aborted) {
+  /** Resolves once no work runs or is reserved and `isUsed` returns false, or the signal is aborted. */
+  async released(signal: AbortSignal, isUsed: () => boolean): Promise<void> {
+    while ((this.#running + this.#reservations.length > 0 || isUsed()) && !signal.aborted) {
       await pause(POLL_MS);
       this.#forgetExpired();
     }

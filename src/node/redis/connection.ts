@@ -632,6 +632,7 @@ export class RedisConnection implements ClientConnection {
     const { server, replies } = this.#host;
     const { access, turns } = server.gateway;
     const { keyspace } = this.#context;
+    let cancelRetry: (() => void) | undefined;
     /**
      * Retries the command, and sends its reply if it succeeds. Returns whether this call has ended the wait.
      * @param giveUp if given, the command is not retried; this callback writes a timeout or error reply instead
@@ -639,8 +640,12 @@ export class RedisConnection implements ClientConnection {
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#blocked?.unblock !== unblock || this.#socket.destroyed) return false;
-      // A copy that is being handed over must not pop. The client is about to be redirected.
-      if (giveUp === undefined && this.#isBeingRedirected) return false;
+      // A copy that is being handed over must not pop. The client is redirected, unless the move is abandoned.
+      if (giveUp === undefined && this.#isBeingRedirected) {
+        cancelRetry?.();
+        cancelRetry = access.timers.after(HANDOVER_MS, () => tryReplyAndResume());
+        return false;
+      }
       if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;

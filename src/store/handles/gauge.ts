@@ -11,6 +11,7 @@ import { checkSafeInteger } from '../../base/argument.js';
 import * as crdt from '../../crdt/gauge.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
+import { countedTwice } from './moved-shares.js';
 
 export class Gauge extends Handle {
   constructor(access: Access, key: string) {
@@ -43,7 +44,9 @@ export class Gauge extends Handle {
   /** The sum of the shares of all nodes that are up in this replica's view. */
   value(options?: NoOptions): number {
     refuseOptions(options);
-    return crdt.value(this.access.replica.slots, this.head);
+    const { scope, slots } = this.access.replica;
+    const sum = crdt.value(slots, this.head);
+    return scope === undefined ? sum : sum - countedTwice(this.access, this.key);
   }
 
   #sumOfSessionShares(): number {

@@ -37,6 +37,7 @@ import type { SnapshotImages } from './snapshot-images.js';
 import { SnapshotKeys } from './snapshot-keys.js';
 import type { UnadoptedTime } from '../expiry/expiry-index.js';
 import { timeLeft } from '../expiry/key-expiry.js';
+import { movedSharesName } from '../handles/moved-shares.js';
 import { Replica } from '../replica.js';
 import { sumsName } from '../session-entries.js';
 import { scaleName } from '../scale-conflicts.js';
@@ -243,6 +244,9 @@ export class SnapshotView {
     if (copy.keys.has(key)) return access;
     // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
     for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copier.copyCellsNamed(access.replica, name);
+    // In a partition, a gauge has one too.
+    access.replica.scope = this.present.replica.scope;
+    if (access.replica.scope !== undefined) yield* this.#copier.copyCellsNamed(access.replica, movedSharesName(key));
     copy.keys.add(key);
     // The `arena` stores the values. It shares long values with the live replica instead of copying their bytes.
     copy.sharesValues = access.replica.slots.arena.sharedBytes > 0;

@@ -84,8 +84,8 @@ it('a dropped copy passes on the rights that are on their way to it', async () =
   const { node, parts } = partitionsOf(b).local(partitionsOf(b).of('seats'))!;
   const { exit } = node as unknown as { exit: NodeExit };
   const redirect = exit.redirectClients.bind(exit);
-  vi.spyOn(exit, 'redirectClients').mockImplementationOnce(async () => {
-    await redirect();
+  vi.spyOn(exit, 'redirectClients').mockImplementationOnce(async (isMove) => {
+    await redirect(isMove);
     expect(() => leaves!.decrement(3)).toThrow(expect.objectContaining({ code: 'INSUFFICIENT_RIGHTS' }));
     parts.engine.rights.run(parts.driver.now());
     const giver = engineOf(a.storeOf('seats'));

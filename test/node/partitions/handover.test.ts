@@ -48,10 +48,6 @@ it('needs no step of the next copy', async () => {
 it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its writes', async (fault) => {
   withoutFailureDetection();
   const { a, counter, from, to } = await aSession();
-  const { waits } = from.parts;
-  const waitUntil = waits.waitUntil.bind(waits);
-  // The wait for all members times out at once.
-  vi.spyOn(waits, 'waitUntil').mockImplementation(async (test, ms) => (ms === 2000 ? undefined : waitUntil(test, ms)));
   const stop = vi.spyOn(from.gateway, 'stop');
   const release = await new Promise<() => void>((resolve) =>
     drop(a, from, () => {
@@ -67,6 +63,93 @@ it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its w
   release();
   expect(stops).toBe(0);
   await vi.waitFor(() => expect(stop).toHaveBeenCalled());
+});
+
+it('is abandoned if the next copy does not confirm in time', async () => {
+  withoutFailureDetection();
+  const { a, counter, from, to } = await aSession();
+  const stop = vi.spyOn(from.gateway, 'stop');
+  const release = await new Promise<() => void>((resolve) =>
+    drop(a, from, () => {
+      resolve(holdMessages(to.parts.driver));
+      from.node.store.counter(counter.key).increment();
+      // All waits time out at once.
+      vi.spyOn(from.parts.waits, 'waitUntil').mockResolvedValue();
+    }),
+  );
+  await counter.increment();
+  const outcome = [await counter.value(), stop.mock.calls.length];
+  vi.mocked(from.parts.waits).waitUntil.mockRestore();
+  release();
+  expect(outcome).toEqual([2, 0]);
+});
+
+it('returns to the previous copy if its channel breaks during the handover', async () => {
+  withoutFailureDetection();
+  const { a, from, to } = await aSession();
+  const accept = vi.spyOn(from.gateway, 'accept');
+  const counter = (await aClient(urlOf(a))).counter(aKeyAt(a));
+  await counter.increment();
+  const elsewhere = vi.spyOn(to.gateway, 'accept');
+  const release = await new Promise<() => void>((resolve) =>
+    drop(a, from, () => {
+      resolve(holdMessages(to.parts.driver));
+      from.node.store.counter(counter.key).increment();
+      accept.mock.calls[0]![0].terminate();
+    }),
+  );
+  const value = counter.value();
+  await vi.waitUntil(() => accept.mock.calls.length + elsewhere.mock.calls.length > 1);
+  const early = elsewhere.mock.calls.length;
+  release();
+  expect([early, await value]).toEqual([0, 2]);
+});
+
+it('shows its gauges and presences exactly once throughout a move, in all regions', async () => {
+  const a = await aHolder('a');
+  const far = await aHolder('far', a, { region: 'far' });
+  const clients = [await aClient(urlOf(a)), await aClient(urlOf(a))];
+  for (const [i, db] of clients.entries()) {
+    await db.gauge('{k}calls').set(i + 1);
+    for (const name of ['ann', 'bea']) await db.presence('{k}agents').join(`${name}${i}`, {});
+  }
+  await far.fresh();
+  const seen = new Set<string>();
+  const store = far.storeOf('k');
+  const look = (): void => {
+    const snapshot = store.snapshot();
+    for (const view of [store, snapshot])
+      seen.add(`${view.gauge('{k}calls').value()} ${view.presence('{k}agents').count()}`);
+    snapshot.close();
+  };
+  const { driver } = partitionsOf(far).local(partitionsOf(far).of('k'))!.parts;
+  const received = driver.received.bind(driver);
+  const spy = vi.spyOn(driver, 'received').mockImplementation((link, bytes) => {
+    received(link, bytes);
+    look();
+  });
+  await settled([a, far, await aHolder('b', a, { weight: 1000 })]);
+  spy.mockRestore();
+  expect([...seen]).toEqual(['3 4']);
+  await clients[1]!.close();
+  await expect.poll(() => store.gauge('{k}calls').value()).toBe(1);
+});
+
+it('keeps its snapshot, and the partitions move once that is closed', async () => {
+  const a = await aHolder('a');
+  const db = await aClient(urlOf(a));
+  const snapshot = await db.snapshot();
+  await db.counter('k').increment();
+  const { held } = partitionsOf(a);
+  const copy = partitionsOf(a).local(partitionsOf(a).of('k'))!;
+  const looks = partitionsOf(a)
+    .copies()
+    .map(({ gateway }) => vi.spyOn(gateway.sessions, 'keepsSnapshots', 'get'));
+  const b = await aHolder('b', a, { weight: 1000 });
+  await vi.waitUntil(() => !held.has(copy.partition) || looks.some(({ mock }) => mock.calls.length > 10));
+  expect([await snapshot.keys(''), await snapshot.counter('k').value()]).toEqual([[], 0]);
+  await snapshot.close();
+  await settled([a, b]);
 });
 
 it('counts the frames of copies for their node', async () => {

@@ -4,7 +4,7 @@ import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nameOf } from '../../../src/node/redis/names.js';
 import { place } from '../../../src/sync/partitions/placement.js';
-import { aFolder, aNode, urlOf } from '../nodes.js';
+import { aFolder, aNode, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from '../partitions/region.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -203,6 +203,26 @@ describe('the move of a partition', () => {
     await counted;
     expect(new Set(counts).size).toBe(counts.length);
     expect(await count(await clientOf(a))).toBe(copies === 2);
+  });
+
+  it('leaves the role with the previous master for as long as the next one lacks its writes', async () => {
+    withoutFailureDetection();
+    const [a, b] = await aRegion(['a', 'b'], { copies: 2 });
+    const partitions = partitionsOf(a);
+    const key = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'a') as string;
+    const [atA, atB, partition] = [await clientOf(a), await clientOf(b), partitions.of(key)];
+    expect(await atA.call('INCR', key)).toBe(1);
+    const popped = (await clientOf(a)).call('BLPOP', `{${key}}list`, '0');
+    await expect.poll(() => atA.call('INFO')).toContain('blocked_clients:1');
+    const release = holdMessages(partitionsOf(b).local(partition)!.parts.driver);
+    expect(await atA.call('INCR', key)).toBe(2);
+    partitions.announce('stopping');
+    await vi.waitUntil(() => partitionsOf(b).map.servers(partition)[0]?.node === 'b');
+    const replies = await Promise.all([atA.call('INCR', key), atB.call('INCR', key)]);
+    release();
+    expect(replies).toEqual([3, moved(key, a)]);
+    expect(await popped).toEqual(moved(key, b));
+    await expect.poll(() => atB.call('INCR', key)).toBe(4);
   });
 
   it('ends shares together with their connection', async () => {

@@ -127,7 +127,7 @@ export class ClientChannels implements MessageRouter {
       throw malformed('a channel needs a hello with the token of its connection');
     if (this.#channels.has(partition)) throw malformed(`a second channel for partition ${partition}`);
     const node = this.isRelay ? self : this.#chooseNode(partition, opening);
-    const copy = this.#partitions.local(partition);
+    const copy = this.#partitions.localForSession(partition, opening.lastNode);
     if (node !== self) {
       const end = this.#relayTo(node);
       this.#channels.set(partition, { id, end });
@@ -145,7 +145,10 @@ export class ClientChannels implements MessageRouter {
   /** Prefers the session's last node, because another one may still lack its last writes, and would repeat them. */
   #chooseNode(partition: number, { lastNode, attempt }: Opening): string {
     const { self, options } = this.#partitions;
-    const local = this.#partitions.local(partition) === undefined ? [] : [{ node: self, region: options.region }];
+    const local =
+      this.#partitions.localForSession(partition, lastNode) === undefined
+        ? []
+        : [{ node: self, region: options.region }];
     const servers = [...local, ...this.#partitions.remote(partition)];
     const nearest = servers.filter(({ region }) => region === servers[0]?.region).map(({ node }) => node);
     return nearest.includes(lastNode) ? lastNode : (nearest[attempt % nearest.length] ?? self);

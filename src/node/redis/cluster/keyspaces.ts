@@ -87,6 +87,8 @@ export class Keyspaces implements ClusterView {
       const [master] = map.servers(partition);
       if (master === undefined || (master.node === self && this.#partitions.local(partition) === undefined))
         throw this.#unavailable(partition);
+      if (master.node === self && this.of(partition)?.lastRedirectedClient === Number.POSITIVE_INFINITY)
+        throw new RedisError(`TRYAGAIN the previous master still has the last writes of partition ${partition}`);
       if (master.region !== options.region)
         throw new RedisError(`TRYAGAIN only other regions serve partition ${partition} now: see merganser partitions`);
     }
@@ -95,7 +97,9 @@ export class Keyspaces implements ClusterView {
   /** The reply for a hash slot that this node does not serve. */
   redirection(hashSlot: number): RedisError {
     const partition = partitionOfHashSlot(hashSlot, this.count);
-    const others = this.#partitions.remote(partition);
+    const { map, self } = this.#partitions;
+    const claimant = map.servers(partition)[0]?.node === self ? this.#changes.claimantOf(partition) : undefined;
+    const others = claimant === undefined ? this.#partitions.remote(partition) : [claimant];
     for (const { node } of others) {
       const address = addressOf(this.#partitions, node);
       if (address !== undefined) return new RedisError(`MOVED ${hashSlot} ${address.host}:${address.port}`);

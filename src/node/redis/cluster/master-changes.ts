@@ -4,19 +4,23 @@
  *
  * Each node lists the partitions whose master it is, its *claims*, in the cluster store. The previous master pauses its
  * commands, waits until the next one has its writes, withdraws its claim, and redirects its clients. The next master
- * pauses its commands until that claim is gone. Both waits are limited, because availability comes first.
+ * pauses its commands until that claim is gone. No timeout passes the role on: after MAX_PAUSE_MS, the previous master
+ * serves again, and the next one sends clients there until it has caught up. Only the claim of a node that is down or
+ * cut off is ignored.
  *
  * The claims are a presence, so they end with their process: neither a restart nor a backup brings them back.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { VersionVector } from '../../../crdt/version-vector.js';
 import type { Member } from '../../../sync/membership/member.js';
+import type { MapNode } from '../../../sync/partitions/partition-map.js';
 import type { Partitions } from '../../partitions/partitions.js';
 import type { Keyspace } from '../keyspace.js';
 
 /** Its members are nodes. Their metadata has one character for each partition, which is `1` for a claim. */
 const CLAIMS = 'redis/claims';
-const POLL_MS = 1;
-const MAX_WAIT_MS = 3000;
+const MAX_POLL_MS = 50;
+const MAX_PAUSE_MS = 3000;
 
 interface Clients {
   /** Whether a long command may still write to the keyspace. */
@@ -29,6 +33,7 @@ export class MasterChanges {
   readonly #partitions: Partitions;
   readonly #clients: Clients;
   readonly #claims = new Set<number>();
+  readonly #changing = new WeakSet<Keyspace>();
   readonly #removed = new WeakSet<Keyspace>();
 
   constructor(partitions: Partitions, clients: Clients) {
@@ -38,16 +43,18 @@ export class MasterChanges {
 
   /** Takes or gives up the role, if the map asks for that. */
   update(partition: number, keyspace: Keyspace): void {
-    const { map, self, host } = this.#partitions;
-    // A new copy serves just before the map shows it. The placement tells whether it is about to be the master.
-    const isListed = map.servers(partition).some(({ node }) => node === self);
-    const master = !isListed && map.placement[partition]?.[0] === self ? self : map.servers(partition)[0]?.node;
-    if (keyspace.isPaused || this.#removed.has(keyspace) || master === undefined) return;
+    const { self, host } = this.#partitions;
+    const master = this.#masterOf(partition);
+    if (this.#changing.has(keyspace) || this.#removed.has(keyspace) || master === undefined) return;
     if ((master === self) === this.#claims.has(partition)) return;
     keyspace.isPaused = true;
+    this.#changing.add(keyspace);
     const change = master === self ? this.#take(partition, keyspace) : this.#giveUp(partition, keyspace);
     void change
-      .finally(() => (keyspace.isPaused = false))
+      .finally(() => {
+        keyspace.isPaused = false;
+        this.#changing.delete(keyspace);
+      })
       .then(() => {
         this.publish();
         return this.update(partition, keyspace);
@@ -75,49 +82,123 @@ export class MasterChanges {
     return typeof claims === 'string' ? claims : '0'.repeat(this.#partitions.count);
   }
 
+  /** Another running node of the region that claims the partition. */
+  claimantOf(partition: number): MapNode | undefined {
+    return this.#neighbours(partition).find(({ node }) => this.#claimsOf(node)[partition] === '1');
+  }
+
+  /** The other running nodes of the region that have a copy, in any state. */
+  #neighbours(partition: number): MapNode[] {
+    const { map, self } = this.#partitions;
+    return map.ownRegion.filter(({ node, isUp, states }) => node !== self && isUp && states[partition] !== undefined);
+  }
+
+  #masterOf(partition: number): string | undefined {
+    const { map, self } = this.#partitions;
+    // A new copy serves just before the map shows it. The placement tells whether it is about to be the master.
+    const isListed = map.servers(partition).some(({ node }) => node === self);
+    return !isListed && map.placement[partition]?.[0] === self ? self : map.servers(partition)[0]?.node;
+  }
+
   async #take(partition: number, keyspace: Keyspace): Promise<void> {
-    const { host, options } = this.#partitions;
-    const isFree = (): boolean =>
-      this.#removed.has(keyspace) ||
-      !this.#partitions
-        .remote(partition)
-        .some(({ node, region }) => region === options.region && this.#claimsOf(node)[partition] === '1');
-    if (!isFree()) await host.waits.waitUntil(isFree, MAX_WAIT_MS);
-    if (this.#removed.has(keyspace)) return;
-    keyspace.lastRedirectedClient = 0;
-    this.#claims.add(partition);
+    const isOver = (): boolean => this.#removed.has(keyspace) || this.#masterOf(partition) !== this.#partitions.self;
+    const isKnown = this.#trackNeighbours(partition);
+    const tryToClaim = (): boolean => {
+      if (isOver()) return true;
+      if (!isKnown() || this.claimantOf(partition) !== undefined) return false;
+      keyspace.lastRedirectedClient = 0;
+      this.#claims.add(partition);
+      return true;
+    };
+    if (await poll(tryToClaim, MAX_PAUSE_MS)) return;
+    keyspace.lastRedirectedClient = Number.POSITIVE_INFINITY;
+    await poll(() => {
+      // Clients get MOVED to the previous master, which serves them again.
+      keyspace.isPaused = this.claimantOf(partition) === undefined;
+      return tryToClaim();
+    });
+    if (!this.#claims.has(partition)) this.#redirect(partition, keyspace);
+  }
+
+  /**
+   * Returns a function that tells whether each neighbour has seen that this copy serves, and its earlier claims have
+   * arrived. Two new copies could otherwise both succeed the same master.
+   */
+  #trackNeighbours(partition: number): () => boolean {
+    const { engine, replicator } = this.#partitions.host;
+    const informed = new Set<string | undefined>();
+    let reported: VersionVector | undefined;
+    return () => {
+      const { map, self } = this.#partitions;
+      const { vv } = engine.replica;
+      // A master answers by withdrawing its claim.
+      informed.add(this.claimantOf(partition)?.node);
+      if (map.servers(partition)[0]?.node === self) reported ??= vv.clone();
+      return this.#neighbours(partition).every(({ node }) => {
+        const seen = replicator.membership.members.get(node)?.acknowledged;
+        if (reported !== undefined && seen?.covers(reported) === true && vv.covers(seen)) informed.add(node);
+        return informed.has(node);
+      });
+    };
   }
 
   async #giveUp(partition: number, keyspace: Keyspace): Promise<void> {
-    const { self } = this.#partitions;
+    const isOver = (): boolean => this.#removed.has(keyspace) || this.#masterOf(partition) === this.#partitions.self;
     keyspace.lastRedirectedClient = Number.POSITIVE_INFINITY;
-    await poll(() => !this.#clients.isWritingIn(keyspace));
-    if (keyspace.wasUsed) await this.#passOnWrites(partition, keyspace);
-    if (this.#removed.has(keyspace)) return;
-    this.#claims.delete(partition);
-    const newest = this.#clients.redirect(partition, keyspace);
-    // A copy that stays serves later connections, as every copy does.
-    if (this.#partitions.map.placement[partition]?.includes(self) === true) keyspace.lastRedirectedClient = newest;
+    await poll(() => isOver() || !this.#clients.isWritingIn(keyspace));
+    const isPassedOn = this.#trackWrites(partition, keyspace);
+    if ((await poll(() => isOver() || isPassedOn(), MAX_PAUSE_MS)) && !isOver()) {
+      this.#claims.delete(partition);
+      return this.#redirect(partition, keyspace);
+    }
+    keyspace.lastRedirectedClient = 0;
+    keyspace.isPaused = false;
+    await poll(() => isOver() || isPassedOn());
   }
 
-  /** Waits until the next master has the writes of this copy in its memory. It can change again meanwhile. */
-  async #passOnWrites(partition: number, keyspace: Keyspace): Promise<void> {
+  #redirect(partition: number, keyspace: Keyspace): void {
+    const { map, self } = this.#partitions;
+    if (this.#removed.has(keyspace)) return;
+    const newest = this.#clients.redirect(partition, keyspace);
+    // A copy that stays serves later connections, as every copy does.
+    if (map.placement[partition]?.includes(self) === true) keyspace.lastRedirectedClient = newest;
+  }
+
+  /** Returns a function that tells whether each copy that may become the master has the present writes of this one. */
+  #trackWrites(partition: number, keyspace: Keyspace): () => boolean {
     const written = keyspace.store.replica.vv.clone();
-    let asked: Member | undefined;
-    await poll(() => {
-      const parts = this.#partitions.held.get(partition)?.copy?.parts;
+    const asked = new Set<Member>();
+    return () => {
+      const { held, map, self } = this.#partitions;
+      const parts = held.get(partition)?.copy?.parts;
       const [next] = this.#partitions.remote(partition);
-      if (parts === undefined || next === undefined || this.#removed.has(keyspace)) return true;
-      const member = parts.replicator.membership.members.get(next.node);
-      if (member !== undefined && member !== asked) parts.driver.hurry(member);
-      asked = member;
-      return member?.acknowledged.covers(written) === true;
-    });
+      if (parts === undefined || next === undefined || !keyspace.wasUsed) return true;
+      const placed = map.placement[partition] ?? [];
+      // A copy that is placed before the next one takes the role as soon as it serves, which it may do already.
+      const before = placed.slice(0, placed.includes(next.node) ? placed.indexOf(next.node) : undefined);
+      const { members } = parts.replicator.membership;
+      const nodes = [next.node, ...before.filter((node) => node !== self && members.get(node)?.linkId !== undefined)];
+      return nodes.every((node) => {
+        const member = members.get(node);
+        if (member === undefined) return false;
+        if (!asked.has(member)) parts.driver.hurry(member);
+        asked.add(member);
+        return member.acknowledged.covers(written);
+      });
+    };
   }
 }
 
-/** Waits for at most MAX_WAIT_MS. The node's own waits would check too rarely, because its cluster store is idle. */
-async function poll(isDone: () => boolean): Promise<void> {
-  const end = performance.now() + MAX_WAIT_MS;
-  while (!isDone() && performance.now() < end) await pause(POLL_MS);
+/**
+ * Resolves with whether `isDone` has returned true in time. The node's own waits would check too rarely, because its
+ * cluster store is idle.
+ */
+async function poll(isDone: () => boolean, timeoutMs = Number.POSITIVE_INFINITY): Promise<boolean> {
+  const began = performance.now();
+  while (!isDone()) {
+    const waitedMs = performance.now() - began;
+    if (waitedMs >= timeoutMs) return false;
+    await pause(Math.min(1 + waitedMs / 10, MAX_POLL_MS));
+  }
+  return true;
 }

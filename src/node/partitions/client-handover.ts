@@ -1,0 +1,60 @@
+/**
+ * Prepares the move of the clients of a copy that is dropped. A client repeats its unanswered writes at the next copy, so
+ * that copy must know which of them were executed.
+ *
+ * Invariant: no timeout sends a client away. Either every copy that could get the client has confirmed all writes, or
+ * the handover is abandoned, and the clients continue here.
+ */
+import type { Gateway } from '../clients/gateway.js';
+import { LONG_WRITES_MS } from '../clients/long-writes.js';
+import type { NodeParts } from '../node-parts.js';
+
+/** A handover is abandoned if one of its waits takes longer. */
+const HANDOVER_MS = 3_000;
+/** How long the shares of a client stay visible while it sends them to the next copy. */
+const SHARES_MS = 5_000;
+
+/**
+ * Stops executing requests, and resolves with true once the clients can be disconnected. Resolves with false if the copy
+ * must serve them again. Errors: SHUTTING_DOWN.
+ */
+export async function prepareHandover(parts: NodeParts): Promise<boolean> {
+  const { endpoints, waits } = parts;
+  const gateway = endpoints.gateway as Gateway;
+  // Clients need not pause for a copy that is far behind.
+  if (!(await confirmWrites(parts)) || gateway.sessions.keepsSnapshots) return false;
+  gateway.isHandingOver = true;
+  gateway.stopExecuting();
+  await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
+  if (!endpoints.isWriting) {
+    gateway.sessions.beginMove();
+    if (await confirmWrites(parts)) return true;
+    gateway.sessions.abandonMove();
+  }
+  return false;
+}
+
+/** Waits until the disconnected clients have restored their gauges and presences, which end with this copy. */
+export function awaitMovedShares({ endpoints, waits }: NodeParts): Promise<void> {
+  return waits.waitUntil(() => !(endpoints.gateway as Gateway).sessions.hasMovingShares, SHARES_MS);
+}
+
+/** Whether the copies that could get the clients confirm all present writes in time. */
+async function confirmWrites({ driver, engine, internalErrors, replicator, waits }: NodeParts): Promise<boolean> {
+  const { members, own } = replicator.membership;
+  internalErrors.run(() => driver.step());
+  // Members answer a barrier on arrival. An acknowledgement would wait for the next round of their copies.
+  driver.endBarrier(driver.beginBarrier());
+  const written = engine.replica.vv.clone();
+  // A copy that goes down during the wait still counts, because clients may reach it.
+  const running = new Set<string>();
+  const isConfirmed = (): boolean => {
+    for (const { node, down } of members.others()) if (!down) running.add(node);
+    const copies = [...members.others()].filter(({ node }) => running.has(node));
+    const near = copies.filter(({ region }) => region === own.region);
+    const staysNear = near.some(({ node }) => replicator.membership.table.get(node)?.announced !== 'leaving');
+    return copies.length > 0 && members.membersLacking(written, staysNear ? near : copies).length === 0;
+  };
+  await waits.waitUntil(isConfirmed, HANDOVER_MS);
+  return isConfirmed();
+}
