@@ -6,7 +6,7 @@
  * Source: the Redis Cluster specification, "Key distribution model". The checksum is CRC-16/XMODEM.
  */
 import { unescaped } from './escaped-bytes.js';
-import { utf8 } from './text.js';
+import { charCodeAt, temporaryUtf8 } from './text.js';
 
 export const HASH_SLOTS = 16_384;
 
@@ -22,7 +22,9 @@ const CRC_OF_BYTE = /* @__PURE__ */ Uint16Array.from({ length: 256 }, (_, byte) 
 /** The hash slot of the key in `bytes[start..end)`. */
 export function hashSlotOfBytes(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   let opening = start;
-  while (opening < end && bytes[opening] !== OPENING_BRACE) opening++;
+  let crc = 0;
+  while (opening < end && bytes[opening] !== OPENING_BRACE) crc = addToCrc(crc, bytes[opening++]!);
+  if (opening === end) return crc % HASH_SLOTS;
   let closing = opening + 1;
   while (closing < end && bytes[closing] !== CLOSING_BRACE) closing++;
   const hasTag = closing < end && closing > opening + 1;
@@ -31,12 +33,23 @@ export function hashSlotOfBytes(bytes: Uint8Array, start = 0, end: number = byte
 
 /** The hash slot of a key of the store. A binary key has that of the bytes which its Redis client has sent. */
 export function hashSlotOfKey(key: string): number {
-  return hashSlotOfBytes(unescaped(utf8(key)));
+  // Most keys are ASCII without a hash tag, and need no encoding.
+  let crc = 0;
+  for (let i = 0; i < key.length; i++) {
+    const code = charCodeAt.call(key, i);
+    if (code >= OPENING_BRACE) return hashSlotOfBytes(unescaped(temporaryUtf8(key)));
+    crc = addToCrc(crc, code);
+  }
+  return crc % HASH_SLOTS;
+}
+
+function addToCrc(crc: number, byte: number): number {
+  return ((crc << 8) & 0xffff) ^ CRC_OF_BYTE[(crc >> 8) ^ byte]!;
 }
 
 function crc16(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0;
-  for (let i = start; i < end; i++) crc = ((crc << 8) & 0xffff) ^ CRC_OF_BYTE[(crc >> 8) ^ bytes[i]!]!;
+  for (let i = start; i < end; i++) crc = addToCrc(crc, bytes[i]!);
   return crc;
 }
 
