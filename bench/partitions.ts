@@ -17,7 +17,9 @@ import { memoryMb, statusOf } from './peer.js';
 const PARTITIONS = 64;
 const KEYS = keysOption();
 const HOT_KEYS = Array.from({ length: 1000 }, (_, i) => keyOf(i));
-const ROUNDS = 7;
+/** The speed of a shared machine varies within seconds, so the nodes alternate in many short rounds. */
+const ROUNDS = 120;
+const WARM_UP_ROUNDS = 40;
 const WRITES_PER_SECOND = 20_000;
 /** After this time, a node has finished the work of its start, and has published its figures. */
 const SETTLE_MS = 6_000;
@@ -112,17 +114,20 @@ async function operations(): Promise<Figure[]> {
   const clients = await Promise.all(nodes.map(operationsAt));
   const figures: Figure[] = [];
   for (const protocol of ['Redis', 'SDK', 'HTTP'] as const) {
-    const [count, depth] = protocol === 'HTTP' ? [KEYS / 100, 16] : [KEYS / 10, 256];
-    const samples = nodes.map(() => ({ rates: [] as number[], micros: [] as number[] }));
+    const [count, depth] = protocol === 'HTTP' ? [KEYS / 1250, 16] : [KEYS / 125, 256];
+    const samples = nodes.map(() => ({ seconds: [] as number[], micros: [] as number[] }));
     // The nodes take turns, so that other load on the machine affects both.
     for (let round = 0; round < ROUNDS; round++)
       for (const [i, { pid }] of nodes.entries()) {
         const before = cpuMs(pid!);
-        samples[i]!.rates.push((1000 * count) / (await repeat(clients[i]![protocol], count, depth)));
+        samples[i]!.seconds.push((await repeat(clients[i]![protocol], count, depth)) / 1000);
         samples[i]!.micros.push((1000 * (cpuMs(pid!) - before)) / count);
       }
-    const [one, many] = samples.map(({ rates }) => Math.round(median(rates.slice(2)))) as [number, number];
-    const cpu = samples.map(({ micros }) => median(micros.slice(2)).toFixed(1));
+    const [one, many] = samples.map(({ seconds }) => Math.round(count / meanOf(seconds.slice(WARM_UP_ROUNDS)))) as [
+      number,
+      number,
+    ];
+    const cpu = samples.map(({ micros }) => meanOf(micros.slice(WARM_UP_ROUNDS)).toFixed(1));
     const note = `${many} and ${one}/s; CPU of the node: ${cpu[1]} and ${cpu[0]} µs each`;
     figures.push({
       name: `${protocol}: operations, 64 partitions beside one`,
@@ -133,6 +138,10 @@ async function operations(): Promise<Figure[]> {
     });
   }
   return figures;
+}
+
+function meanOf(samples: readonly number[]): number {
+  return samples.reduce((sum, sample) => sum + sample, 0) / samples.length;
 }
 
 async function memory(): Promise<Figure[]> {
