@@ -10,6 +10,7 @@
 import { assert } from './assert.js';
 import { isBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
+import { IN_PAGE } from './in-page.js';
 import { addField } from './numbered-fields.js';
 import { charCodeAt, fromUtf8, utf8 } from './text.js';
 
@@ -297,7 +298,8 @@ export class Reader {
 
   constructor(bytes: Uint8Array) {
     // Wrap the bytes in a plain Uint8Array. The methods below rely on `slice` to copy, and a Buffer's `slice` does not.
-    this.source = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    const isPlain = !IN_PAGE && bytes.constructor === Uint8Array;
+    this.source = isPlain ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   get done(): boolean {

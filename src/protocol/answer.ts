@@ -288,7 +288,7 @@ export function errorOf(code: string, message: string, mayBeDone?: boolean): Mer
  * @param fragments collects the fragments of a large message; pass the same array for all messages of a connection
  */
 export function readNodeMessage(bytes: Uint8Array, handler: NodeMessageHandler, fragments: Uint8Array[] = []): void {
-  const [tag] = bytes;
+  const tag = bytes[0];
   if (tag === FRAGMENT || tag === LAST_FRAGMENT) fragments.push(bytes.subarray(1));
   if (tag === FRAGMENT) return;
   const reader = new Reader(tag === LAST_FRAGMENT ? joinBytes(fragments.splice(0)) : bytes);

@@ -128,7 +128,7 @@ export class Engine extends Store {
   }
 
   /** Like `reservedRegister`, for one that is written often, and rarely by other nodes. */
-  ownRegister<T>(name: string): OwnRegister<T> {
+  ownRegister<T extends object>(name: string): OwnRegister<T> {
     return new OwnRegister<T>(this.#access, RESERVED + name);
   }
 

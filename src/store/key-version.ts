@@ -51,8 +51,8 @@ export class VersionReader {
     const earlierResult = this.#versions.get(key);
     if (earlierResult !== undefined) return earlierResult;
     if (this.#elementsLeft <= 0) throw this.#tooLarge(key);
-    this.#replica.scope?.check(key);
     const version = this.#compute(key);
+    if (version === MISSING) this.#replica.scope?.check(key);
     this.#elementsLeft -= 1;
     this.#versions.set(key, version);
     return version;

@@ -163,6 +163,7 @@ export class ClientConnection implements RequestConnection {
   /** Executes a message from the socket, or queues it if the connection must wait. */
   receive(received: Uint8Array, isBinary: boolean): void {
     if (this.#isClosed) return;
+    this.#gateway.checkSuspension();
     this.isActive = true;
     this.#lastSignOfLifeAt = performance.now();
     const bytes = this.router === undefined ? received : this.#route(this.router, received);
@@ -375,6 +376,11 @@ export class ClientConnection implements RequestConnection {
   /** Sends the answers so far and, as far as the socket accepts them, the changed values of subscriptions. */
   push(): void {
     if (this.#isClosed) return;
+    if (this.#requests.hasChangedValue) this.#addChangedValues();
+    this.#outlet.send();
+  }
+
+  #addChangedValues(): void {
     this.#turnShare.beginWork();
     while (!this.#outlet.isBusy && this.#longOperation === undefined) {
       if (this.#isMessageNext && this.#waitingMessages.length > 0) break;
@@ -391,7 +397,6 @@ export class ClientConnection implements RequestConnection {
       this.#pauseIfTimeIsUp();
     }
     this.#turnShare.endWork();
-    this.#outlet.send();
   }
 
   /** Calls `push` in a later turn of the event loop. */

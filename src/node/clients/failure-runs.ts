@@ -17,6 +17,10 @@ export class FailureRuns {
     this.#runs = runs.map(([from, to, code]) => [from, to, code]);
   }
 
+  get isEmpty(): boolean {
+    return this.#runs.length === 0;
+  }
+
   get isFull(): boolean {
     return this.#runs.length >= MAX_RUNS;
   }

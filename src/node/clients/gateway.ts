@@ -110,6 +110,8 @@ export class Gateway implements ConnectionGateway {
   #isStopping = false;
   /** True between `refuseClients` and `resume`, while all peers refuse this node. */
   #isRefusedByPeers = false;
+  /** A node that was ready stays so. */
+  #wasReady = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
   /** How often each method was called, by its code. */
@@ -182,10 +184,7 @@ export class Gateway implements ConnectionGateway {
     const connection = new ClientConnection(this, socket, from);
     connection.router = this.newRouter?.(socket, connection);
     this.#connections.add(connection);
-    socket.on('message', (data, isBinary) => {
-      this.checkSuspension();
-      connection.receive(data as Buffer, isBinary);
-    });
+    socket.on('message', (data, isBinary) => connection.receive(data as Buffer, isBinary));
     socket.on('pong', (content) => connection.receivePong(content.toString()));
     socket.on('error', (error) =>
       logSocketError(this.log, connection.hasSession, {}, error, 'a client connection failed'),
@@ -211,14 +210,14 @@ export class Gateway implements ConnectionGateway {
 
   /** Whether `refusal` is undefined. Creates no error. */
   get isServing(): boolean {
-    return !this.#isStopping && !this.#isRefusedByPeers && this.#options.isReady();
+    return !this.#isStopping && !this.#isRefusedByPeers && (this.#wasReady ||= this.#options.isReady());
   }
 
   /** The reason why no client can be served now; undefined if the node serves clients. */
   get refusal(): MerganserError | undefined {
+    if (this.isServing) return undefined;
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
     if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
-    if (this.#options.isReady()) return undefined;
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
   }
 

@@ -91,6 +91,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * the client may still have a value from its previous node.
    */
   #sentParts: PartSet | undefined;
+  readonly #isAtCopy: boolean;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
   /** Cancels the timer of `#disconnectWhenMemoryIsFree`; undefined if that was never started. */
@@ -101,6 +102,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   constructor(gateway: RequestGateway, connection: RequestConnection) {
     this.#gateway = gateway;
     this.#connection = connection;
+    this.#isAtCopy = gateway.store.replica.scope !== undefined;
     this.#waits = new ReplicationWaits(gateway.waits, gateway.store);
     this.#subscriptions = new Subscriptions(gateway.topics, connection.answers, () => connection.requestPush());
   }
@@ -210,6 +212,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * generate ids for which this node is the home.
    */
   #sendPartsIfChanged(): void {
+    // With partitions, an id also selects the copy, so the client has no use for the parts of one copy.
+    if (this.#isAtCopy) return;
     const parts = this.#gateway.store.rights.partsForNewIds;
     if (parts !== this.#sentParts) this.#connection.answers.partsForNewIds(parts);
     this.#sentParts = parts;

@@ -62,6 +62,9 @@ export interface SessionContext {
   readonly timers: Timers;
 }
 
+/** A busy session saves its whole window at this interval, which postpones its expiry. */
+const FULL_SAVE_MS = 1000;
+
 export class ClientSession {
   readonly id: string;
   readonly #context: SessionContext;
@@ -93,6 +96,8 @@ export class ClientSession {
   isStored = false;
   /** The expiry time of the window that this process has saved; 0 if it has saved none. */
   expiresAt = 0;
+  /** The time of the last `save` on this connection, if it had no errors and no results; otherwise 0. */
+  #plainSavedAt = 0;
   /** The option `exactlyOnce`: each increment of a counter counts once, even if several nodes execute it. */
   isExactlyOnce = false;
   #moving: ResultWindow['moving'];
@@ -150,6 +155,7 @@ export class ClientSession {
     if (this.#owner !== '' && this.#owner !== tokenName)
       throw new MerganserError('NOT_ALLOWED', 'this session belongs to another access token');
     this.#owner = tokenName;
+    this.#plainSavedAt = 0;
   }
 
   /** The name of the access token with which the session began; empty if the node required none. */
@@ -190,6 +196,7 @@ export class ClientSession {
    */
   get isOpen(): boolean {
     if (!this.isExactlyOnce || !this.isStored) return true;
+    if (this.#plainSavedAt !== 0 && this.#window.isUnchanged) return true;
     return this.#window.values().some(({ sums }) => sums === 'open');
   }
 
@@ -248,11 +255,9 @@ export class ClientSession {
     const failures = this.failures.toRuns();
     const results = this.results.list();
     const until = newExpiry();
-    this.#window.set({
+    this.#window.write(this.#progress, {
       region,
       process,
-      done: this.done,
-      acked: this.#acked,
       failures,
       until,
       ...(results.length > 0 && { results }),
@@ -263,6 +268,21 @@ export class ClientSession {
     this.expiresAt = until;
     this.isStored = true;
     this.results.deleteReceivedParts();
+    this.#plainSavedAt = state === 'open' && this.#hasNoOutcomes ? Date.now() : 0;
+  }
+
+  /** Like `save`, after writes. It is much faster if they have left no errors and no results. */
+  saveProgress(): void {
+    const isRestCurrent = this.#hasNoOutcomes && Math.abs(Date.now() - this.#plainSavedAt) < FULL_SAVE_MS;
+    if (!isRestCurrent || !this.#window.rewrite(this.#progress)) this.save();
+  }
+
+  get #progress(): Pick<ResultWindow, 'done' | 'acked'> {
+    return { done: this.done, acked: this.#acked };
+  }
+
+  get #hasNoOutcomes(): boolean {
+    return this.failures.isEmpty && this.results.isEmpty;
   }
 
   /**

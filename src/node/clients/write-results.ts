@@ -38,7 +38,7 @@ export class WriteResults {
   readonly #session: string;
   readonly #process: string;
   /** The number of a write → `[number, result, prefix]`. The result is its encoded bytes, or the list of its parts. */
-  readonly #kept = new Map<number, ResultEntry>();
+  #kept: Map<number, ResultEntry> | undefined;
   /**
    * The names of parts that the client has received. They are deleted only once the stored window no longer lists them.
    */
@@ -61,7 +61,7 @@ export class WriteResults {
     // Two sizes are limited: the bytes in the window itself, and the total of all results including their parts.
     let inWindow = Buffer.byteLength(prefix ?? '');
     let total = encoded.length;
-    for (const [, other, otherPrefix = ''] of this.#kept.values()) {
+    for (const [, other, otherPrefix = ''] of this.list()) {
       inWindow += bytesInWindow(other) + Buffer.byteLength(otherPrefix);
       total += isInParts(other) ? other.bytes : other.length;
     }
@@ -74,7 +74,7 @@ export class WriteResults {
       );
     for (const [i, name] of partNamesOf(kept).entries())
       this.#store.reservedRegister(name).set(encoded.subarray(i * PART_BYTES, (i + 1) * PART_BYTES));
-    this.#kept.set(number, prefix === undefined ? [number, kept] : [number, kept, prefix]);
+    this.join([prefix === undefined ? [number, kept] : [number, kept, prefix]]);
     return encoded;
   }
 
@@ -83,30 +83,36 @@ export class WriteResults {
    * resumed the session with a new access token that has the same name but fewer permissions. Errors: NOT_ALLOWED.
    */
   get(number: number, permissions: Permissions): Uint8Array | undefined {
-    const [, kept, prefix] = this.#kept.get(number) ?? [];
+    const [, kept, prefix] = this.#kept?.get(number) ?? [];
     if (prefix !== undefined) permissions.checkAll('read', prefix);
     if (kept === undefined || !isInParts(kept)) return kept;
     const parts = kept.names.map((name) => this.#store.reservedRegister<Uint8Array>(name).get());
     return parts.every((part) => part !== undefined) ? joinBytes(parts) : undefined;
   }
 
+  get isEmpty(): boolean {
+    return this.#kept === undefined;
+  }
+
   /** All results, in the form in which the window stores them. */
   list(): ResultEntry[] {
-    return [...this.#kept.values()];
+    return [...(this.#kept?.values() ?? [])];
   }
 
   /** Adds the results of a stored window. */
   join(results: Iterable<ResultEntry>): void {
-    for (const entry of results) this.#kept.set(entry[0], entry);
+    for (const entry of results) (this.#kept ??= new Map()).set(entry[0], entry);
   }
 
   /** Forgets the results of the writes up to this number. */
   forget(last: number): void {
+    if (this.#kept === undefined) return;
     for (const [number, kept] of this.#kept.values()) {
       if (number > last) continue;
       this.#kept.delete(number);
       this.#receivedParts.push(...partNamesOf(kept));
     }
+    if (this.#kept.size === 0) this.#kept = undefined;
   }
 
   /** Deletes the parts of forgotten results. Must be called after the window was saved or deleted. */

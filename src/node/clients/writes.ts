@@ -72,7 +72,8 @@ export class ClientWrites {
   readonly #gateway: WriteGateway;
   readonly #connection: RequestConnection;
   readonly #permissions: Permissions;
-  readonly #refusedPolicies = new RefusedPolicies();
+  /** Undefined until the first refused write. */
+  #refusedPolicies: RefusedPolicies | undefined;
   /** The number of the next write. */
   #nextNumber = 0;
   /** The first write of the range that the next `finishTurn` confirms. */
@@ -94,7 +95,7 @@ export class ClientWrites {
   /** Forgets the results of the writes up to this number, because the client has received them. */
   acknowledge(number: number): void {
     this.session.acknowledge(number);
-    this.#refusedPolicies.acknowledge(number);
+    this.#refusedPolicies?.acknowledge(number);
   }
 
   /** Begins the writes of one message. @param first the number of the first write */
@@ -142,14 +143,14 @@ export class ClientWrites {
       checkOperation(this.#permissions, target.key, operation);
       // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has
       // refused that declaration (`noteRefusal` below), it must refuse these writes too.
-      this.#refusedPolicies.check(target.key, operation);
+      this.#refusedPolicies?.check(target.key, operation);
       const result = mustCountOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
       // A long write returns a generator, which runs over several turns.
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
       this.#completeWrite(number, result, operation.code, target.key);
     } catch (error) {
       const refusal = internalErrors.report(error);
-      this.#refusedPolicies.noteRefusal(number, operation, refusal);
+      (this.#refusedPolicies ??= new RefusedPolicies()).noteRefusal(number, operation, refusal);
       this.#refuse(number, refusal);
     }
     if (isTimed) slowLog.note(operation.code, target.key, performance.now() - began, this.#connection.address);
@@ -185,7 +186,7 @@ export class ClientWrites {
     this.#firstUnanswered = this.#nextNumber;
     if (this.#hasUnsavedResults) {
       this.#hasUnsavedResults = false;
-      this.session.save();
+      this.session.saveProgress();
     }
     if (to >= from) this.#answerWhenDurable(from, to);
   }

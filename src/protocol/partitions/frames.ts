@@ -87,10 +87,14 @@ export function readFrames(message: Uint8Array, onFrame: FrameHandler): void {
   }
 }
 
+/** The writer of the last message. A new one would allocate memory several times while it grows. */
+let idleWriter: Writer | undefined;
+
 /** Collects the frames of one turn of the event loop in one message. */
 export class FrameWriter {
   readonly #send: (message: Uint8Array) => void;
   readonly #schedule: (task: () => void) => void;
+  /** Undefined while no frame waits. */
   #writer: Writer | undefined;
 
   constructor(send: (message: Uint8Array) => void, schedule: (task: () => void) => void) {
@@ -101,7 +105,8 @@ export class FrameWriter {
   add(kind: number, channel: number, bytes: Uint8Array = new Uint8Array()): void {
     if ((this.#writer?.length ?? 0) + bytes.length > MESSAGE_BYTES) this.flush();
     if (this.#writer === undefined) {
-      this.#writer = new Writer();
+      this.#writer = idleWriter ?? new Writer();
+      idleWriter = undefined;
       this.#writer.byte(FRAMES);
       this.#schedule(() => this.flush());
     }
@@ -113,6 +118,8 @@ export class FrameWriter {
   flush(): void {
     const writer = this.#writer;
     this.#writer = undefined;
-    if (writer !== undefined) this.#send(writer.finish());
+    if (writer === undefined) return;
+    idleWriter = writer;
+    this.#send(writer.take());
   }
 }

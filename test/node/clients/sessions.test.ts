@@ -76,6 +76,27 @@ const add = (n: number) => ({ ...blankOperation(), code: Op.gauge.add, n });
 const set = (n: number) => ({ ...blankOperation(), code: Op.gauge.set, n });
 
 describe("a client's session", () => {
+  it('replicates each saved progress, whether or not the record changes its size, its errors or its writer', () => {
+    const { store, sessions } = setUp();
+    const peer = new Engine({ node: 'eu-1', incarnation: 1, clock: () => 1_795_000_000_000 });
+    const record = peer.reservedRegister(`session/${SESSION}`);
+    const { session } = sessions.find(SESSION);
+    for (const done of [1, 2, 3, 63, 64, 65, 66, 67, 68, 69, 70, 9000, 9001, 2 ** 31, 2 ** 31 + 1, 2 ** 31 + 2]) {
+      const acked = session.done;
+      session.acknowledge(acked);
+      session.done = done;
+      if (done === 66) session.failures.add(done, 'NOT_ALLOWED');
+      if (done === 69) record.set(windowOf('eu-1@1', 68));
+      replicate(peer, store);
+      const position = store.replica.changes.seal();
+      session.saveProgress();
+      expect(store.replica.changes.countAfter(position)).toBe(1);
+      replicate(store, peer);
+      const failures = done === 66 ? [[66, 66, 'NOT_ALLOWED']] : [];
+      expect(record.values()).toEqual([windowOf('us-1@1', done, { acked, failures })]);
+    }
+  });
+
   it('keeps its gauge shares during a short absence and loses them after a long one', () => {
     const { store, timers, sessions, calls } = setUp();
     const carrier = new Carrier();

@@ -35,7 +35,7 @@ export class LocalChannel extends EventEmitter {
   connect(gateway: Gateway, from: string, hello: Uint8Array, sharedTurn: { last: number }): void {
     this.#connection = gateway.accept(this as unknown as WebSocket, undefined, from);
     this.#connection.sharedTurn = sharedTurn;
-    this.emit('message', hello, true);
+    this.#connection.receive(hello, true);
   }
 
   usedBytes(): number {
@@ -49,7 +49,7 @@ export class LocalChannel extends EventEmitter {
     if (this.#uncreditedBytes > MAX_UNCREDITED_BYTES)
       throw new MerganserError('MALFORMED_MESSAGE', 'the client sends more than its credit allows');
     this.#uncreditedBytes += bytes.length;
-    this.emit('message', bytes, true);
+    this.#connection?.receive(bytes, true);
     if (this.#isPaused) this.#messagesInPause += 1;
     else this.resume();
   }
