@@ -142,3 +142,15 @@ test('an embedded node waits for its partitions, and keeps keys out of the wrong
   await settled([a, await aHolder('b', a)]);
   await a.durable(1);
 });
+
+test('a listing asks a partition again if its answer breaks off', async () => {
+  const [a, b] = await aRegion(['a', 'b']);
+  const key = aKeyAt(b);
+  b.storeOf(key).counter(key).increment();
+  const { handlers } = partitionsOf(b).local(partitionsOf(b).of(key))!;
+  const data = vi.spyOn(handlers, 'data').mockImplementationOnce(({ socket }, response) => {
+    response.writeHead(200).write('["ke', () => socket.end());
+  });
+  expect((await at(a)('GET /v1/keys')).json).toEqual([key]);
+  expect(data).toHaveBeenCalledTimes(2);
+});

@@ -10,7 +10,7 @@ import { root } from '../../example-code.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { anEditor, textOf, until } from '../yjs/editors.js';
-import { aHolder, aKeyAt, aRegion, settled, storesOf } from './region.js';
+import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
 
 const forPages = (await import(join(root, 'dist/client/browser-sdk.js'))) as typeof forNode;
 const KEYS = Array.from({ length: 20 }, (_, i) => `k${i + 10}`);
@@ -154,4 +154,13 @@ it('connects the editors of a doc at any node, also after a move', async () => {
   other.doc.getText('body').insert(3, ' two');
   await until(one.doc, () => textOf(one) === 'one two');
   expect(storesOf([a, b], key)[0]?.keys('notes')).toEqual([key]);
+});
+
+it('relays an editor to the second holder if the first one cannot be dialled', async () => {
+  const [a] = await aRegion(['a', 'b', 'c'], { copies: 2 });
+  const key = KEYS.find((one) => storesOf([a], one).length === 0) as string;
+  const dial = vi.spyOn(partitionsOf(a).requests, 'dial').mockRejectedValueOnce(new Error('refused'));
+  const editor = new WebSocket(`${urlOf(a)}/doc/${key}`);
+  await Promise.race([once(editor, 'message'), once(editor, 'close')]);
+  expect([editor.readyState, new Set(dial.mock.calls.map(([node]) => node)).size]).toEqual([editor.OPEN, 2]);
 });

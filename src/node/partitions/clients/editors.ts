@@ -38,28 +38,36 @@ export function routeEditors(partitions: Partitions, handlers: ListenerHandlers)
     connectionMemory.countSocket('documents', `editor of ${key}`, socket, tcp, {
       usedBytes: () => upstream?.bufferedAmount ?? 0,
     });
-    const [holder] = partitions.remote(partition);
-    if (holder === undefined || socket.protocol === RELAYED || handlers.unavailable() !== undefined) {
+    const holders = partitions.remote(partition);
+    if (holders.length === 0 || socket.protocol === RELAYED || handlers.unavailable() !== undefined) {
       limitStranger(socket, tcp, () => false);
       return end(socket, RESTARTING, 'PARTITION_UNAVAILABLE');
     }
     noteCredentials(tcp);
     socket.pause();
     const protocols = token === undefined ? [RELAYED] : [RELAYED, token];
-    dialWebSocket(partitions.requests, holder.node, `/doc/${encodeURIComponent(key)}`, protocols).then(
-      (other) => {
-        if (socket.readyState !== socket.OPEN) return other.terminate();
-        upstream = other;
-        return relay(socket, other);
-      },
-      () => end(socket, RESTARTING, 'PARTITION_UNAVAILABLE'),
-    );
+    const tryNextHolder = (): void => {
+      const holder = holders.shift();
+      if (holder === undefined || socket.readyState !== socket.OPEN)
+        return end(socket, RESTARTING, 'PARTITION_UNAVAILABLE');
+      dialWebSocket(partitions.requests, holder.node, `/doc/${encodeURIComponent(key)}`, protocols).then(
+        (other) =>
+          other.once('close', tryNextHolder).once('open', () => {
+            other.off('close', tryNextHolder);
+            if (socket.readyState !== socket.OPEN) return other.terminate();
+            upstream = other;
+            relay(socket, other);
+          }),
+        tryNextHolder,
+      );
+    };
+    tryNextHolder();
   };
 }
 
-/** @param socket the editor's, which is paused until `other` is open */
+/** @param socket the editor's, which was paused until `other` opened */
 function relay(socket: WebSocket, other: WebSocket): void {
-  other.once('open', () => socket.resume());
+  socket.resume();
   forward(socket, other);
   forward(other, socket);
   // The editor itself must answer the holder's pings.

@@ -5,6 +5,7 @@
  *
  * Cost: one request per partition.
  */
+import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../../protocol/partitions/merge.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
@@ -16,12 +17,13 @@ import { PAGE_KEYS } from '../../http/data/store-commands.js';
 import { HEADERS, JSON_TYPE, send } from '../../http/data/value-answers.js';
 import { REPLAY_HEADER } from '../../http/data/write-request.js';
 import type { RequestToNode } from '../node-requests.js';
-import { type Call, errorIn, relay, UNREACHABLE_HEADER } from './call.js';
+import { type Call, errorIn, isRead, relay, UNREACHABLE_HEADER } from './call.js';
 import { POLICY_PARTITION } from './destination.js';
 import type { Forwarder } from './forwarder.js';
 
 /** The number of partitions that a request asks at a time, unless each of them waits for other regions. */
 const CONCURRENCY = 8;
+const READ_ATTEMPTS = 3;
 /** Parsed JSON takes about this many times the memory of its text. */
 const PARSED_FACTOR = 4;
 /** The limit for the answers of all partitions together, because the node merges them without a pause. */
@@ -121,8 +123,8 @@ export class FanOut {
     const left = [...asked];
     const work = async (): Promise<void> => {
       for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
-        const answer = await this.#forwarder.send(partition, message);
-        results[partition] = await jsonIn(call, answer);
+        const { answer, json } = await this.#askOne(call, message, partition);
+        results[partition] = json;
         if ((answer.statusCode as number) >= 400) throw errorIn(results[partition]);
         for (const region of answer.headers[UNREACHABLE_HEADER]?.toString().split(', ') ?? []) unreachable.add(region);
       }
@@ -135,6 +137,24 @@ export class FanOut {
     );
     if (unreachable.size > 0) call.response.setHeader(UNREACHABLE_HEADER, [...unreachable].sort().join(', '));
     return results;
+  }
+
+  /** Repeats a read whose answer breaks off. The client has received nothing yet. */
+  async #askOne(
+    call: Call,
+    message: RequestToNode,
+    partition: number,
+  ): Promise<{ answer: IncomingMessage; json: unknown }> {
+    for (let attempt = 1; ; attempt++) {
+      const answer = await this.#forwarder.send(partition, message);
+      try {
+        return { answer, json: await jsonIn(call, answer) };
+      } catch (error) {
+        const hasBrokenOff = error instanceof MerganserError && error.code === 'PARTITION_UNAVAILABLE';
+        if (!hasBrokenOff || !isRead(message) || attempt === READ_ATTEMPTS || message.signal?.aborted === true)
+          throw error;
+      }
+    }
   }
 }
 
@@ -173,6 +193,7 @@ export async function jsonIn(call: Call, answer: AsyncIterable<Buffer>): Promise
     }
   } catch (error) {
     if (error instanceof MerganserError) throw error;
+    for (const { length } of chunks) call.heldBytes -= PARSED_FACTOR * length;
     throw new MerganserError(
       'PARTITION_UNAVAILABLE',
       'a node has stopped in the middle of its answer; repeat the request',
