@@ -3,6 +3,8 @@ import type { Edit } from '../../scripts/simulated-program.js';
 
 interface PartitionBreak {
   readonly bug: string;
+  /** The check that must find it. */
+  readonly check: string;
   readonly edits: readonly Edit[];
 }
 
@@ -14,14 +16,17 @@ const PARTITIONS = 'node/partitions/partitions.ts';
 export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   'unconfirmed-drop': {
     bug: 'a copy is deleted although no other copy has confirmed its writes',
+    check: 'lost',
     edits: [[HELD, /await peers\.requestSave\(.*?\)/, 'true']],
   },
   'serve-unsupplied': {
     bug: 'a new copy serves before it has received the data',
+    check: 'empty',
     edits: [[COPY, /if \(!this\.isComplete\) return .*/, 'if (!this.isComplete) return undefined;']],
   },
   'recreate-lost': {
     bug: 'a lost partition is created again without an operator',
+    check: 'empty',
     edits: [
       [
         PARTITIONS,
@@ -32,18 +37,29 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   },
   'unsynced-folder': {
     bug: 'the entry of a new copy in its parent folder is not synced',
+    check: 'settles',
     edits: [[FOLDERS, ', this.#root, dirname(this.#root)]', ']']],
   },
   'found-alone': {
     bug: 'a node that reaches no seed creates empty partitions',
+    check: 'empty',
     edits: [[PARTITIONS, 'mayFound(this)', 'true']],
+  },
+  'found-together': {
+    bug: 'restarted nodes without data that reach only each other create empty partitions',
+    check: 'empty',
+    edits: [
+      ['node/partitions/founding.ts', 'isBootstrapped ||', 'isBootstrapped || linkedMachines(founder).length > 0 ||'],
+    ],
   },
   'unfenced-drop': {
     bug: 'a dropped copy still accepts writes',
+    check: 'dropped',
     edits: [['node/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, '']],
   },
   'keep-ended-copies': {
     bug: 'a copy that a crash has taken stays a member of its partition',
+    check: 'settles',
     edits: [[PARTITIONS, 'copy.evictEndedCopies();', '']],
   },
 };

@@ -20,10 +20,11 @@ describe('the simulator of partitions', { timeout: 900_000 * SOAK }, () => {
   });
 
   it.each(extent(['serve-unsupplied'], Object.keys(PARTITION_BREAKS)))('finds the bug %s', async (name) => {
-    const worlds = { ...WORLDS, program: await loadProgram(PARTITION_BREAKS[name]?.edits) };
+    const { check: expected, edits } = PARTITION_BREAKS[name]!;
+    const worlds = { ...WORLDS, program: await loadProgram(edits) };
     let check: string | undefined;
-    for (let seed = 1; seed <= MAX_SEEDS && check === undefined; seed++)
+    for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
       check = (await runPartitionSeed(seed, newStatistics(), worlds))?.check;
-    expect(check).toBeDefined();
+    expect(check).toBe(expected);
   });
 });

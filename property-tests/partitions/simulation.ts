@@ -54,9 +54,10 @@ async function begin(world: World): Promise<void> {
     world.start(world.newName());
     if (random.chance(50)) await loop.pass(random.below(1_500));
   }
-  await settle(world);
   const first = world.running[0] as Process;
+  while (first.isReady !== true) await loop.pass(250);
   world.runIn(first, () => first.node?.bootstrap());
+  await settle(world);
   for (const ledger of ledgers) {
     const process = world.running.find(({ partitions }) => partitions?.local(ledger.partition)) as Process;
     const { store } = process.partitions!.local(ledger.partition)!.node;

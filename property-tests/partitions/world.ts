@@ -149,15 +149,15 @@ export class World {
     });
   }
 
-  #noteMap({ held, host, map, options, reports }: Partitions): void {
+  #noteMap({ held, map, options, reports }: Partitions): void {
     const views = [...map.nodes.values()].map(
       ({ node, states, isUp, ending }) =>
         `${node}=${states.map((state) => state?.[0] ?? '-').join('')}${isUp ? '' : ',down'}${ending ? `,${ending}` : ''}`,
     );
     this.say(`map ${views.join(' ')}`);
-    // Nodes without data that reach only each other take the cluster for new, and so does one without seeds.
+    // A node without data and without seeds takes the cluster for new.
     const hasFounded = held.size > 0 && !reports.isOn('created') && this.ledgers.some(({ initial }) => initial > 0);
-    if (!hasFounded || (host.replicator.membership.members.isEmpty && options.join?.length !== 0)) return;
+    if (!hasFounded || options.join?.length !== 0) return;
     this.say('FOUNDS the cluster again');
     for (const ledger of this.ledgers) ledger.initial = 0;
   }

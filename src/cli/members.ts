@@ -60,7 +60,8 @@ export async function bootstrap({ at = DEFAULT_ADDRESS, yes }: MembersFlags): Pr
   // Seeds are the nodes that this node was configured to join.
   const missingSeeds = seeds.filter(({ synced }) => !synced).map(({ url }) => `, but not ${url}`);
   const knowledge = `${node} knows ${all.map((member) => member.node).join(', ')}${missingSeeds.join('')}.`;
-  const consequence = `${knowledge} If ${cluster} has another running node, reachable or not, bounded counters can exceed their bounds.`;
+  const emptiness = status.partitions === undefined ? '' : ', and its keys can be served as missing';
+  const consequence = `${knowledge} If ${cluster} has another running node, reachable or not, bounded counters can exceed their bounds${emptiness}.`;
   if (!(await confirm({ yes, consequence, question: 'Is the cluster new?' }))) return;
   // Unlike `post`, `postTo` is refused unless it reaches the same process that `status` describes.
   await postTo(status, at, '/v1/admin/bootstrap', {});

@@ -115,6 +115,14 @@ it('the chart starts nodes that find each other, and pods that meet the restrict
   expect(node.join).toEqual(['wss://us.example:7400/peer', first, first.replace('-0', '-1')]);
 });
 
+it('with partitions and without volumes, the nodes have no data folder, and the notes ask for a confirmation', async () => {
+  const settings = ['--set', 'partitions=64', '--set', 'persistence.enabled=false'];
+  const { stdout } = await helm('install', 'cache', CHART, '--namespace', 'shop', ...settings);
+  expect(stdout).toContain('merganser bootstrap --yes');
+  const environment = { MERGANSER_DATA: '/data', ...(await environmentOf('cache-merganser')) };
+  expect(readSettings({}, environment).node.data).toBeUndefined();
+});
+
 it('an upgrade keeps the secret of the cluster', async () => {
   const secret = (): Promise<string> =>
     kubectl('--namespace', 'shop', 'get', 'secret', 'merganser', '--output', 'jsonpath={.data.secret}');

@@ -47,7 +47,7 @@ export class DemoRegion {
 
   /** Starts `count` nodes. Errors: NOT_READY. */
   async start(count: number): Promise<void> {
-    await this.#first.start();
+    if (!this.#first.isMember) await this.#first.start();
     await Promise.all(this.#nodes.slice(1, count).map((node) => node.start()));
   }
 

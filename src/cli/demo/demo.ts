@@ -245,6 +245,9 @@ export class Demo {
   /** Reads the status of all regions into `#readings`, and returns it. Omits regions that do not answer in time. */
   async #updateReadings(withinMs: number): Promise<ReadonlyMap<string, DetailedStatus>> {
     const answers = await Promise.all(this.regions.map((region) => this.#world.region(region).read(withinMs)));
+    // If all regions were killed at once, no node has data, and the cluster begins again.
+    if (answers.every((one) => one?.partitions !== undefined && one.ready && !one.complete))
+      await this.#world.bootstrap().catch(() => undefined);
     this.#readings = new Map(answers.flatMap((answer) => (answer === undefined ? [] : [[answer.region, answer]])));
     return this.#readings;
   }

@@ -94,8 +94,16 @@ export class World {
 
   /** Starts all regions. Resolves when they serve clients. */
   async start(nodes = 1): Promise<void> {
+    if (nodes > 1) {
+      await this.region(this.regions[0] as string).start(1);
+      await this.bootstrap();
+    }
     await Promise.all([...this.#processes.values()].map((region) => region.start(nodes)));
-    // Bootstrap the cluster, that is, confirm that it is new. Bounded counters cannot be used before that.
+    if (nodes === 1) await this.bootstrap();
+  }
+
+  /** Confirms that the cluster is new. Bounded counters and partitions cannot be used before that. */
+  async bootstrap(): Promise<void> {
     await post(this.region(this.regions[0] as string).url, '/v1/admin/bootstrap', {});
   }
 

@@ -4,6 +4,7 @@
  */
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts } from '../node-parts.js';
+import { isRedundant } from '../status.js';
 import type { Reports } from './reports.js';
 
 interface Founder {
@@ -12,11 +13,23 @@ interface Founder {
   readonly reports: Reports;
 }
 
-/** Whether the node has no other seed than itself, or an operator or a serving member confirms that the cluster is new. */
+/**
+ * Whether an operator has confirmed that the cluster is new, or the node has no other seed than itself. A seed with an
+ * empty data folder needs neither once it has heard from all other seeds. An empty memory proves nothing, even if
+ * several nodes agree.
+ */
 export function mayFound(founder: Founder): boolean {
-  const { driver, endpoints, isBootstrapped, replicator } = founder.host;
-  if (isBootstrapped || endpoints.seeds().every(({ code }) => code === 'SELF_LINK')) return true;
-  return linkedMachines(founder).some((node) => replicator.membership.hasServed(node) && driver.hasCaughtUpWith(node));
+  const { dataFolder, driver, endpoints, isBootstrapped, replicator } = founder.host;
+  const seeds = endpoints.seeds();
+  const others = seeds.filter(({ code }) => code !== 'SELF_LINK');
+  if (isBootstrapped || others.length === 0) return true;
+  if (dataFolder === undefined || others.length === seeds.length) return false;
+  const linked = linkedMachines(founder);
+  return (
+    others.every((seed) => seed.synced || isRedundant(seed)) &&
+    linked.length > 0 &&
+    linked.every((node) => replicator.membership.hasServed(node) && driver.hasCaughtUpWith(node))
+  );
 }
 
 /** The linked members, except those that may be on this machine, and so have lost their data together with this node. */

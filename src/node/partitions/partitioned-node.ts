@@ -8,7 +8,7 @@ import type { NodeParts, NodeResources } from '../node-parts.js';
 import { EmbeddedWaits } from './embedded-waits.js';
 import { DataRouter } from './http/data-router.js';
 import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
-import { linkedMachines } from './founding.js';
+import { linkedMachines, mayFound } from './founding.js';
 import type { Gateway } from '../clients/gateway.js';
 import { ClientChannels } from './clients/client-channels.js';
 import { routeEditors } from './clients/editors.js';
@@ -45,9 +45,14 @@ export class PartitionedNode implements PartitionsPort {
     if (this.#hasShare) return undefined;
     const { held, map, moves, self } = this.partitions;
     if (moves === undefined) return 'opening its partitions';
-    // A node that is alone counts as ready, because an orchestrator may start its seeds only after it.
-    if (this.partitions.awaitsCluster)
-      return linkedMachines(this.partitions).length > 0 ? 'waiting for the partitions of its cluster' : undefined;
+    // The node counts as ready, because an orchestrator may start its seeds, or confirm the cluster, only after that.
+    if (this.partitions.awaitsCluster) {
+      const { host, options } = this.partitions;
+      const isPatient = host.readiness.readyForMs < options.joinMs || mayFound(this.partitions);
+      return isPatient && linkedMachines(this.partitions).length > 0
+        ? 'waiting for the partitions of its cluster'
+        : undefined;
+    }
     const problem = [...held.values()].find((one) => one.problem !== undefined)?.problem;
     if (problem !== undefined) return problem;
     // A partition counts as loading until this node has published that it serves. One that another node is still

@@ -144,7 +144,9 @@ export class Partitions {
   unavailable(partition: number): MerganserError {
     if (this.moves === undefined) return new MerganserError('NOT_READY', 'the node is still joining its cluster');
     if (this.awaitsCluster) {
-      const remedy = 'start one of its seeds, or run merganser bootstrap if the cluster is new';
+      // The confirmed node can have crashed before it created the partitions. `bootstrap` then finds nothing to do.
+      const command = this.host.replicator.membership.own.complete ? 'partitions reset' : 'bootstrap';
+      const remedy = `connect it to its seeds and the other nodes, or run merganser ${command} if the cluster is new`;
       return new MerganserError('NOT_READY', `the node has not reached its cluster: ${remedy}`);
     }
     const holders = this.map.holders(partition).map(({ node }) => node);

@@ -59,8 +59,9 @@ class Run {
     const { seed, seconds, say } = this.#options;
     const clients = this.#clients;
     const processes = [...this.#nodes.processes.values()];
-    await Promise.all(processes.map((one) => one.start()));
+    await processes[0]?.start();
     await processes[0]?.bootstrap();
+    await Promise.all(processes.slice(1).map((one) => one.start()));
     await this.#settle();
     await clients.writeFirstKeys(this.#urls[0] as string);
     await this.#settle();

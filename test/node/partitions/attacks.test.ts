@@ -56,12 +56,25 @@ describe('a node with partitions', () => {
     await settled([first]);
   });
 
-  it.each(['in turn', 'together'])('founds a cluster whose nodes are all seeds, and start %s', async (order) => {
+  it('creates no empty partitions with other nodes that have lost their memory, until an operator confirms it', async () => {
+    const port = await freePort(new Set());
+    const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${await freePort(new Set([port]))}`];
+    const options = { join: addresses, joinMs: 50 };
+    const nodes = await Promise.all(addresses.map((listen, i) => aHolder(`n${i}`, undefined, { ...options, listen })));
+    // The empty disk of a further node says nothing about the cluster.
+    nodes.push(await aHolder('added', undefined, { ...options, data: await aFolder() }));
+    for (const node of nodes) await expect.poll(() => partitionsOf(node).map.nodes.size).toBe(3);
+    for (const node of nodes) expect(() => node.storeOf('key')).toThrow(/merganser bootstrap/);
+    nodes[1]!.bootstrap();
+    await settled(nodes);
+  });
+
+  it.each(['in turn', 'together'])('founds a cluster whose nodes are seeds with disks, and start %s', async (order) => {
     const port = await freePort(new Set());
     const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${await freePort(new Set([port]))}`];
     const starts: Promise<MerganserNode>[] = [];
     for (const [i, listen] of addresses.entries()) {
-      starts.push(aHolder(`n${i}`, undefined, { listen, join: addresses, joinMs: 50 }));
+      starts.push(aHolder(`n${i}`, undefined, { listen, join: addresses, joinMs: 50, data: await aFolder() }));
       if (order === 'in turn') await starts[i];
     }
     const nodes = await Promise.all(starts);

@@ -112,6 +112,7 @@ it('rights move with their partition in a cluster that is not confirmed yet', as
 it('a cluster can be confirmed as new at a node that has given its partitions away', async () => {
   // The fixture confirms only a node without seeds.
   const a = await aHolder('a', undefined, { join: ['http://127.0.0.1:1'], joinMs: 0 });
+  partitionsOf(a).resetLost();
   const b = await aHolder('b', a, HEAVY);
   await settled([a, b]);
   const sellAll = (): unknown => b.storeOf('seats').bounded('seats', { min: 0, max: 9 }).increment(9);

@@ -15,6 +15,8 @@
 {{- $value := get $.Values $setting | default $default | int }}
 {{- if ne $value $default }}{{ $_ := set $settings $setting $value }}{{ end }}
 {{- end }}
+{{- /* A node must not take an emptyDir for a disk that keeps its partitions, or shows that the cluster is new. */}}
+{{- if and (hasKey $settings "partitions") (not .Values.persistence.enabled) }}{{ $_ := set $settings "data" "none" }}{{ end }}
 {{- /* Kubernetes ends the process ten seconds later. */}}
 {{- $_ := set $settings "stop-timeout" (printf "%ds" (sub .Values.terminationGracePeriodSeconds 10)) }}
 {{- /* The names of the service for clients, for the certificates that the nodes issue. */}}
