@@ -34,6 +34,9 @@ const ROUND_MS = Math.min(120_000, hours * 3_600_000);
 const CHAOS_SECONDS = 30;
 /** Seeds between two checks of the time. */
 const CHUNK = 100;
+/** Each round begins with some worlds of whole nodes with partitions, which take about a second each. */
+const PARTITIONS = 4;
+const PARTITION_CHUNK = 25;
 /** Decoder cases per data type and round. */
 const FUZZ = 5_000;
 /** Changed message streams per round. */
@@ -65,6 +68,7 @@ for (const path of shortened) await atFullExtent(path);
 const end = performance.now() + hours * 3_600_000;
 while (performance.now() < end) {
   const until = Math.min(end, performance.now() + ROUND_MS * share);
+  await worlds(PARTITIONS);
   while (performance.now() < until) await worlds();
   save();
   if (performance.now() + CHAOS_SECONDS * 1000 >= end) continue;
@@ -96,15 +100,16 @@ async function atFullExtent(path: string): Promise<void> {
 }
 
 /** Runs the next seeds on all cores, alternately with and without nodes of the previous release. */
-async function worlds(): Promise<void> {
+async function worlds(partitions?: number): Promise<void> {
   const first = progress.world;
-  const previous = Math.floor(first / CHUNK) % 2 === 1 ? values.previous : undefined;
-  const worldsOptions = { previous, breakage: undefined, lines: Number.MAX_SAFE_INTEGER };
+  const seeds = partitions === undefined ? CHUNK : PARTITION_CHUNK;
+  const previous = partitions === undefined && Math.floor(first / CHUNK) % 2 === 1 ? values.previous : undefined;
+  const worldsOptions = { previous, partitions, breakage: undefined, lines: Number.MAX_SAFE_INTEGER };
   const { failures: found, statistics } = await runSeeds(
-    { ...worldsOptions, first, seeds: CHUNK, all: true, workers: availableParallelism() },
+    { ...worldsOptions, first, seeds, all: true, workers: availableParallelism() },
     () => undefined,
   );
-  progress.world += CHUNK;
+  progress.world += seeds;
   transactions += statistics.transactions;
   for (const { seed, plan, transcript, message } of found) {
     writeFileSync(join(directory, `seed-${seed}.txt`), [...plan, ...transcript, message, ''].join('\n'));
@@ -114,6 +119,7 @@ async function worlds(): Promise<void> {
 
 async function chaos(seed: number): Promise<void> {
   const options = ['--seed', String(seed), '--seconds', String(CHAOS_SECONDS)];
+  if (seed % 3 === 0) options.push('--nodes', '3');
   await run(`npm run --silent chaos -- ${options.join(' ')}`, ['--import', 'tsx', 'scripts/chaos.ts', ...options]);
 }
 

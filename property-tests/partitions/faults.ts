@@ -25,10 +25,14 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     victim.pausedUntil = loop.now + ms;
   },
   reset: ({ network }, victim) => network.reset(victim),
-  cut: (world, { name }, ms) => cut(world, [name], [world.random.pick(world.running).name], ms),
+  cut: (world, victim, ms) => {
+    const others = world.running.filter((one) => one !== victim);
+    if (others.length > 0) cut(world, [victim.name], [world.random.pick(others).name], ms);
+  },
   halves(world, victim, ms) {
     const names = [...world.processes.keys()];
-    const half = names.filter((name) => name === victim.name || world.random.chance(35));
+    const spared = names.findLast((name) => name !== victim.name);
+    const half = names.filter((name) => name === victim.name || (name !== spared && world.random.chance(50)));
     const rest = names.filter((name) => !half.includes(name));
     cut(world, half, rest, 2 * ms);
   },
@@ -43,11 +47,13 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   ambush(world, victim, ms) {
     const { loop, onMap, plan, random } = world;
     const awaited = random.pick(['copying', 'dropping']);
-    const kind = random.pick(['kill', 'stop', 'pause', 'reset', 'halves', 'one left', 'all killed']);
+    const kind =
+      plan.attack ?? random.pick(['kill', 'stop', 'pause', 'reset', 'cut', 'halves', 'one left', 'all killed']);
     const strike = (mover: Process): void => {
       if (!mover.isAlive || onMap.size === 0) return;
       const target = random.chance(50) ? mover : random.pick(world.running);
       world.say(`FAULT ${kind} at ${target.name} for ${ms} ms, while ${mover.name} is ${awaited}`);
+      world.ambushes.push(kind);
       FAULTS[kind]?.(world, target, ms);
     };
     onMap.add(function watch(mover) {

@@ -12,6 +12,8 @@ import type { Program } from '../../scripts/simulated-program.js';
 import { hasCode, type Process, World } from './world.js';
 
 const WRITE_MS = 120;
+/** A silent node counts as down after eight seconds. */
+const ATTACK_MS = 9_000;
 /** Longer than all timeouts of a node, such as the minute for which it distrusts a new member. */
 const SETTLE_MS = 150_000;
 
@@ -20,14 +22,16 @@ export interface PartitionWorlds {
   readonly partitions: number;
   /** The length of the transcript of a failure. */
   readonly lines: number;
+  /** Settings that the seed does not draw. */
+  readonly plan?: Partial<World['plan']>;
 }
 
 export async function runPartitionSeed(
   seed: number,
   statistics: Statistics,
-  { program, partitions, lines }: PartitionWorlds,
+  { program, partitions, lines, plan }: PartitionWorlds,
 ): Promise<Failure | undefined> {
-  const world = new World(program, seed, partitions);
+  const world = new World(program, seed, partitions, plan);
   const { loop } = world;
   let isOver = false;
   world.runIn(loop.operator, async () => {
@@ -37,6 +41,7 @@ export async function runPartitionSeed(
     isOver = true;
   });
   await loop.run(() => isOver || world.failure !== undefined).catch((error: unknown) => (world.failure = error));
+  for (const kind of world.ambushes) countFault(statistics, `${kind} in a move`);
   statistics.steps += loop.steps;
   statistics.messages += world.network.messages;
   for (const { writes } of world.ledgers) statistics.transactions += writes.length;
@@ -72,6 +77,7 @@ async function begin(world: World): Promise<void> {
 
 async function attack(world: World, statistics: Statistics): Promise<void> {
   const { loop, random } = world;
+  const isAimed = world.plan.attack !== undefined;
   // Each seed omits some faults, so that the others occur more often.
   const kinds = Object.keys(FAULTS).filter((kind) => kind === 'join' || kind === 'ambush' || random.chance(50));
   const isMoving = ({ partitions }: Process): boolean =>
@@ -81,8 +87,10 @@ async function attack(world: World, statistics: Statistics): Promise<void> {
     for (const { state, copy } of process.partitions?.held.values() ?? [])
       if (state === 'dropping' && copy !== undefined) world.runIn(process, () => writeTo(world, process, copy));
   });
-  for (let left = random.between(4, 12); left > 0; left--) {
-    const [kind, ms] = [random.pick(kinds), random.below(random.pick([500, 3_000, 9_000]))];
+  for (let left = isAimed ? 1 : random.between(4, 12); left > 0; left--) {
+    const [kind, ms] = isAimed
+      ? ['ambush', ATTACK_MS]
+      : [random.pick(kinds), random.below(random.pick([500, 3_000, 9_000]))];
     const moving = world.running.filter(isMoving);
     const victims = moving.length > 0 && random.chance(50) ? moving : world.running;
     if (victims.length > 0) {
@@ -92,12 +100,12 @@ async function attack(world: World, statistics: Statistics): Promise<void> {
       FAULTS[kind]?.(world, victim, ms);
     }
     // The next fault comes sooner while a partition moves.
-    const until = loop.now + random.below(2 * ms + 1_000);
+    const until = loop.now + (isAimed ? 1.5 * ms : random.below(2 * ms + 1_000));
     do {
       for (const process of world.running)
         if (process.pausedUntil <= loop.now) world.runIn(process, () => actAsClient(world, process));
       await loop.pass(random.below(2 * WRITE_MS));
-    } while (loop.now < until && !(world.running.some(isMoving) && random.chance(12)));
+    } while (loop.now < until && (isAimed || !(world.running.some(isMoving) && random.chance(12))));
   }
 }
 

@@ -42,6 +42,8 @@ function drawPlan(random: Random) {
     skewMs: random.pick([0, 0, 10_000]),
     /** So many keys need a transfer in several steps. */
     hasLargePartition: random.chance(10),
+    /** If set, the only fault. It strikes a move, and lasts until the other nodes have reacted. */
+    attack: undefined as string | undefined,
   };
 }
 
@@ -57,15 +59,17 @@ export class World {
   readonly transcript: string[] = [];
   /** Called in a process after its map has changed. */
   readonly onMap = new Set<(process: Process) => void>();
+  /** The faults that have struck a move. */
+  readonly ambushes: string[] = [];
   /** The first error; it ends the run. */
   failure: unknown;
   readonly #createNode: ReturnType<Program>;
   #lastNode = 0;
 
-  constructor(program: Program, seed: number, partitions: number) {
+  constructor(program: Program, seed: number, partitions: number, fixed: Partial<World['plan']> = {}) {
     const random = Random.seeded(seed);
     this.random = random;
-    this.plan = drawPlan(random);
+    this.plan = { ...drawPlan(random), ...fixed };
     this.network = new Network(this.loop, () => random.between(1, this.plan.networkMs));
     this.files = new FileSystem(() => this.loop.pass(random.below(this.plan.diskMs)));
     this.ledgers = Array.from({ length: partitions }, (_, partition) => new Ledger(partition, partitions));

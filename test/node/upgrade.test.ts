@@ -2,7 +2,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
+import { freePort } from '../../src/testing/real/free-port.js';
 import { Pace } from '../../src/testing/real/pace.js';
+import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { buildOf, commandOf, PREVIOUS as RELEASE } from '../../scripts/previous.js';
 import { PROGRAM } from '../../src/node/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
@@ -116,5 +118,41 @@ describe('nodes of the previous release and of the present build', () => {
     ]);
     const all = [total, total, writes];
     expect(seen).toEqual([all, all, all]);
+  }, 300_000);
+
+  it('hand their partitions to each other, and count each write once, in a rolling upgrade', async () => {
+    const first = await freePort(new Set());
+    const addresses = [first, await freePort(new Set([first]))].map((port) => ({ port, url: `127.0.0.1:${port}` }));
+    const nodes = addresses.map(({ port, url }, at) => {
+      const flags = ['--partitions', '4', '--copies', '1', '--weight', '1', '--advertise', url];
+      const join = [addresses[1 - at]!.url];
+      const options = { region: 'eu', node: `n${at}`, port, cluster: 'shared', join, flags, program: PREVIOUS };
+      return new RegionProcess(options, (reason) => {
+        throw reason;
+      });
+    });
+    for (const node of nodes) {
+      atTheEnd(() => node.kill());
+      await node.start();
+      if (node === nodes[0]) await node.bootstrap();
+    }
+    const db = await aClient(nodes.map(({ url }) => url));
+    const keys = ['a', 'b', 'c', 'd'];
+    for (const key of keys) await db.gauge(`{${key}}gauge`).set(1);
+    const [over, pace] = [new AbortController(), new Pace()];
+    const writers = keys.map(async (key) => {
+      let count = 0;
+      for (; !over.signal.aborted; count++) await Promise.all([db.counter(key).increment(), pace.pause()]);
+      return [count, 1];
+    });
+    for (const node of nodes) {
+      await pace.atFullSpeed(() => node.stop());
+      node.program = PROGRAM;
+      await node.start();
+    }
+    over.abort();
+    const expected = await Promise.all(writers);
+    const read = (key: string) => Promise.all([db.counter(key).value(), db.gauge(`{${key}}gauge`).value()]);
+    await expect.poll(() => Promise.all(keys.map(read))).toEqual(expected);
   }, 300_000);
 });

@@ -9,6 +9,7 @@ import { BackgroundErrors } from '../real/background-errors.js';
 import type { RegionProcess } from '../real/region-process.js';
 import { PartitionClients } from './partition-clients.js';
 import { type PartitionChaosOptions, type PartitionNodes, prepareNodes } from './partition-nodes.js';
+import { PartitionSessionClient } from './partition-session.js';
 
 const FAULTS = ['kill', 'halves', 'pause', 'one left', 'kill all'] as const;
 type Fault = (typeof FAULTS)[number];
@@ -46,6 +47,7 @@ class Run {
   readonly #random: Random;
   readonly #clients = new PartitionClients();
   readonly #urls: readonly string[];
+  #session: PartitionSessionClient | undefined;
 
   constructor(nodes: PartitionNodes, options: PartitionChaosOptions, ended: AbortSignal) {
     this.#nodes = nodes;
@@ -70,6 +72,9 @@ class Run {
     const healed = new AbortController();
     const stop = AbortSignal.any([healed.signal, this.#ended]);
     const loops = this.#urls.map((url, i) => clients.run(url, Random.seeded(seed * 1000 + i), stop));
+    const session = (this.#session = new PartitionSessionClient(this.#urls));
+    this.#ended.addEventListener('abort', () => void session.close().catch(() => undefined));
+    session.start(stop);
     const faults: Fault[] = [];
     for (const end = performance.now() + seconds * 1000; performance.now() < end;) {
       await this.#sleep(this.#random.below(3_000));
@@ -135,7 +140,10 @@ class Run {
   async #settle(): Promise<void> {
     const deadline = performance.now() + SETTLE_MS;
     for (;;) {
-      const problem = (await this.#findUnbalanced()) ?? (await this.#clients.findWrongKey(this.#urls));
+      const problem =
+        (await this.#findUnbalanced()) ??
+        (await this.#session?.findWrongKey((path) => this.#clients.readAt(this.#urls, path))) ??
+        (await this.#clients.findWrongKey(this.#urls));
       if (problem === undefined) return;
       if (performance.now() > deadline) return void this.#clients.violations.push(problem);
       await this.#sleep(500);

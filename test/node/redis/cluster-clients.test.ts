@@ -72,6 +72,27 @@ it('ioredis, node-redis and BullMQ lose and repeat no write while nodes join and
   await Promise.all([worker.close(true), queue.close()]);
 });
 
+it('redis-cli -c and ioredis count without a gap or a repetition while two nodes compete for the key', async () => {
+  const a = await aHolder('a');
+  const ioredis = aCluster(a);
+  const end = new AbortController();
+  const counts: number[] = [];
+  const count = async (increment: () => Promise<unknown>): Promise<void> => {
+    while (!end.signal.aborted) counts.push(Number(await increment()));
+    counts.push(Number(await increment()));
+  };
+  const move = async (): Promise<void> => {
+    await settled([a, ...(await Promise.all([aHolder('b', a, { weight: 100 }), aHolder('c', a, { weight: 10_000 })]))]);
+    end.abort();
+  };
+  await Promise.all([
+    count(() => outputOf('redis-cli', '-c', '-p', `${portOf(a)}`, 'incr', 'key')),
+    count(() => ioredis.incr('key')),
+    move(),
+  ]);
+  expect(counts.toSorted((x, y) => x - y)).toEqual(counts.map((_, i) => i + 1));
+});
+
 it('redis-cli, redis-benchmark and redis-py find all nodes', async () => {
   const [a, b] = await aRegion(['a', 'b']);
   const port = `${portOf(a)}`;
