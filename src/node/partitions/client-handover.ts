@@ -11,6 +11,8 @@ import type { NodeParts } from '../node-parts.js';
 
 /** A handover is abandoned if one of its waits takes longer. */
 const HANDOVER_MS = 3_000;
+/** The wait for other regions, because only this copy can answer a durable write over HTTP, or WAIT. */
+const OTHER_REGIONS_MS = 2_000;
 /** How long the shares of a client stay visible while it sends them to the next copy. */
 const SHARES_MS = 5_000;
 
@@ -19,7 +21,7 @@ const SHARES_MS = 5_000;
  * must serve them again. Errors: SHUTTING_DOWN.
  */
 export async function prepareHandover(parts: NodeParts): Promise<boolean> {
-  const { endpoints, waits } = parts;
+  const { endpoints, engine, replicator, waits } = parts;
   const gateway = endpoints.gateway as Gateway;
   // Clients need not pause for a copy that is far behind.
   if (!(await confirmWrites(parts)) || gateway.sessions.keepsSnapshots) return false;
@@ -28,7 +30,12 @@ export async function prepareHandover(parts: NodeParts): Promise<boolean> {
   await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
   if (!endpoints.isWriting) {
     gateway.sessions.beginMove();
-    if (await confirmWrites(parts)) return true;
+    const written = engine.replica.vv.clone();
+    if (await confirmWrites(parts)) {
+      const { members } = replicator.membership;
+      await waits.waitUntil(() => !members.membersLacking(written).some(({ linked }) => linked), OTHER_REGIONS_MS);
+      return true;
+    }
     gateway.sessions.abandonMove();
   }
   return false;

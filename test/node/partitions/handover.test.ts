@@ -65,6 +65,32 @@ it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its w
   await vi.waitFor(() => expect(stop).toHaveBeenCalled());
 });
 
+it('gives other regions time to confirm the last writes', async () => {
+  withoutFailureDetection();
+  const { a, b, counter, from } = await aSession();
+  const far = await aHolder('far', a, { copies: 2, region: 'far' });
+  await settled([a, b, far]);
+  const { driver } = partitionsOf(far).local(from.partition)!.parts;
+  await expect.poll(() => from.parts.peers().map(({ state }) => state)).toEqual(['live', 'live']);
+  const { waits } = from.parts;
+  const waitUntil = waits.waitUntil.bind(waits);
+  vi.spyOn(waits, 'waitUntil').mockImplementation((isDone) => waitUntil(isDone));
+  const stop = vi.spyOn(from.gateway, 'stop');
+  const release = await new Promise<() => void>((resolve) =>
+    drop(a, from, () => {
+      resolve(holdMessages(driver));
+      from.node.store.counter(counter.key).increment();
+    }),
+  );
+  const { engine, replicator } = from.parts;
+  await waitUntil(() => replicator.membership.members.get('b')!.acknowledged.covers(engine.replica.vv));
+  await new Promise(setImmediate);
+  const stops = stop.mock.calls.length;
+  vi.mocked(waits).waitUntil.mockRestore();
+  release();
+  expect(stops).toBe(0);
+});
+
 it('is abandoned if the next copy does not confirm in time', async () => {
   withoutFailureDetection();
   const { a, counter, from, to } = await aSession();
