@@ -82,6 +82,7 @@ async function attack(world: World, statistics: Statistics): Promise<void> {
   const kinds = Object.keys(FAULTS).filter((kind) => kind === 'join' || kind === 'ambush' || random.chance(50));
   const isMoving = ({ partitions }: Process): boolean =>
     [...(partitions?.held.values() ?? [])].some(({ state }) => state !== 'serving');
+  const isNextFaultEarly = (): boolean => !isAimed && world.running.some(isMoving) && random.chance(12);
   // The last writes of a copy are the ones most at risk.
   world.onMap.add((process) => {
     for (const { state, copy } of process.partitions?.held.values() ?? [])
@@ -105,7 +106,7 @@ async function attack(world: World, statistics: Statistics): Promise<void> {
       for (const process of world.running)
         if (process.pausedUntil <= loop.now) world.runIn(process, () => actAsClient(world, process));
       await loop.pass(random.below(2 * WRITE_MS));
-    } while (loop.now < until && (isAimed || !(world.running.some(isMoving) && random.chance(12))));
+    } while (loop.now < until && !isNextFaultEarly());
   }
 }
 
