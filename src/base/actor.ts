@@ -43,10 +43,10 @@ export class ActorTable {
    * then sent only the newer definitions (see `definedAt`).
    */
   version = 0;
-  /** The name of an actor (`idOf` its node and first incarnation) → the actor's number. */
-  #byName = new Map<string, number>();
-  /** An incarnation (`idOf`) → the number of the actor that it writes as, whether it began or continued that actor. */
-  #byIncarnation = new Map<string, number>();
+  /** The name of an actor (its node and first incarnation) → the actor's number. */
+  #byName = new ActorIndex();
+  /** An incarnation → the number of the actor that it writes as, whether it began or continued that actor. */
+  #byIncarnation = new ActorIndex();
 
   // Parallel arrays, indexed by actor number.
 
@@ -74,12 +74,12 @@ export class ActorTable {
 
   /** The number of the actor with this name; undefined if unknown. */
   actorNamed({ node, incarnation }: Actor): number | undefined {
-    return this.#byName.get(idOf(node, incarnation));
+    return this.#byName.get(node, incarnation);
   }
 
   /** The number of the actor as which this incarnation writes; undefined if unknown. */
   actorOfIncarnation(node: string, incarnation: number): number | undefined {
-    return this.#byIncarnation.get(idOf(node, incarnation));
+    return this.#byIncarnation.get(node, incarnation);
   }
 
   /** A total order of actors that is the same on all replicas: by node, then by incarnation. */
@@ -102,14 +102,13 @@ export class ActorTable {
    *   reserved for these peers, so that a faulty peer cannot lock them out by relaying too many actors
    */
   intern(node: string, incarnation: number, isLinked = false): number {
-    const id = idOf(node, incarnation);
-    const existing = this.#byName.get(id);
+    const existing = this.#byName.get(node, incarnation);
     if (existing !== undefined) return existing;
     const actor = this.size;
     const limit = isLinked ? MAX_ACTORS : MAX_RELAYED_ACTORS;
     if (actor >= limit) throw new MerganserError('TOO_MANY_ACTORS', `${this.size} actors are known`);
     if (actor === INITIAL_ACTOR) this.nodes.setOwn({ node, incarnation });
-    this.#byName.set(id, actor);
+    this.#byName.set(node, incarnation, actor);
     this.#actors.push({ node, incarnation });
     this.#define(actor, [{ incarnation, since: 0 }]);
     return actor;
@@ -122,9 +121,9 @@ export class ActorTable {
   beginIncarnation(incarnation: number): void {
     const { node, incarnation: previous } = this.get(INITIAL_ACTOR);
     // `#byIncarnation` keeps the previous incarnation, because session tokens that clients already hold refer to it.
-    this.#byName.delete(idOf(node, previous));
+    this.#byName.delete(node, previous);
     this.nodes.setOwn({ node, incarnation });
-    this.#byName.set(idOf(node, incarnation), INITIAL_ACTOR);
+    this.#byName.set(node, incarnation, INITIAL_ACTOR);
     this.#actors[INITIAL_ACTOR] = { node, incarnation };
     this.#define(INITIAL_ACTOR, [{ incarnation, since: 0 }]);
   }
@@ -174,8 +173,7 @@ export class ActorTable {
     // The merge may have dropped some previous issuers. Remove the entries of all of them; `#define` adds back the
     // issuers that remain.
     for (const { incarnation } of previous) {
-      const id = idOf(node, incarnation);
-      if (this.#byIncarnation.get(id) === actor) this.#byIncarnation.delete(id);
+      if (this.#byIncarnation.get(node, incarnation) === actor) this.#byIncarnation.delete(node, incarnation);
     }
     this.#define(actor, merged);
     this.visibilityVersion++;
@@ -189,11 +187,11 @@ export class ActorTable {
     this.#takeoverDots[actor] = newest.since;
     this.#definedAt[actor] = this.version++;
     for (const { incarnation, since } of issuers) {
-      const id = idOf(node, incarnation);
       // A continued actor takes precedence: if incarnation 20 continues `eu@10`, `#byIncarnation` must map 20 to
       // `eu@10`, even if a peer later defines an actor `eu@20`.
       const continuesActor = since > 0;
-      if (continuesActor || !this.#byIncarnation.has(id)) this.#byIncarnation.set(id, actor);
+      if (continuesActor || this.#byIncarnation.get(node, incarnation) === undefined)
+        this.#byIncarnation.set(node, incarnation, actor);
     }
     this.#hidden[actor] = this.nodes.isHidden(node, newest.incarnation);
   }
@@ -240,6 +238,19 @@ function newestOf(issuers: Issuers): Issuer {
   return issuers.at(-1) as Issuer;
 }
 
-function idOf(node: string, incarnation: number): string {
-  return `${incarnation}@${node}`;
+/** Finds actor numbers by node and incarnation. It builds no text as a key, because each frame needs several lookups. */
+class ActorIndex {
+  readonly #byNode = new Map<string, Map<number, number>>();
+
+  get(node: string, incarnation: number): number | undefined {
+    return this.#byNode.get(node)?.get(incarnation);
+  }
+
+  set(node: string, incarnation: number, actor: number): void {
+    this.#byNode.set(node, (this.#byNode.get(node) ?? new Map<number, number>()).set(incarnation, actor));
+  }
+
+  delete(node: string, incarnation: number): void {
+    this.#byNode.get(node)?.delete(incarnation);
+  }
 }

@@ -24,6 +24,8 @@ export const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']
 export const DEFAULT_FLUSH_MS = 4;
 /** Each partition has frames of its own. Steps of 64 copies every 4 ms would take a third of the node's time. */
 export const PARTITIONED_FLUSH_MS = 25;
+/** The most time per turn for the clients of an overloaded node with partitions, and for the messages of its peers. */
+export const PARTITIONED_SHARE_MS = 200;
 /** How long a lost client's gauge shares and presences are kept. */
 export const DEFAULT_GRACE_MS = 10_000;
 /** How long a joining node waits for its seeds, the nodes in `join`, before it serves without them. */

@@ -113,11 +113,20 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   start(): void {
-    this.#options.store.onDirty = () => this.wake();
+    this.#options.store.onDirty = (hasWork) => {
+      if (hasWork === true || !this.#mayIgnoreWrites) this.wake();
+    };
     if (this.#options.group !== undefined) return this.#options.group.add(this);
     this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
     // A timer must not keep the process alive; open sockets do.
     this.#idleTimer.unref();
+  }
+
+  /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
+  get #mayIgnoreWrites(): boolean {
+    const { group, journal, needsIdleSteps, replicator, store } = this.#options;
+    const isAlone = group !== undefined && journal === undefined && replicator.membership.members.isEmpty;
+    return isAlone && !store.isObserved && needsIdleSteps?.() !== true;
   }
 
   get isStopped(): boolean {
@@ -207,6 +216,10 @@ export class Driver implements TransportEvents, GroupedDriver {
     else this.wake();
   }
 
+  get isMoving(): boolean {
+    return [...this.#options.replicator.membership.table.all()].some(({ state }) => state === 'joining');
+  }
+
   get hasUrgentTransfer(): boolean {
     return this.#options.replicator.hasUrgentTransfer;
   }
@@ -230,10 +243,12 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.wake();
   }
 
-  received(link: number, bytes: Uint8Array): void {
+  /** @param mayWait whether the next idle step is early enough to react to the message */
+  received(link: number, bytes: Uint8Array, mayWait = false): void {
     const items = this.#options.replicator.receive(link, bytes, this.now());
     this.#carryOutOutputs();
     if (items !== undefined) return this.#options.onChannels?.(link, items);
+    if (mayWait) return;
     this.wake();
     this.notifySoon();
   }

@@ -22,7 +22,7 @@ import type { GatewayIdentity } from './clients/requests.js';
 import type { ClientTally } from './clients/tally.js';
 import type { SessionQuota } from './clients/session-quota.js';
 import type { TurnQueue } from './clients/turn-queue.js';
-import { peerAddress } from './config.js';
+import { PARTITIONED_SHARE_MS, peerAddress } from './config.js';
 import type { Driver } from './driver.js';
 import type { InternalErrors } from './internal-errors.js';
 import type { Gateway, GatewayOptions } from './clients/gateway.js';
@@ -396,7 +396,12 @@ export class Endpoints implements Transport {
     const { WebSocketTransport } = await import('./peers/websocket-transport.js');
     const { driver, log, options, access } = this.#host;
     const { maxBandwidth } = options;
-    this.#peerTransport ??= new WebSocketTransport(driver, realTimers, log, { maxBandwidth, credentials: access });
+    const maxShareMs = options.partitions > 1 ? PARTITIONED_SHARE_MS : undefined;
+    this.#peerTransport ??= new WebSocketTransport(driver, realTimers, log, {
+      maxBandwidth,
+      maxShareMs,
+      credentials: access,
+    });
     return this.#peerTransport;
   }
 }

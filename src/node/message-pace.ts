@@ -40,6 +40,12 @@ export class MessagePace {
   #shareMs = USUAL_MS;
   /** When the first message of this turn began, by `foregroundNow`. */
   #beganAt = 0;
+  readonly #maxMs: number;
+
+  /** @param maxMs the most time per turn for all sockets together */
+  constructor(maxMs: number = MAX_MS) {
+    this.#maxMs = maxMs;
+  }
 
   /** Calls `receive` with each message. If `receive` pauses the socket, the next message waits for a later turn. */
   listen(socket: WebSocket, receive: (data: RawData) => void): void {
@@ -58,7 +64,7 @@ export class MessagePace {
       const ms = Math.max(performance.now() - start, MIN_MESSAGE_MS);
       this.#usedMs.set(receiver, usedBefore + ms);
       this.#totalMs += ms;
-      const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < MAX_MS;
+      const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < this.#maxMs;
       receiver._allowSynchronousEvents = hasTimeLeft && !socket.isPaused;
     });
     // The time for pings and pongs is not measured, so each of them ends the socket's share of this turn.
@@ -73,7 +79,7 @@ export class MessagePace {
       if (ms >= this.#shareMs) busySockets++;
     }
     const otherWorkMs = foregroundNow() - this.#beganAt - this.#totalMs;
-    this.#shareMs = busySockets === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), MAX_MS) / busySockets;
+    this.#shareMs = busySockets === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), this.#maxMs) / busySockets;
     this.#usedMs.clear();
     this.#totalMs = 0;
   }

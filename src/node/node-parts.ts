@@ -35,7 +35,7 @@ import { ClusterAdmin } from './cluster.js';
 import { ClientTally } from './clients/tally.js';
 import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
-import { checkName, type ListenAddress } from './config.js';
+import { checkName, type ListenAddress, PARTITIONED_SHARE_MS } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
@@ -90,7 +90,9 @@ export interface NodeResources {
  * before they repeat anything, because their messages queue behind those of all other copies. The node detects a link
  * that is really silent, and ends its channels.
  */
-const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000 };
+const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000, gossipMs: 2_000 };
+/** A node that receives a partition also serves clients, which wait while it decodes a chunk. */
+const COPY_CHUNK_CELLS = 500;
 /** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
 const COPY_RIGHTS_CHECK_MS = 1_000;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
@@ -164,7 +166,7 @@ export class NodeParts {
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
     this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
-    this.turns = host?.turns ?? new TurnQueue();
+    this.turns = host?.turns ?? new TurnQueue(options.partitions > 1 ? PARTITIONED_SHARE_MS : undefined);
     this.tally = host?.tally ?? new ClientTally();
     this.quotas = host?.quotas ?? new Set();
     this.host = host;
@@ -293,7 +295,7 @@ export class NodeParts {
       // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
       mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
       hasChannels: partitions > 1 && host === undefined,
-      ...(host && { ...COPY_TIMES, isKnownAlive: host.isKnownAlive }),
+      ...(host && { ...COPY_TIMES, chunkCells: COPY_CHUNK_CELLS, isKnownAlive: host.isKnownAlive }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: Date.now,
@@ -423,8 +425,9 @@ export class NodeParts {
       predatesData: (member) => this.#predatesData(member),
       // A joining node is *searching* while it may still find a member with data.
       searching: () => (this.host === undefined ? membership.searching : []),
-      announceSearch: (searching) =>
-        this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
+      announceSearch: (searching) => {
+        if (!this.host) this.driver.changeMembership((_, now) => membership.announceSearching(searching, now));
+      },
       refusal: () => this.endpoints.recentLinkRefusal,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
       untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),

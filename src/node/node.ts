@@ -412,10 +412,7 @@ export class MerganserNode {
       cluster: this.cluster,
       url: this.url,
       credentials: this.#parts.access.credentials.status,
-      ready: this.isReady,
-      joining: this.joiningReason,
-      refused: admin.refusal,
-      stopping: this.stoppingReason,
+      ...this.#readiness(),
       uptimeSeconds: Math.round((performance.now() - this.#startedAt) / 1000),
       maxBandwidth: this.#options.maxBandwidth,
       storage: this.storage,
@@ -425,7 +422,6 @@ export class MerganserNode {
       clients: endpoints.clients,
       objects: this.#parts.objects.status,
       peers: [...this.#parts.peers(), ...this.#parts.unmetPeers()],
-      seeds: endpoints.seeds(),
       members: admin.members(),
       problems: partProblems(this.#parts),
     };
@@ -454,6 +450,16 @@ export class MerganserNode {
   /** Set by `close` if writes or objects may be lost, or an evicted node's data is still in its folder. @internal */
   get closeFailure(): Error | undefined {
     return this.#exit.closeFailure;
+  }
+
+  #readiness(): ReturnType<EndpointsSource['readiness']> {
+    return {
+      ready: this.isReady,
+      joining: this.joiningReason,
+      refused: this.#parts.admin.refusal,
+      stopping: this.stoppingReason,
+      seeds: this.#parts.endpoints.seeds(),
+    };
   }
 
   get #wholeRegion(): WholeRegionPort | undefined {
@@ -506,6 +512,7 @@ export class MerganserNode {
     return {
       node: engine.replica.node,
       isReady: () => this.isReady,
+      readiness: () => this.#readiness(),
       status: () => this.status(),
       reportError: (error) => internalErrors.report(error),
       digest: () => this.digest(),

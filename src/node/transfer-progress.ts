@@ -24,6 +24,7 @@ export function describeTransfer(peers: readonly PeerStatus[], pending: number):
   return parts.length > 0 ? parts.join('; ') : undefined;
 }
 
+/** Avoids `toLocaleString`, whose first call blocks the node while it loads the locale. */
 function formatCount(n: number): string {
-  return n.toLocaleString('en-US');
+  return String(n).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
 }

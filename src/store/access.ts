@@ -358,6 +358,10 @@ export class Access {
     return this.#watch.add(cell, changed);
   }
 
+  get hasWatchers(): boolean {
+    return !this.#watch.isEmpty;
+  }
+
   notifyWatchers(): void {
     this.#watch.notify();
   }

@@ -69,9 +69,9 @@ export class Changes {
   #lastPosition = 0;
   /**
    * Wakes the driver (node/driver.ts), the loop that sends changes to peers and to the disk. Called when the open
-   * segment receives its first entry, and by `requestStep`.
+   * segment receives its first entry, and by `requestStep`, which passes true.
    */
-  onFirstChange: (() => void) | undefined;
+  onFirstChange: ((hasWork?: boolean) => void) | undefined;
 
   /**
    * Called when a cell changes for the first time since the last `seal`, and when a cell is removed.
@@ -88,7 +88,7 @@ export class Changes {
 
   /** Requests another step of the driver, for background work that is not a change. */
   requestStep(): void {
-    this.onFirstChange?.();
+    this.onFirstChange?.(true);
   }
 
   /** Records a change of the cell: moves it to the end, unless it is already in the open segment. */

@@ -622,6 +622,11 @@ export class Engine extends Store {
     }
   }
 
+  /** Whether a watcher or a collection follows the changes. */
+  get isObserved(): boolean {
+    return this.#access.hasWatchers || catalogOf(this.#access).isInUse;
+  }
+
   /** Whether the watchers of keys were called for all writes so far. */
   get hasNotifiedKeyWatchers(): boolean {
     return this.#access.hasNotifiedWatchers;
@@ -630,7 +635,7 @@ export class Engine extends Store {
   /**
    * Sets the callback that wakes the driver when there are new changes to send or deliver, once per batch of changes.
    */
-  set onDirty(callback: (() => void) | undefined) {
+  set onDirty(callback: ((hasWork?: boolean) => void) | undefined) {
     this.replica.changes.onFirstChange = callback;
   }
 

@@ -35,6 +35,10 @@ export class Watch {
     this.#replica = replica;
   }
 
+  get isEmpty(): boolean {
+    return this.#watchers.size === 0;
+  }
+
   /** Watches a cell, which stays allocated until the returned function is called. */
   add(cell: number, changed: () => void): () => void {
     const { cells } = this.#replica;

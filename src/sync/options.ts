@@ -74,6 +74,8 @@ export interface ReplicatorOptions {
   readonly maxSkewMs?: number;
   /** Interval between heartbeats. */
   readonly heartbeatMs?: number;
+  /** Two serving members pass the rows of third nodes on to each other at most at this interval. */
+  readonly gossipMs?: number;
   /** A link without any message for this long is closed. */
   readonly silenceMs?: number;
   /** A member without a link counts as down after this time. */
@@ -102,6 +104,8 @@ export interface ReplicatorOptions {
   readonly fragmentBytes?: number;
   /** The most cells that are encoded in one step. A frame with more is sent in many steps, as a *bulk transfer*. */
   readonly sliceCells?: number;
+  /** Limits the cells in each chunk of a bulk transfer further. */
+  readonly chunkCells?: number;
   /**
    * How many *light* cells count as one for `sliceCells`. A cell is light if its state is small and its key need not be
    * sent. With the defaults, a frame of 8,000 known counters is still encoded in one step.
@@ -158,6 +162,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
 
   maxSkewMs: DEFAULT_MAX_SKEW_MS,
   heartbeatMs: 1000,
+  gossipMs: 0,
   silenceMs: 5000,
   downAfterMs: 3000,
   isKnownAlive: () => false,
@@ -169,6 +174,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   maxInFlightBytes: 16 << 20,
   fragmentBytes: FRAGMENT_BYTES,
   sliceCells: 2000,
+  chunkCells: Number.POSITIVE_INFINITY,
   lightCells: 4,
   keepMs: 60_000,
 

@@ -303,6 +303,13 @@ export class Replicator {
     return link?.member && { peer: link.member.node, isWritable: link.writable, rttMs: this.#heartbeats.rttMs(link) };
   }
 
+  /** Whether a message is an ACK that can only report the writes of third nodes. */
+  isRoutineAck(id: number, message: Uint8Array): boolean {
+    const link = message[0] === wire.ACK ? this.#links.get(id) : undefined;
+    if (link?.member === undefined || this.#sender.awaitsAck(link)) return false;
+    return link.member.acknowledged.get(this.#store.replica.self) >= this.#store.dot;
+  }
+
   /** The memory use that this node reports to its peers. While one member is full, all members refuse writes. */
   get memory(): MemoryReport {
     const { share, isFull } = this.#options.memory;

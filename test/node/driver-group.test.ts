@@ -53,6 +53,34 @@ describe('a group of drivers', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
+  it('runs fewer idle steps while its rounds are slow', () => {
+    const { drivers, steps } = aGroup();
+    const timerNow = performance.now.bind(performance);
+    let busyMs = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => timerNow() + busyMs);
+    drivers[0]!.step.mockImplementation(() => void (busyMs += 30));
+    vi.advanceTimersByTime(10_000);
+    clock.mockRestore();
+    expect(steps()[2]).toBeLessThan(10);
+  });
+
+  it.each([
+    { hasClients: true, isMoving: true, hasUrgentTransfer: false, slices: 1 },
+    { hasClients: false, isMoving: true, hasUrgentTransfer: false, slices: 5 },
+    { hasClients: true, isMoving: false, hasUrgentTransfer: false, slices: 5 },
+    { hasClients: true, isMoving: true, hasUrgentTransfer: true, slices: 5 },
+  ])('pauses large work only for the clients during a move: %o', ({ hasClients, slices, ...state }) => {
+    let count = 0;
+    const group = new DriverGroup(10, () => (hasClients ? count + 1 : 0));
+    const runSlice = (): void => void (++count < 5 && group.requestSlice(driver));
+    const driver = { ...state, runSlice, step: () => undefined, pollRest: () => true };
+    group.requestSlice(driver);
+    vi.advanceTimersByTime(20);
+    expect(count).toBe(slices);
+    vi.advanceTimersByTime(250);
+    expect(count).toBe(5);
+  });
+
   it('lets the drivers take turns with large work', () => {
     const { group, drivers } = aGroup();
     const order: number[] = [];

@@ -31,11 +31,11 @@ async function countsPerTurn(
   otherWorkMs: number,
   receive: (socket: WebSocket) => number,
   send = sendMessages,
+  pace = new MessagePace(),
 ): Promise<number[][]> {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', allowSynchronousEvents: false });
   atTheEnd(() => server.close());
   await once(server, 'listening');
-  const pace = new MessagePace();
   const loop = new TimedLoop(otherWorkMs);
   const results: Promise<number[]>[] = [];
   server.on('connection', (socket) => {
@@ -68,6 +68,10 @@ describe('a backlog of messages', () => {
 
   it('takes at most 25 ms, however long the other work takes', async () => {
     expect(await countsPerTurn(1, 1000, () => 0.5)).toEqual([[4, 50, 50, 50, 46]]);
+  });
+
+  it('takes longer if its node allows that', async () => {
+    expect(await countsPerTurn(1, 1000, () => 0.5, sendMessages, new MessagePace(60))).toEqual([[4, 120, 76]]);
   });
 
   it('shares that time equally with the backlogs of other sockets', async () => {

@@ -77,6 +77,8 @@ const SIGN_OF_LIFE_MS = 200;
 
 /** A client's first message of a turn does not wait for other clients if it has at most this size. */
 const SHORT_MESSAGE_BYTES = 1024;
+/** Waiting messages of a channel share one answer up to this total size. */
+const JOINED_BYTES = 4096;
 /** The longest ping or pong of the WebSocket protocol, with its header. */
 const CONTROL_FRAME_BYTES = 131;
 
@@ -236,7 +238,7 @@ export class ClientConnection implements RequestConnection {
       const message = this.#waitingMessages.shift();
       if (message === undefined) break;
       this.#isMessageNext = false;
-      this.#runAndAnswer(() => this.#execute(message));
+      this.#runAndAnswer(() => this.#executeBacklog(message));
       this.#pauseIfTimeIsUp();
     }
     // A closed connection may have been completing a half-done write. Try again to clean up.
@@ -261,6 +263,24 @@ export class ClientConnection implements RequestConnection {
     // Decoding and executing are one pass: the decoder calls a method of `#requests` for each operation.
     const rest = message.rest === undefined ? this.#executeFromStart(message) : message.rest.read(this.#requests);
     if (rest !== undefined) this.#waitingMessages.unshift({ ...message, rest });
+  }
+
+  /**
+   * Executes a message that has waited. The channel of a partition has only a few operations per message, so it catches
+   * up by answering several short ones together.
+   */
+  #executeBacklog(first: ReceivedMessage): void {
+    this.#execute(first);
+    if (this.sharedTurn === undefined) return;
+    for (let bytes = first.bytes.length; !this.#mustWait && !this.#isClosed && this.#longOperation === undefined;) {
+      const [next] = this.#waitingMessages;
+      if (next === undefined || (bytes += next.bytes.length) > JOINED_BYTES || isBye(next.bytes)) return;
+      this.#pauseIfTimeIsUp();
+      if (this.#mustWait) return;
+      this.#reportDuration();
+      this.#waitingMessages.shift();
+      this.#execute(next);
+    }
   }
 
   /** Begins to execute a message. Returns its rest if it was interrupted. */

@@ -276,6 +276,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   batch(first: number, acked: number, durable: number): void {
     const writes = this.#writesOfSession();
     writes.acknowledge(acked);
+    if (writes.needsAnswerBefore(first, durable)) this.finishTurn();
     writes.beginBatch(first, durable);
   }
 

@@ -8,6 +8,9 @@
  *   `add`          long work that has paused to let other clients run
  *
  * Each turn runs the new requests for up to `TURN_MS`, and then the paused work for up to `TURN_MS`.
+ *
+ * The replication of many partitions can make a turn a hundred times longer than that. The paused work of such a node
+ * therefore gets as much time as it has waited, so that clients keep half of an overloaded node.
  */
 
 /** The time slice: a client pauses after this time, and each of the two queues gets this time per turn. */
@@ -22,6 +25,8 @@ const CARRIED_MS = 1;
 const FULL_TURN_MS = 2 * TURN_MS;
 
 export class TurnQueue {
+  /** The time that clients have used since the start. */
+  totalMs = 0;
   /** New requests that were queued because their turn was full. */
   readonly #arrived: (() => void)[] = [];
   /** Work that has paused for other clients, oldest first. */
@@ -34,6 +39,12 @@ export class TurnQueue {
   #isTurnEndScheduled = false;
   /** Time that clients have used in the present turn. */
   #usedMs = 0;
+  readonly #maxShareMs: number;
+
+  /** @param maxShareMs the most time per turn for paused work that has waited as long */
+  constructor(maxShareMs: number = TURN_MS) {
+    this.#maxShareMs = maxShareMs;
+  }
 
   /** Identifies the present turn. Reading it schedules its increment, so a later turn sees a higher number. */
   get number(): number {
@@ -55,6 +66,7 @@ export class TurnQueue {
   /** Counts time that a client has used in the present turn. */
   countTime(ms: number): void {
     this.#usedMs += ms;
+    this.totalMs += ms;
     if (this.#usedMs >= CARRIED_MS) this.#scheduleTurnEnd();
   }
 
@@ -81,17 +93,20 @@ export class TurnQueue {
   #scheduleRun(): void {
     if (this.#isRunScheduled || this.#arrived.length + this.#paused.length === 0) return;
     this.#isRunScheduled = true;
-    setImmediate(() => this.#run());
+    setImmediate((at) => this.#run(performance.now() - at), performance.now());
   }
 
-  #run(): void {
-    this.#isRunScheduled = false;
-    // Work that is added from now on belongs to the next turn.
+  #run(waitedMs: number): void {
+    // Work that is added from now on belongs to the next turn, unless time is left.
     const [arrivedCount, pausedCount] = [this.#arrived.length, this.#paused.length];
     try {
       this.#drainForOneTurn(this.#arrived, arrivedCount);
+      const lastStart = performance.now() + Math.min(waitedMs, this.#maxShareMs) - TURN_MS;
       this.#drainForOneTurn(this.#paused, pausedCount);
+      while (this.#paused.length > 0 && performance.now() < lastStart)
+        this.#drainForOneTurn(this.#paused, this.#paused.length);
     } finally {
+      this.#isRunScheduled = false;
       this.#scheduleRun();
     }
   }

@@ -98,9 +98,14 @@ export class ClientWrites {
     this.#refusedPolicies?.acknowledge(number);
   }
 
+  /** Whether `finishTurn` must precede this batch, because it cannot share one answer with the unanswered writes. */
+  needsAnswerBefore(first: number, durable: number): boolean {
+    return this.#firstUnanswered < this.#nextNumber && (first !== this.#nextNumber || durable !== this.#durable);
+  }
+
   /** Begins the writes of one message. @param first the number of the first write */
   beginBatch(first: number, durable: number): void {
-    this.#firstUnanswered = this.#nextNumber = first;
+    if (first !== this.#nextNumber) this.#firstUnanswered = this.#nextNumber = first;
     this.#durable = durable;
     this.#durabilityError = durable === 0 ? undefined : this.#gateway.checkDurability(durable);
   }

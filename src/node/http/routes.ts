@@ -13,7 +13,7 @@ import { Hono } from 'hono';
 import type { MerganserError } from '../../base/error.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { NodeLog } from '../log.js';
-import { unreadyState } from '../status.js';
+import { type NodeStatus, unreadyState } from '../status.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
 import { auditRequests } from './audit.js';
 import { backupApp, type BackupSource } from './backup.js';
@@ -32,6 +32,8 @@ export interface HttpSource extends AdminSource, BackupSource {
   readonly log: NodeLog;
   /** Much cheaper than `status`, which reads every copy of a partition. */
   isReady(): boolean;
+  /** The part of `status` that explains `isReady`, and is as cheap. */
+  readiness(): Pick<NodeStatus, 'ready' | 'joining' | 'refused' | 'stopping' | 'seeds'>;
   /** Counts and logs an unexpected exception. Returns the error for the client. */
   reportError(error: unknown): MerganserError;
   /** The version vector: for each writer, the number of its last write that this node has. */
@@ -59,7 +61,7 @@ export function httpApp(source: HttpSource): Hono {
   app.get('/readyz', (c) => {
     const isVerbose = c.req.query('verbose') !== undefined;
     if (!isVerbose && source.isReady()) return c.text('ok\n');
-    const { ready, joining, refused, stopping, seeds } = source.status();
+    const { ready, joining, refused, stopping, seeds } = source.readiness();
     const reasons = { joining, refused, stopping };
     if (isVerbose) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
     // The state is `joining`, `refused` or `stopping`: the name of the reason that applies.
@@ -92,13 +94,15 @@ export function httpApp(source: HttpSource): Hono {
  * The endpoints that need no credentials: accepting an invitation, the console's page, and health checks. The health
  * checks give no reasons here, because reasons contain names and addresses.
  */
-export function publicApp(source: Pick<HttpSource, 'isReady' | 'status' | 'reportError' | 'access' | 'log'>): Hono {
+export function publicApp(
+  source: Pick<HttpSource, 'isReady' | 'readiness' | 'status' | 'reportError' | 'access' | 'log'>,
+): Hono {
   const app = new Hono();
   app.route('/v1/join', acceptanceApp(source));
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
     if (source.isReady()) return c.text('ok\n');
-    const status = source.status();
+    const status = source.readiness();
     return c.text(`${unreadyState(status)}: only an access token with the permission monitor shows the reason\n`, 503);
   });
   app.get('/healthz', (c) => {

@@ -20,7 +20,7 @@
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import { clientLimit } from '../open-files.js';
 import { heapLimit, oldGenerationLimit } from './heap-limit.js';
-import { systemMemory } from './system-memory.js';
+import { systemLimit, systemMemory } from './system-memory.js';
 
 /** Memory of a process without data, and of the buffers of its first connections. */
 const EMPTY_PROCESS_BYTES = 64 << 20;
@@ -141,7 +141,7 @@ export function connectionLimit(maxMemory: number, isEncrypted: boolean): Connec
 
 /** The memory that the process may use: `maxMemory`, or less if the machine or container has less. */
 export function processLimit(maxMemory: number): number {
-  return Math.min(maxMemory, systemMemory().limitBytes);
+  return Math.min(maxMemory, systemLimit());
 }
 
 /** Adds up the memory of the parts that share a budget, such as a node's copies of partitions. */

@@ -50,6 +50,11 @@ export function systemMemory(): SystemMemory {
   return last;
 }
 
+/** The `limitBytes` of the last reading, which a running node repeats several times a second. */
+export function systemLimit(): number {
+  return (last ?? systemMemory()).limitBytes;
+}
+
 function withoutReserve(bytes: number): number {
   const reserve = Math.min(bytes * RESERVE_SHARE, MAX_RESERVE_BYTES);
   return Math.max(Math.floor(bytes - reserve), Math.min(bytes, LEAST_LIMIT_BYTES));

@@ -33,8 +33,11 @@ export class CopyTransport implements Transport, ChannelEnd {
     this.updateWritable();
   }
 
-  received(channel: Channel, bytes: Uint8Array): void {
-    this.#copy().driver.received(this.#links.get(channel) as number, bytes);
+  received(channel: Channel, bytes: Uint8Array, isRoutine = false): void {
+    const link = this.#links.get(channel) as number;
+    const { driver, replicator, waits } = this.#copy();
+    const mayWait = !waits.hasPending && (isRoutine || replicator.isRoutineAck(link, bytes));
+    driver.received(link, bytes, mayWait);
   }
 
   closed(channel: Channel): void {

@@ -35,7 +35,9 @@ import { Reports } from './reports.js';
 import { Room } from './room.js';
 
 /** The interval of the control loop while nothing changes. */
-const UPDATE_MS = 90;
+const UPDATE_MS = 190;
+/** The interval of the checks that visit every copy and channel. */
+const CHECK_MS = 390;
 
 export class Partitions {
   /** The number of partitions of the cluster. */
@@ -64,7 +66,9 @@ export class Partitions {
   /** Describes the input from which `map` was built. */
   #mapSource = '';
   #updatedAt = Number.NEGATIVE_INFINITY;
-  #updatedVersion = 0;
+  #updatedVersion = '';
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #wasRefused = false;
   #isClosing = false;
 
   constructor(host: NodeParts, options: ResolvedOptions, resources: NodeResources) {
@@ -99,7 +103,7 @@ export class Partitions {
       reports,
       map: () => this.map,
       logOf: copyLogs(log),
-      drivers: new DriverGroup(options.flushMs),
+      drivers: new DriverGroup(options.flushMs, () => host.turns.totalMs),
     };
   }
 
@@ -214,11 +218,19 @@ export class Partitions {
   step(): void {
     const { driver, engine, readiness } = this.host;
     const now = driver.now();
-    const isDue = now - this.#updatedAt >= UPDATE_MS || this.reports.version !== this.#updatedVersion;
+    const isDue = now - this.#updatedAt >= UPDATE_MS || this.#version !== this.#updatedVersion;
     if (!isDue || !readiness.isReady || engine.replica.hasDeferredWork) return;
     this.#updatedAt = now;
     this.#update(now);
-    this.#updatedVersion = this.reports.version;
+    this.#updatedVersion = this.#version;
+  }
+
+  /** Changes with the reports, the member table and the links. */
+  get #version(): string {
+    const { members, table } = this.host.replicator.membership;
+    let links = 0;
+    for (const { linkId = -1 } of members.others()) links += linkId + 1;
+    return `${this.reports.version} ${table.hash} ${links}`;
   }
 
   #update(now: number): void {
@@ -234,9 +246,16 @@ export class Partitions {
     } else if (this.room.isRetryDue && mayWrite && !this.#isClosing) this.#move();
     if (mayWrite && !this.#isClosing) this.#found();
     this.peers.update(this.map, now);
-    this.writableChanged();
     // While the cluster refuses this process, no other copy would receive the writes of its clients.
     const isRefused = this.host.admin.refusal !== undefined;
+    if (!isRefused && !this.#wasRefused && now - this.#checkedAt < CHECK_MS) return;
+    this.#wasRefused = isRefused;
+    this.#checkedAt = now;
+    this.#checkCopies(isRefused);
+  }
+
+  #checkCopies(isRefused: boolean): void {
+    this.writableChanged();
     if (!isRefused) for (const held of this.held.values()) held.reopenIfRefused();
     for (const held of this.held.values()) held.restoreMark();
     for (const copy of this.copies()) {
@@ -289,8 +308,12 @@ export class Partitions {
 
   #move(): void {
     const { map } = this;
-    this.moves = planMoves(map, map.nodes.get(this.self) as MapNode, this.isPaused, (missing) =>
-      this.room.select(map, missing),
+    this.moves = planMoves(
+      map,
+      map.nodes.get(this.self) as MapNode,
+      this.isPaused,
+      (missing) => this.room.select(map, missing),
+      (partition) => this.room.sizeOf(map, partition),
     );
     for (const partition of this.moves.fetch) this.#hold(partition, /* isComplete */ false);
     for (const partition of this.moves.drop) this.held.get(partition)?.drop();

@@ -54,10 +54,14 @@ export class Room {
     this.#host.engine.reservedRegister(PREFIX + node).delete();
   }
 
+  /** The bytes of a partition, according to the nodes that serve it. */
+  sizeOf(map: PartitionMap, partition: number): number {
+    return Math.max(0, ...map.servers(partition).map(({ node }) => this.#sizesAt(node)[partition] ?? 0));
+  }
+
   /** Selects the partitions that fit, in their order, besides those that are being fetched. */
   select(map: PartitionMap, wanted: readonly number[]): number[] {
-    const sizeOf = (partition: number): number =>
-      Math.max(0, ...map.servers(partition).map(({ node }) => this.#sizesAt(node)[partition] ?? 0));
+    const sizeOf = (partition: number): number => this.sizeOf(map, partition);
     let bytes = -this.#host.memory.releasableBytes;
     for (const { partition, state } of this.#held.values()) if (state === 'copying') bytes += sizeOf(partition);
     // Usually all fit, and one measurement of the memory is enough.

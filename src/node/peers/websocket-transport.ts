@@ -37,6 +37,8 @@ const MAX_REASON_LENGTH = 120;
 export interface TransportOptions {
   /** Bytes per second and link. */
   readonly maxBandwidth?: number | undefined;
+  /** The most time per turn for received messages (message-pace.ts). */
+  readonly maxShareMs?: number | undefined;
   readonly credentials?: DialCredentials;
 }
 
@@ -71,7 +73,7 @@ export class WebSocketTransport implements Transport {
   #lifts = 0;
   readonly #connections = new Map<number, Connection>();
   /** Limits how many received messages are processed in one turn of the event loop. */
-  readonly #pace = new MessagePace();
+  readonly #pace: MessagePace;
   #lastLink = 0;
   #isRetired = false;
 
@@ -80,6 +82,7 @@ export class WebSocketTransport implements Transport {
     this.#timers = timers;
     this.#log = log;
     this.#maxBandwidth = options.maxBandwidth;
+    this.#pace = new MessagePace(options.maxShareMs);
     this.dialler = new Dialler({
       timers,
       log,

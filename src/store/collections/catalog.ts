@@ -485,6 +485,11 @@ export class Catalog {
     return !this.#collections.isEmpty && this.#changedCells.left > CELLS_PER_QUERY;
   }
 
+  /** Whether `run` examines changes. */
+  get isInUse(): boolean {
+    return !this.#collections.isEmpty || this.#changedPolicies.size > 0;
+  }
+
   /** Whether a long array is entering or leaving an index. */
   get isIndexingArrays(): boolean {
     return this.#indexesWithArrayWork.size > 0;
@@ -496,7 +501,7 @@ export class Catalog {
    */
   run(maxChangedCells?: number): void {
     const { replica } = this.#access;
-    if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
+    if (replica.overlay !== undefined || !this.isInUse) return;
     this.#applyChangedPolicies();
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();

@@ -54,6 +54,7 @@ const STALLED_MS = 2000;
 export interface SendSchedulerOptions {
   /** The most cells in a chunk, or in a frame that is sent in one step. */
   readonly sliceCells: number;
+  readonly chunkCells: number;
   /** How many light cells count as one cell for `sliceCells` (`#fitsOneStep`). */
   readonly lightCells: number;
   /** A longer message is split into fragments of this size. */
@@ -339,7 +340,7 @@ export class SendScheduler {
       positionOf(link, stream),
       peerVector,
       this.#chunkBytes,
-      this.#options.sliceCells,
+      Math.min(this.#options.sliceCells, this.#options.chunkCells),
     );
     if (chunk !== undefined) this.#sendInFragments(link, stream, chunk);
   }

@@ -83,6 +83,17 @@ export class Gossip {
   }
 
   /**
+   * Whether the next message can wait, so that it covers several changes of third nodes. A member that joins, ends or is
+   * suspected depends on equal tables, so its links never wait.
+   */
+  mayWait(link: Link, now: number, intervalMs: number): boolean {
+    if (intervalMs === 0 || link.member === undefined) return false;
+    const { dueRows, sentAt } = this.#exchanges.of(link);
+    if (now - sentAt >= intervalMs || dueRows.has(this.#ownName)) return false;
+    return isSettled(this.#table.get(this.#ownName)) && isSettled(this.#table.get(link.member.node));
+  }
+
+  /**
    * Sends an admitted peer a TABLE message if rows, a new hash or a retry are due. Called on every tick.
    * @param retryMs the shortest time until the whole table is sent again
    */
@@ -139,4 +150,8 @@ export class Gossip {
     const { receivedHash } = this.#exchanges.of(link);
     this.#links.send(link, writeTable({ senderHash: this.#table.hash, receiverHash: receivedHash, rows: [row] }));
   }
+}
+
+function isSettled(row: MemberRow | undefined): boolean {
+  return row?.state === 'alive' && row.complete;
 }

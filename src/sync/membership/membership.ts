@@ -81,6 +81,7 @@ export interface MembershipOptions
   readonly silenceMs: number;
   /** How long a new member counts as a newcomer. */
   readonly newcomerMs: number;
+  readonly gossipMs?: number;
   /** Whether a silent member need not be suspected (options.ts). */
   readonly isKnownAlive?: (member: Member) => boolean;
 }
@@ -380,7 +381,7 @@ export class Membership {
 
   /** Detects silent members, and sends changed rows. */
   tick(now: number): void {
-    const { downAfterMs, heartbeatMs, isKnownAlive } = this.#options;
+    const { downAfterMs, gossipMs = 0, heartbeatMs, isKnownAlive } = this.#options;
     for (const { node } of this.members.checkSilence(now, downAfterMs, isKnownAlive))
       this.#links.report('down', node, `${node} counts as down`);
     // Stop waiting for the acknowledgements of joining members that do not catch up.
@@ -390,7 +391,8 @@ export class Membership {
     this.#closeLinksOfFormerMembers(now);
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
-    for (const link of this.#links.all()) this.gossip.send(link, now, heartbeatMs);
+    for (const link of this.#links.all())
+      if (!this.gossip.mayWait(link, now, gossipMs)) this.gossip.send(link, now, heartbeatMs + 2 * gossipMs);
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
 

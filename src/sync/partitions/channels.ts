@@ -25,7 +25,8 @@ export interface ChannelEnd {
   /** The number of the copy's last write. */
   readonly dot: number;
   opened(channel: Channel): void;
-  received(channel: Channel, bytes: Uint8Array): void;
+  /** @param isRoutine whether this is a heartbeat that neither begins nor ends a shortage of memory */
+  received(channel: Channel, bytes: Uint8Array, isRoutine?: boolean): void;
   closed(channel: Channel): void;
 }
 
@@ -146,7 +147,7 @@ export class Channels {
         this.#beatReceivedAt = now;
         for (const channel of this.#byNumber.values())
           if (channel.received !== undefined)
-            this.#deliverReport(channel, { ...channel.received, wall: item.wall }, now);
+            this.#deliverReport(channel, { ...channel.received, wall: item.wall }, now, /* isRoutine */ true);
         return undefined;
       case 'save':
       case 'saved':
@@ -202,18 +203,20 @@ export class Channels {
   #deliver(channel: Channel | undefined, bytes: Uint8Array, now: number): void {
     if (channel === undefined) return;
     if (bytes[0] !== HEARTBEAT) return channel.end.received(channel, bytes);
+    const wasFull = channel.received?.memory.isFull;
     try {
       channel.received = reportIn(bytes);
     } catch {
       // The copy finds the same fault, reports it and closes the channel.
       return channel.end.received(channel, bytes);
     }
-    this.#deliverReport(channel, channel.received, now);
+    this.#deliverReport(channel, channel.received, now, channel.received.memory.isFull === wasFull);
   }
 
   /** Gives a copy a heartbeat, from which it computes the round-trip time of the link. */
-  #deliverReport(channel: Channel, report: Report, now: number): void {
-    channel.end.received(channel, writeHeartbeat({ sentAt: 0, echo: now - this.#host.rttMs(), heldMs: 0, report }));
+  #deliverReport(channel: Channel, report: Report, now: number, isRoutine: boolean): void {
+    const heartbeat = writeHeartbeat({ sentAt: 0, echo: now - this.#host.rttMs(), heldMs: 0, report });
+    channel.end.received(channel, heartbeat, isRoutine);
   }
 }
 

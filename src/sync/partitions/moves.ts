@@ -10,8 +10,13 @@
 import type { MapNode, PartitionMap } from './partition-map.js';
 import { place } from './placement.js';
 
-/** How many partitions a node fetches at the same time, and how many it drops. */
-const CONCURRENT_MOVES = 4;
+/**
+ * How many partitions a node fetches at the same time, and how many it drops. The move of a small partition consists
+ * mostly of round trips. The fetch of a larger one takes CPU time from clients, so it runs alone if it only improves the
+ * balance.
+ */
+const CONCURRENT_MOVES = { small: 8, usual: 4, balancing: 1 };
+const SMALL_BYTES = 500_000;
 
 export interface Moves {
   /** The partitions that the node should begin to fetch now. */
@@ -22,17 +27,21 @@ export interface Moves {
   readonly incoming: number;
 }
 
-/** @param selectFitting returns those of the missing partitions for which the node has memory */
+/**
+ * @param selectFitting returns those of the missing partitions for which the node has memory
+ * @param sizeOf returns the bytes of a partition
+ */
 export function planMoves(
   map: PartitionMap,
   self: MapNode,
   isPaused: boolean,
   selectFitting = (missing: number[]): number[] => missing,
+  sizeOf?: (partition: number) => number,
 ): Moves {
   const { states, ending } = self;
   const hasSource = (partition: number): boolean => map.servers(partition).length > 0;
-  const fetching = map.partitions.filter((one) => states[one] === 'copying' && hasSource(one)).length;
-  const dropping = states.filter((state) => state === 'dropping').length;
+  const fetching = map.partitions.filter((one) => states[one] === 'copying' && hasSource(one));
+  const dropping = map.partitions.filter((one) => states[one] === 'dropping');
   const wanted = ending === undefined ? wantedPartitions(map, self, isPaused) : [];
   // Partitions with the fewest copies are most at risk, so they come first.
   const missing = selectFitting(
@@ -42,11 +51,28 @@ export function planMoves(
   );
   const mayDrop = !isPaused && (ending === undefined || ending === 'leaving');
   const surplus = mayDrop ? map.partitions.filter((one) => isSurplus(map, self, one)) : [];
-  return {
-    fetch: missing.slice(0, Math.max(0, CONCURRENT_MOVES - fetching)),
-    drop: surplus.slice(0, Math.max(0, CONCURRENT_MOVES - dropping)),
-    incoming: missing.length + fetching,
+  const limitOf = (partition: number): number => {
+    if (sizeOf === undefined) return CONCURRENT_MOVES.usual;
+    if (sizeOf(partition) <= SMALL_BYTES) return CONCURRENT_MOVES.small;
+    const isFetch = (states[partition] ?? 'copying') === 'copying';
+    const kept = map.keepers(partition).filter(({ region }) => region === self.region).length;
+    return isFetch && kept >= map.settings.copies ? CONCURRENT_MOVES.balancing : CONCURRENT_MOVES.usual;
   };
+  return {
+    fetch: selectNext(missing, fetching, limitOf),
+    drop: selectNext(surplus, dropping, limitOf),
+    incoming: missing.length + fetching.length,
+  };
+}
+
+/** The waiting moves that may begin now. @param limitOf how many moves may run together with this one, itself included */
+function selectNext(waiting: number[], running: number[], limitOf: (partition: number) => number): number[] {
+  const next: number[] = [];
+  for (const partition of waiting) {
+    if (running.length + next.length >= limitOf(partition)) break;
+    next.push(partition);
+  }
+  return next;
 }
 
 function wantedPartitions(map: PartitionMap, { node, region }: MapNode, isPaused: boolean): number[] {

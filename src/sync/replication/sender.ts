@@ -237,6 +237,12 @@ export class Sender {
     return Math.max(0, now - oldest);
   }
 
+  /** Whether frames to the peer are unacknowledged, or the peer has not sent its first ACK. */
+  awaitsAck(link: Link): boolean {
+    const stream = this.#streams.get(link);
+    return stream?.hasAcked !== true || stream.unacked.length > 0;
+  }
+
   /** Whether all peers have acknowledged everything. */
   get isQuiet(): boolean {
     const { vv } = this.#replica;

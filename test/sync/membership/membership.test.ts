@@ -68,6 +68,24 @@ describe('nodes that started while their clocks were wrong', () => {
 });
 
 describe('the member table', () => {
+  it('collects the rows of third nodes for `gossipMs`, but sends its own at once', () => {
+    const { lab, a, b } = pair();
+    const c = lab.start('c', { gossipMs: 2000 });
+    const d = lab.start('d');
+    lab.link(b, c);
+    lab.link(c, d);
+    lab.run(100);
+    a.replicator.membership.announceStopping(lab.now);
+    lab.run(100);
+    expect(row(c, 'a')?.announced).toBe('stopping');
+    expect(row(d, 'a')?.announced).not.toBe('stopping');
+    lab.run(2000);
+    expect(row(d, 'a')?.announced).toBe('stopping');
+    c.replicator.membership.announceStopping(lab.now);
+    lab.run(100);
+    expect(row(d, 'c')?.announced).toBe('stopping');
+  });
+
   it('spreads to nodes without a direct connection, and then causes no traffic', () => {
     const { lab, a, b, c } = line();
     expect(row(a, 'c')).toMatchObject({ state: 'alive', addresses: ['ws://c/peer'], region: 'region of c' });
