@@ -8,6 +8,7 @@
  * Example: one turn calls `increment()`, `increment(1, { durable: 1 })` and `value()`. The first batch contains the
  * first increment, the second one the other two calls.
  */
+import { IN_PAGE } from '../base/in-page.js';
 import { BatchWriter } from '../protocol/request.js';
 import type { Call } from './pending.js';
 import type { PendingWrites } from './pending-writes.js';
@@ -20,6 +21,8 @@ export interface Channel {
   send(bytes: Uint8Array): void;
   /** Bytes that were passed to the socket and not sent yet. */
   readonly buffered: number;
+  /** Set by the channel of a partition, which numbers its targets itself. */
+  readonly targets?: Pick<TargetNumbers, 'numberOf'>;
 }
 
 /** An entry of the queue. A read or subscription with `isCancelled` is sent as an unsubscribe, which ends it. */
@@ -38,7 +41,7 @@ export class Outbox {
   readonly #writes: PendingWrites;
   #items: Item[] = [];
   /** The short numbers that stand for keys on the current connection. */
-  #targets = new TargetNumbers();
+  #targets: Pick<TargetNumbers, 'numberOf'> = new TargetNumbers();
   /** The number of this turn of the event loop, counting only turns with calls. */
   #turn = 0;
 
@@ -85,6 +88,7 @@ export class Outbox {
    * sums and its collection policies (shares.ts). These operations bypass the queue, and have no write numbers.
    */
   repeatShares(channel: Channel, shares: readonly Repetition[]): void {
+    if (!IN_PAGE) this.#targets = channel.targets ?? this.#targets;
     let batch = this.newBatch();
     const emptySize = batch.size;
     for (const [target, operation] of shares) {
@@ -109,6 +113,7 @@ export class Outbox {
    * Sends one batch, beginning with the item at `from`. Returns the index of the first item that it does not contain.
    */
   sendBatch(channel: Channel, items: readonly Item[], from: number): number {
+    if (!IN_PAGE) this.#targets = channel.targets ?? this.#targets;
     // Find the first write, because the batch header needs its number and its `durable`. On the way, `dropIfUnwanted`
     // discards writes that were cancelled, or that depend on a refused collection policy, and returns true for them.
     let writeIndex = from;

@@ -13,6 +13,7 @@ import {
   OPEN,
 } from '../../protocol/partitions/frames.js';
 import type { Session, SessionEvents } from '../session.js';
+import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
 
 /** The connection that all channels share, after its welcome. */
 export interface Link {
@@ -20,7 +21,7 @@ export interface Link {
   readonly token: string | undefined;
 }
 
-export interface SessionOwner {
+export interface SessionOwner extends DefinitionCount {
   readonly count: number;
   readonly link: Link | undefined;
   newSession(events: SessionEvents): Session;
@@ -88,6 +89,7 @@ export class PartitionSession {
     };
     const channel = {
       buffered: 0,
+      targets: new ChannelTargets(this.#owner),
       send: (hello: Uint8Array) => link.frames.add(OPEN, id, encodeOpening({ ...opening, hello })),
     };
     this.#channel = channel;

@@ -21,6 +21,7 @@ export class Sessions implements SessionOwner {
   readonly name: string;
   readonly connection: Connection;
   link: Link | undefined;
+  definitions = 0;
   /** For each subscription, the functions that end its parts. */
   readonly subscriptions: Set<readonly (() => void)[]> = new Set();
   /** The calls that take several round trips. */
