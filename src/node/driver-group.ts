@@ -56,7 +56,7 @@ export interface GroupedDriver {
 export class DriverGroup {
   readonly #flushMs: number;
   readonly #drivers = new Set<GroupedDriver>();
-  readonly #requested = new Set<GroupedDriver>();
+  #requested = new Set<GroupedDriver>();
   /** The drivers with large work, in the order of their next slices. */
   readonly #working = new Set<GroupedDriver>();
   #idleTimer: NodeJS.Timeout | undefined;
@@ -161,6 +161,8 @@ export class DriverGroup {
   #runSteps(): void {
     // Copy the set, because a step that is requested during this round belongs to the next one.
     const round = [...this.#requested];
+    // A long-lived set would leave a table in V8's old generation each time that it grows or shrinks.
+    this.#requested = new Set(round);
     for (const driver of round) if (this.#requested.delete(driver)) driver.step();
   }
 

@@ -31,6 +31,8 @@ const SEGMENT_ENTRIES = 1 << OFFSET_BITS;
 const FIRST_ENTRIES = 16;
 /** The factor by which the open segment grows. It is large, because an allocation costs as much as 100 changes. */
 const GROWTH = 16;
+/** Arrays up to this capacity are reused after a merge. They live long enough to become garbage in the old generation. */
+const REUSED_ENTRIES = FIRST_ENTRIES * GROWTH;
 /**
  * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until MERGED_AT_ONCE can
  * be merged together. Two segments with at most FEW_ENTRIES in total are merged without waiting.
@@ -63,6 +65,8 @@ export class Changes {
   #segmentByIndex: (Segment | undefined)[] = [undefined];
   /** Indexes of `#segmentByIndex` that merges have freed. */
   #freeIndexes: number[] = [];
+  /** Up to MERGED_AT_ONCE small segments that merges have emptied. They keep their indexes. */
+  readonly #spares: Segment[] = [];
   /** Oldest first; the last one is open. */
   #segments: Segment[] = [];
   #open: Segment;
@@ -186,7 +190,7 @@ export class Changes {
   }
 
   get bytes(): number {
-    return this.#segments.reduce((sum, segment) => sum + segment.entries.byteLength, 0);
+    return [...this.#segments, ...this.#spares].reduce((sum, segment) => sum + segment.entries.byteLength, 0);
   }
 
   /** Enlarges the open segment, or opens another one if it has its full size. */
@@ -210,18 +214,24 @@ export class Changes {
 
   /** Opens a new segment at the end. */
   #appendSegment(): Segment {
-    const index = this.#freeIndexes.pop() ?? this.#segmentByIndex.push(undefined) - 1;
-    assert(index < SEGMENT_ENTRIES, 'segments merge before their numbers run out');
-    const segment: Segment = {
-      position: ++this.#lastPosition,
-      index,
-      entries: new Int32Array(FIRST_ENTRIES),
-      used: 0,
-      live: 0,
-    };
-    this.#segmentByIndex[index] = segment;
+    const segment = this.#spares.pop() ?? this.#newSegment();
+    segment.position = ++this.#lastPosition;
+    this.#segmentByIndex[segment.index] = segment;
     this.#segments.push(segment);
     return segment;
+  }
+
+  #newSegment(): Segment {
+    const index = this.#freeIndexes.pop() ?? this.#segmentByIndex.push(undefined) - 1;
+    assert(index < SEGMENT_ENTRIES, 'segments merge before their numbers run out');
+    return { position: 0, index, entries: new Int32Array(FIRST_ENTRIES), used: 0, live: 0 };
+  }
+
+  #release(segment: Segment): void {
+    this.#segmentByIndex[segment.index] = undefined;
+    segment.used = segment.live = 0;
+    if (segment.entries.length <= REUSED_ENTRIES && this.#spares.length < MERGED_AT_ONCE) this.#spares.push(segment);
+    else this.#freeIndexes.push(segment.index);
   }
 
   /** Merges the newest sealed segments while they have similar sizes, and then at most one sparse pair of old ones. */
@@ -271,14 +281,15 @@ export class Changes {
     const older = this.#segments.splice(first, count - 1);
     const newest = this.#segments[first] as Segment;
     const live = older.reduce((sum, segment) => sum + segment.live, newest.live);
-    const entries = new Int32Array(Math.max(live, FIRST_ENTRIES));
+    const oldest = older[0] as Segment;
+    // The oldest array can take the result, because its own cells come first, and only move towards its start.
+    const isInPlace = live <= oldest.entries.length && oldest.entries.length <= REUSED_ENTRIES;
+    const entries = isInPlace ? oldest.entries : new Int32Array(Math.max(live, REUSED_ENTRIES));
     let used = 0;
-    for (const segment of older) {
-      used = collectCells(segment, entries, used);
-      this.#segmentByIndex[segment.index] = undefined;
-      this.#freeIndexes.push(segment.index);
-    }
+    for (const segment of older) used = collectCells(segment, entries, used);
     collectCells(newest, entries, used);
+    if (isInPlace) oldest.entries = newest.entries;
+    for (const segment of older) this.#release(segment);
     for (let i = 0; i < live; i++) this.#feedEntries.setFeedEntry(entries[i] as number, entryNumber(newest.index, i));
     newest.entries = entries;
     newest.used = live;

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Changes } from '../../src/store/changes.js';
 
 function feed(): { changes: Changes; places: number[]; since: (order: number) => number[] } {
@@ -25,6 +25,27 @@ describe('the changes feed', () => {
     for (const cell of [2, 2, 2]) changes.touch(cell);
     changes.seal();
     expect(since(0)).toEqual([1, 3, 2]);
+  });
+
+  it('reuses its arrays in small steps', () => {
+    const { changes, since } = feed();
+    let arrays = 0;
+    vi.stubGlobal(
+      'Int32Array',
+      class extends Int32Array {
+        readonly number = arrays++;
+      },
+    );
+    try {
+      for (let cell = 1; cell <= 30_000; cell++) {
+        changes.touch(cell);
+        if (cell % 30 === 0) changes.seal();
+      }
+    } finally {
+      vi.unstubAllGlobals();
+    }
+    expect(arrays).toBeLessThan(200);
+    expect(since(0)).toEqual(Array.from({ length: 30_000 }, (_, i) => i + 1));
   });
 
   it('gives a reader exactly the cells that changed since its last visit', () => {

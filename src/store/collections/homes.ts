@@ -198,7 +198,8 @@ export class Homes {
     if (isFenced || replica.overlay !== undefined || !hasJoined) return;
     this.#sendRequest();
     for (const node of this.#requesters) this.#answerRequest(node);
-    this.#requesters.clear();
+    // Even for an empty set, `clear` allocates a table in V8's old generation.
+    if (this.#requesters.size > 0) this.#requesters.clear();
     this.#returnUnusedDocuments();
   }
 

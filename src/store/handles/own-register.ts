@@ -22,7 +22,8 @@ export class OwnRegister<T extends object> extends Register<T> {
   /** Sets the value to the fields of both objects. Checks only their size, so the caller must pass JSON-like values. */
   write<K extends keyof T>(first: Pick<T, K>, rest: Omit<T, K>): void {
     const firstBytes = encode(first);
-    const recordBytes = encode({ ...first, ...rest });
+    // With spread syntax, V8 would create new hidden classes in each call.
+    const recordBytes = encode(Object.assign({}, first, rest));
     // The register copies the bytes.
     this.set(new EncodedValue(draft.buffer.subarray(0, recordBytes)) as T);
     const { self, vv } = this.access.replica;

@@ -16,23 +16,26 @@ import { indexToThin } from './timeline.js';
 const MAX_CHECKPOINTS = 64;
 
 export class FeedCheckpoints {
-  /** Oldest first. `at` is the position in the feed. */
-  readonly #checkpoints: { readonly at: number; readonly vv: VersionVector }[] = [];
-  /** The `at` of each checkpoint. Each step scans them, which takes far fewer cache misses in an array of their own. */
+  /** The position in the feed and the vector of each checkpoint, oldest first. */
   readonly #positions: number[] = [];
+  readonly #vectors: VersionVector[] = [];
+  /** The vector of the checkpoint that was removed last. It is reused, or it would be garbage in the old generation. */
+  #spare: VersionVector | undefined;
 
   /** Records that the feed up to `position` contains no changes beyond `vv`. */
   note(position: number, vv: VersionVector): void {
-    if (position === this.#checkpoints.at(-1)?.at) return;
-    this.#checkpoints.push({ at: position, vv: vv.clone() });
+    if (position === this.#positions.at(-1)) return;
+    this.#spare?.dots.fill(0);
+    this.#spare?.join(vv);
+    this.#vectors.push(this.#spare ?? vv.clone());
     if (this.#positions.push(position) <= MAX_CHECKPOINTS) return;
     const index = indexToThin(this.#positions, position);
     this.#positions.splice(index, 1);
-    this.#checkpoints.splice(index, 1);
+    this.#spare = this.#vectors.splice(index, 1)[0];
   }
 
   /** The position from which to scan for a peer that covers `vv`. */
   positionFor(vv: VersionVector): number {
-    return this.#checkpoints.findLast((point) => vv.covers(point.vv))?.at ?? 0;
+    return this.#positions[this.#vectors.findLastIndex((vector) => vv.covers(vector))] ?? 0;
   }
 }

@@ -66,7 +66,7 @@ export class SourceSelection {
   /** The peer, if any, that sends the changes of all nodes for a short time: see `requestAll`. */
   readonly #sendAll = new SendAllRequest();
   /** Cache for one call of `select`: number of writes per node in each version vector. */
-  readonly #writesByNodeCache = new Map<VersionVector, Map<string, number>>();
+  #writesByNodeCache = new Map<VersionVector, Map<string, number>>();
   /** The sum of this node's version vector at the last selection. `#expirePinned` detects new writes with it. */
   #dotsAtSelection = 0;
   /** Whether a link has changed, or a peer was requested to send everything, since the last selection. */
@@ -126,7 +126,7 @@ export class SourceSelection {
     this.#isOutdated = false;
     this.#selectedAt = now;
     this.#actorsVersion = this.#actors.version;
-    this.#writesByNodeCache.clear();
+    this.#writesByNodeCache = new Map();
     const onlySource = this.#catchUp.sourceFor(vv, peers, now, lateAfterMs);
     if (onlySource !== undefined) return this.#selectForCatchUp(onlySource, peers, vv);
 
