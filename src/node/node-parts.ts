@@ -107,7 +107,6 @@ export class NodeParts {
   readonly endpoints: Endpoints;
   readonly dataFolder: StoredData | undefined;
 
-  readonly objects: Objects;
   readonly memory: MemoryControl;
   /** Limits the memory for connections. */
   readonly connectionMemory: ConnectionMemory;
@@ -157,6 +156,8 @@ export class NodeParts {
   /** The members from which this joining node expects data. Saved on disk, so that the wait survives a restart. */
   readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;
+  readonly #storage: OpenedStorage;
+  #objects: Objects | undefined;
   readonly #listening: ListenAddress | undefined;
 
   constructor(options: ResolvedOptions, resources: NodeResources) {
@@ -190,10 +191,10 @@ export class NodeParts {
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
     this.access = host?.access ?? new AccessControl({ credentials, tokens, timers: realTimers, log });
-    this.objects = createObjects(this, options, storage);
+    this.#storage = storage;
     this.endpoints = new Endpoints({
       store: engine,
-      objects: this.objects,
+      objects: (host ?? this).objects,
       driver: this.driver,
       log,
       internalErrors: this.internalErrors,
@@ -229,6 +230,11 @@ export class NodeParts {
     this.#awaitedMembers = new AwaitedMembers(replicator.membership, this.dataFolder?.members);
     this.readiness = this.#makeReadiness();
     this.history = this.#makeHistory();
+  }
+
+  /** Created at the first use, because the copy of a partition needs it only for documents with a backing store. */
+  get objects(): Objects {
+    return (this.#objects ??= createObjects(this, this.#options, this.#storage));
   }
 
   /**
@@ -342,7 +348,7 @@ export class NodeParts {
       secret,
       log,
       connectionMemory: this.connectionMemory,
-      hasUnbackedObjects: () => this.objects.hasUnbackedObjects(),
+      hasUnbackedObjects: async () => this.host === undefined && this.objects.hasUnbackedObjects(),
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
         const { members, savedMembers } = this.replicator.membership;
@@ -375,7 +381,7 @@ export class NodeParts {
         close: (link, code, message) => this.endpoints.close(link, code, message),
       },
       onEvent: (event) => {
-        if (['down', 'evicted', 'left'].includes(event.event)) this.objects.noteLostNode();
+        if (['down', 'evicted', 'left'].includes(event.event)) this.#objects?.noteLostNode();
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
@@ -496,7 +502,8 @@ function makeEngine(
   { name, previousIncarnation, host }: NodeResources,
 ): Engine {
   const node = checkName(name);
-  const engine = new Engine({ node, incarnation: nextIncarnation(previousIncarnation), clock: Date.now });
+  const incarnation = nextIncarnation(previousIncarnation);
+  const engine = new Engine({ node, incarnation, clock: Date.now, cellGroup: host?.cellGroup });
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.

@@ -91,7 +91,7 @@ export class MerganserNode {
     this.#log = options.log;
     this.#parts = new NodeParts(options, resources);
     this.#exit = new NodeExit(resources.name, options, this.#parts, resources.isTemporary);
-    this.objects = this.#parts.objects;
+    this.objects = (resources.host ?? this.#parts).objects;
     this.name = resources.name;
     this.region = options.region;
     this.cluster = options.cluster;
@@ -147,11 +147,11 @@ export class MerganserNode {
   }
 
   #startBackgroundWork(): void {
-    const { access, history, host, internalErrors, objects, readiness } = this.#parts;
+    const { access, history, host, internalErrors, readiness } = this.#parts;
     if (host === undefined) access.watch();
     // The copy of a partition has no objects, but saves its documents in the buckets of its node.
     if (host === undefined || host.backed.length > 0)
-      this.#exit.stopObjects = runObjectStorage(objects, internalErrors, () => this.#mayRunObjectWork);
+      this.#exit.stopObjects = runObjectStorage(this.#parts.objects, internalErrors, () => this.#mayRunObjectWork);
     readiness.begin();
     if (host === undefined) history.start();
   }
@@ -540,7 +540,7 @@ export class MerganserNode {
       },
       waitForCopies: (copies, options) => waits.waitForCopies(copies, options),
       fresh: (options) => waits.fresh(options),
-      objects: this.#parts.objects,
+      objects: (this.#parts.host ?? this.#parts).objects,
       access: this.#parts.access,
       log: this.#log,
       ...(this.#parts.host === undefined && thisProcess.requests?.(this)),

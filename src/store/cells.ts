@@ -60,6 +60,7 @@ import {
   VACANT,
 } from '../crdt/slot-layout.js';
 import { NO_SLOT } from '../crdt/slots.js';
+import type { CellGroup } from './cell-group.js';
 import type { ChildName } from './child-name.js';
 import { FreeCells } from './free-cells.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
@@ -117,6 +118,8 @@ const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, leng
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 const FIRST_CELLS = 32;
+/** A table that allocates ahead (cell-group.ts) takes a whole segment when it outgrows this capacity. */
+const AHEAD_CELLS = 128;
 /** The bit offsets of the length and the tag in META. */
 const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
@@ -153,6 +156,7 @@ export class Cells {
   /** Number of cells that can still be created. */
   room: number;
   readonly #bufferClass: RecordMemory;
+  readonly #allocatesAhead: boolean;
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
   /**
@@ -174,7 +178,9 @@ export class Cells {
   prefetchSink = 0;
 
   /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
-  constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
+  constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer, group?: CellGroup) {
+    this.#allocatesAhead = group?.allocatesAhead === true;
+    this.#index.pool = group?.indexTables;
     this.#bufferClass = memory;
     this.room = maxCells;
     this.#addSegment(FIRST_CELLS);
@@ -640,7 +646,8 @@ export class Cells {
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
   get recordBytes(): number {
-    return (this.#capacity - this.#free.releasedCount) * RECORD_WORDS * 4;
+    const records = this.#allocatesAhead ? this.#end : this.#capacity;
+    return (records - this.#free.releasedCount) * RECORD_WORDS * 4;
   }
 
   /** The part of `recordBytes` that belongs to dropped cells, and will be reused. */
@@ -736,7 +743,8 @@ export class Cells {
   #grow(): void {
     const first = this.#segments[0] as Int32Array;
     if (this.#capacity >= SEGMENT_CELLS) return this.#addSegment(SEGMENT_CELLS);
-    const size = Math.min(this.#capacity * 4, SEGMENT_CELLS);
+    const isLastStep = this.#allocatesAhead && this.#capacity >= AHEAD_CELLS;
+    const size = isLastStep ? SEGMENT_CELLS : Math.min(this.#capacity * 4, SEGMENT_CELLS);
     this.records.words.length = 0;
     this.records.values.length = 0;
     this.#capacity = 0;

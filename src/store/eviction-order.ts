@@ -68,7 +68,7 @@ export class EvictionOrder {
    * The ghost queue of S3-FIFO: the name hashes of entries that were evicted from the short queue, indexed by their
    * lowest bits. A collision replaces the older hash.
    */
-  #departed = new Uint32Array(INITIAL_DEPARTED_SIZE);
+  #departed = new Uint32Array(0);
 
   /**
    * @param hashOf a hash of the entry's name, so that it is recognised when it returns under another number
@@ -102,7 +102,7 @@ export class EvictionOrder {
   add(entry: number): void {
     const hash = this.#hashOf(entry) >>> 0;
     const at = hash & (this.#departed.length - 1);
-    const hasReturned = this.#departed[at] === hash;
+    const hasReturned = this.#departed.length > 0 && this.#departed[at] === hash;
     if (hasReturned) this.#departed[at] = 0;
     this.#append(hasReturned ? this.#long : this.#short, entry);
   }
@@ -167,6 +167,7 @@ export class EvictionOrder {
 
   #rememberDeparted(entry: number): void {
     // The table grows with the cache. Growing forgets the old hashes, which are only hints.
+    if (this.#departed.length === 0) this.#departed = new Uint32Array(INITIAL_DEPARTED_SIZE);
     if (this.#departed.length < this.size) this.#departed = new Uint32Array(2 * this.#departed.length);
     const hash = this.#hashOf(entry) >>> 0;
     this.#departed[hash & (this.#departed.length - 1)] = hash;

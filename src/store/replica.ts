@@ -55,6 +55,7 @@ import type { Caches } from './caches.js';
 import { DocBackoff } from './yjs/doc-backoff.js';
 import { DocBuilds } from './yjs/doc-builds.js';
 import { DocMemory } from './yjs/doc-memory.js';
+import type { CellGroup } from './cell-group.js';
 import { Changes } from './changes.js';
 import { Containers } from './indexes/containers.js';
 import { Ghosts } from './ghosts.js';
@@ -85,6 +86,8 @@ export interface ReplicaOptions {
   readonly actors?: ActorTable;
   /** The buffer class for the records of cells. Snapshots pass `ArrayBuffer`, because V8 reports its size. */
   readonly recordMemory?: ArrayBufferConstructor;
+  /** Set for the copy of a partition. */
+  readonly cellGroup?: CellGroup | undefined;
 }
 
 export class Replica {
@@ -245,7 +248,7 @@ export class Replica {
   constructor(options: ReplicaOptions) {
     this.node = options.node;
     this.actors = options.actors ?? new ActorTable();
-    this.cells = new Cells(options.maxCells, options.recordMemory);
+    this.cells = new Cells(options.maxCells, options.recordMemory, options.cellGroup);
     this.slots = new Slots(this.actors, this.cells.records);
     this.changes = new Changes(this.cells);
     this.orderTrees = new OrderTrees(this.cells);

@@ -88,6 +88,11 @@ export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
 }
 
+/** The memory that copies of partitions may allocate for records before they use it (store/cell-group.ts). */
+export function spareRecordBudget(maxMemory: number): number {
+  return processLimit(maxMemory) / 16;
+}
+
 /** The heap that a node can spare for the cache of documents (store/collections/document-cache.ts). */
 export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;

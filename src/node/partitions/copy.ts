@@ -7,6 +7,7 @@
  * Invariant: a copy serves only if it is *complete*. That is, a serving copy has sent it all data, in this run or in an
  * earlier one whose data it has read; or the partition is new.
  */
+import type { CellGroup } from '../../store/cell-group.js';
 import { KeyScope } from '../../store/key-scope.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
 import { hasLeftOrWasEvicted, type IncarnationId } from '../../sync/membership/member-table.js';
@@ -39,6 +40,7 @@ export interface CopyContext {
   /** Undefined without a data folder. */
   readonly folders: CopyFolders | undefined;
   readonly drivers: DriverGroup;
+  readonly cellGroup: CellGroup;
   readonly peers: PeerChannels;
   readonly reports: Reports;
   readonly map: () => PartitionMap;
@@ -167,6 +169,7 @@ export class Copy {
       internalErrors,
       turns,
       drivers: this.#context.drivers,
+      cellGroup: this.#context.cellGroup,
       tally: host.tally,
       quotas: host.quotas,
       objects: host.objects,

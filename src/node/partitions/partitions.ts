@@ -20,7 +20,9 @@ import { isDownFor, isLinked } from '../../sync/membership/member.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import { type Moves, planMoves } from '../../sync/partitions/moves.js';
 import { type Ending, type MapNode, PartitionMap } from '../../sync/partitions/partition-map.js';
+import { CellGroup } from '../../store/cell-group.js';
 import { DriverGroup } from '../driver-group.js';
+import { spareRecordBudget } from '../memory/budgets.js';
 import { processLimit } from '../memory/budgets.js';
 import type { ResolvedOptions } from '../node-options.js';
 import type { NodeParts, NodeResources } from '../node-parts.js';
@@ -102,6 +104,7 @@ export class Partitions {
       peers,
       reports,
       map: () => this.map,
+      cellGroup: new CellGroup(options.partitions, spareRecordBudget(options.maxMemory)),
       logOf: copyLogs(log),
       drivers: new DriverGroup(options.flushMs, () => host.turns.totalMs),
     };
@@ -295,7 +298,9 @@ export class Partitions {
       .flatMap(({ row: { node, region, incarnation }, hasLink, isReplaced }): MapNode[] => {
         const report = this.reports.of(node);
         if (report === undefined) return [];
-        return [{ ...report, node, region, isReplaced, isUp: hasLink && report.incarnation === incarnation }];
+        const isUp = hasLink && report.incarnation === incarnation;
+        // With spread syntax, V8 would create new hidden classes in each step.
+        return [Object.assign({}, report, { node, region, isReplaced, isUp })];
       })
       .sort((a, b) => compareUtf16(a.node, b.node));
     const ofNodes = nodes.map(({ node, isUp, isReplaced }) => [node, isUp, isReplaced]);

@@ -3,6 +3,7 @@
  * partitions uses none.
  */
 import type { Objects } from '../../objects/objects.js';
+import type { CellGroup } from '../../store/cell-group.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { Store } from '../../store/store.js';
 import type { IncarnationId } from '../../sync/membership/member-table.js';
@@ -94,6 +95,7 @@ export interface CopyHost {
   readonly transferMemory: ConnectionMemory;
   readonly internalErrors: InternalErrors;
   readonly drivers: DriverGroup;
+  readonly cellGroup: CellGroup;
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
   readonly quotas: Set<SessionQuota>;

@@ -25,6 +25,7 @@
  * Sources: extendible hashing (Fagin et al. 1979); multiply-shift range reduction (Lemire 2019).
  */
 import { mix } from '../../base/hash.js';
+import type { TablePool } from './table-pool.js';
 
 const PLACE_BITS = 10;
 const PLACES = 1 << PLACE_BITS;
@@ -117,6 +118,8 @@ export class KeyIndex {
   /** Memory of the tables. */
   bytes: number = FIRST_TABLES * FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
   readonly #keys: Keys;
+  /** Set if the index exchanges its tables with others. */
+  pool: TablePool | undefined;
 
   constructor(keys: Keys) {
     this.#keys = keys;
@@ -267,13 +270,15 @@ export class KeyIndex {
       // After a split, vary the growth factor from 1.1 at the first place to 1.65 at the last, so that the new tables
       // do not all become full at the same time.
       const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / PLACES);
-      const table = new Int32Array(Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth)));
+      const size = Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth));
+      const table = this.pool?.take(size) ?? new Int32Array(size);
       for (let i = place; i < place + span; i++) this.#directory[i] = table;
       this.#spans.fill(span, place, place + span);
       this.#entryCounts[place] = 0;
       this.bytes += table.byteLength;
     }
     this.#rehash(old);
+    this.pool?.release(old);
   }
 
   /** Rehashes the entries of a replaced table. If one of the new tables becomes full, `insert` grows it again. */
