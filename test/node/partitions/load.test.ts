@@ -1,5 +1,4 @@
 /** A node with partitions avoids needless work, and lets its clients catch up. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { ClientSession } from '../../../src/node/clients/session.js';
 import { ACK, HEARTBEAT } from '../../../src/sync/wire/message.js';
@@ -65,7 +64,7 @@ it('a channel answers its waiting messages together, each with its own durabilit
   const writes: Promise<unknown>[] = [];
   for (let i = 0; i < 20; i++) {
     writes.push(counter.increment(1, { durable: i === 10 ? 'disk' : 0 }).catch(({ code }: { code: string }) => code));
-    while (receive.mock.calls.length <= i) await nextTurn();
+    while (receive.mock.calls.length <= i) await new Promise(setImmediate);
   }
   const [label] = await vi.waitUntil(() => pong.mock.calls[0]);
   const save = vi.spyOn(ClientSession.prototype, 'saveProgress');
