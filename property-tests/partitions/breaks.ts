@@ -1,10 +1,13 @@
 /** Known bugs of partitions. The simulator edits them into the sources, to prove that its checks find them. */
 import type { Edit } from '../../scripts/simulated-program.js';
+import type { World } from './world.js';
 
 interface PartitionBreak {
   readonly bug: string;
   /** The check that must find it. */
   readonly check: string;
+  /** Settings with which the test finds it in fewer seeds. */
+  readonly plan?: Partial<World['plan']>;
   readonly edits: readonly Edit[];
 }
 
@@ -17,6 +20,7 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   'unconfirmed-drop': {
     bug: 'a copy is deleted although no other copy has confirmed its writes',
     check: 'lost',
+    plan: { hasDisks: true, copies: 1, regions: ['eu'], diskMs: 1, networkMs: 1, hasLargePartition: false },
     edits: [[HELD, /await peers\.requestSave\(.*?\)/, 'true']],
   },
   'serve-unsupplied': {
@@ -43,11 +47,13 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   'found-alone': {
     bug: 'a node that reaches no seed creates empty partitions',
     check: 'empty',
+    plan: { hasDisks: false },
     edits: [[PARTITIONS, 'mayFound(this)', 'true']],
   },
   'found-together': {
     bug: 'restarted nodes without data that reach only each other create empty partitions',
     check: 'empty',
+    plan: { hasDisks: false },
     edits: [
       ['node/partitions/founding.ts', 'isBootstrapped ||', 'isBootstrapped || linkedMachines(founder).length > 0 ||'],
     ],
@@ -55,7 +61,7 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   'unfenced-drop': {
     bug: 'a dropped copy still accepts writes',
     check: 'dropped',
-    edits: [['node/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, '']],
+    edits: [['node/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, ';']],
   },
   'keep-ended-copies': {
     bug: 'a copy that a crash has taken stays a member of its partition',

@@ -40,8 +40,8 @@ describe('the simulator of partitions', { timeout: 900_000 * SOAK }, () => {
   );
 
   it.each(extent(['serve-unsupplied'], Object.keys(PARTITION_BREAKS)))('finds the bug %s', async (name) => {
-    const { check: expected, edits } = PARTITION_BREAKS[name]!;
-    const worlds = { ...WORLDS, program: await loadProgram(edits) };
+    const { check: expected, edits, plan = {} } = PARTITION_BREAKS[name]!;
+    const worlds = { ...WORLDS, plan, program: await loadProgram(edits) };
     let check: string | undefined;
     for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
       check = (await runPartitionSeed(seed, newStatistics(), worlds))?.check;
