@@ -38,16 +38,29 @@ export function simulateKeyBytes(group: Group, keys: number): number {
   return (writers[0] as Engine).bytes / keys;
 }
 
+/** Like `simulateKeyBytes`, but one store writes as all regions. That allows enough keys to fill its segments. */
+export function measureKeyBytes(group: Group, keys: number): number {
+  const store = newStore('node');
+  const { replica } = store;
+  for (let region = 0; region < group.regions; region++) {
+    replica.self = replica.actors.intern(`node-${region}`, 1);
+    replica.vv.set(replica.self, 0);
+    for (let key = 0; key < keys; key++) write(store, group, key);
+  }
+  return store.bytes / keys;
+}
+
 /** The uncompressed bytes per second that one copy receives, while all regions together write new keys at this rate. */
-export function simulateTraffic(group: Group, writesPerSecond: number, seconds: number): number {
+export function simulateTraffic(group: Group, writesPerSecond: number, seconds: number, warmUpSeconds = 0): number {
   const { mesh, writers } = meshOf(group);
   // The first write of a copy also introduces it as an author.
   for (const store of writers) write(store, group, 0);
   mesh.settle(500);
-  for (const { receivedBytes } of mesh.nodes) receivedBytes.clear();
-  const keys = randomNumbers(Math.ceil(writesPerSecond * seconds), 2 ** 31);
+  const keys = randomNumbers(Math.ceil(writesPerSecond * (warmUpSeconds + seconds)), 2 ** 31);
   let written = 0;
-  for (let step = 1; step <= seconds * STEPS_PER_SECOND; step++) {
+  for (let step = 1; step <= (warmUpSeconds + seconds) * STEPS_PER_SECOND; step++) {
+    if (step === warmUpSeconds * STEPS_PER_SECOND + 1)
+      for (const { receivedBytes } of mesh.nodes) receivedBytes.clear();
     for (; written < (step * writesPerSecond) / STEPS_PER_SECOND; written++)
       write(writers[keys[written]! % writers.length] as Engine, group, keys[written]!);
     mesh.step();

@@ -99,7 +99,7 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     isLong: true,
   },
   sizing: {
-    summary: 'merganser plan beside a simulation, up to 20 regions (only if named)',
+    summary: 'merganser plan beside a simulation, up to 20 regions × 100 nodes (only if named)',
     load: async () => (await import('./sizing.js')).sizing,
     isLong: true,
   },
@@ -170,6 +170,7 @@ options
   --large       cost: also with ten million keys; objects: all readers read the whole object; small-objects: on disk
   --keys=N      heal, durability, checkpoint, small-objects, partitions: number of keys
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
+                sizing: only links, moves, copies or regions
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */

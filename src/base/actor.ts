@@ -217,9 +217,10 @@ export class ActorTable {
    * the one that is still running. The caller then reports that two processes use the same node name.
    */
   contradictsRunning(node: string, issuers: Issuers): boolean {
+    if (issuers.length === 1) return false;
     const running = this.nodes.running(node);
     // The first issuer began the actor, so only a longer list claims that it was continued.
-    return issuers.length > 1 && running !== undefined && newestOf(issuers).incarnation > running;
+    return running !== undefined && newestOf(issuers).incarnation > running;
   }
 
   /** Recomputes `#hidden` for the actors of the node `changed`, or for all actors if `changed` is undefined. */

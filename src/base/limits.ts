@@ -210,6 +210,13 @@ export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;
  * node treats them as members until it receives the orders of their eviction.
  */
 export const MAX_MEMBERS: number = 1024;
+/** The largest supported cluster with partitions. bench/sizing.ts simulates it. */
+export const MAX_PARTITIONED_NODES = 2000;
+/**
+ * With partitions, this replaces MAX_MEMBERS as the size of a node's table, and leaves room for evicted nodes. The
+ * limits for one message and for a newcomer remain those of MAX_MEMBERS.
+ */
+export const MAX_PARTITIONED_MEMBERS = 2500;
 /** The partitions of a cluster (node/config.ts). The first node holds all of them. */
 export const MAX_PARTITIONS = 1024;
 /**

@@ -58,7 +58,8 @@ export class PartitionsCard {
     setText(this.#button, paused ? 'Resume moves' : 'Pause moves');
     const source = JSON.stringify([
       status.nodes.map((one) => [one.node, one.isUp, one.ending, one.partitions]),
-      moves.length,
+      moves.map(({ partition }) => partition),
+      [region, status.lost, status.unavailable, status.underReplicated],
     ]);
     if (source === this.#gridSource) return;
     this.#gridSource = source;

@@ -163,7 +163,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#lastStepBeganAt;
-    this.#pauseMs = pauseAfter(tookMs, flushMs);
+    this.#pauseMs = pauseAfter(tookMs, Math.max(flushMs, this.#pauseForLinksMs));
     this.#notify();
     this.#cleanupPace.noteStep(this.#lastStepBeganAt);
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
@@ -250,7 +250,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (items !== undefined) return this.#options.onChannels?.(link, items);
     if (mayWait) return;
     this.wake();
-    this.notifySoon();
+    if (this.#pauseForLinksMs === 0) this.notifySoon();
   }
 
   closed(link: number): void {
@@ -348,6 +348,15 @@ export class Driver implements TransportEvents, GroupedDriver {
   sayGoodbye(): void {
     this.#options.replicator.stop(this.now());
     this.#carryOutOutputs();
+  }
+
+  /**
+   * Steps and notifications visit all links. In a large cluster, where heartbeats arrive all the time, they may
+   * therefore pause for this long. Otherwise 0. The copies of partitions have their own drivers, and do not wait.
+   */
+  get #pauseForLinksMs(): number {
+    const { slowdown } = this.#options.replicator.membership.size;
+    return slowdown > 1 ? Math.min(IDLE_MS, 10 * slowdown) : 0;
   }
 
   #cancelRequestedStep(): void {

@@ -25,7 +25,7 @@ import { qualifiedCluster } from '../base/cluster-name.js';
 import type { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
 import { isDownFor } from '../sync/membership/member.js';
-import type { PeerStatus } from '../sync/peer-status.js';
+import type { PeerStatus, PeerSupply } from '../sync/peer-status.js';
 import { Replicator } from '../sync/replicator.js';
 import { AccessControl } from './access/access-control.js';
 import type { Credentials } from './access/credentials.js';
@@ -35,6 +35,7 @@ import { ClusterAdmin } from './cluster.js';
 import { ClientTally } from './clients/tally.js';
 import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
+import { MAX_PARTITIONED_MEMBERS } from '../base/limits.js';
 import { checkName, type ListenAddress, PARTITIONED_SHARE_MS } from './config.js';
 import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
 import { Departure } from './departure.js';
@@ -95,6 +96,8 @@ const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, pa
 const COPY_CHUNK_CELLS = 500;
 /** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
 const COPY_RIGHTS_CHECK_MS = 1_000;
+/** The options for the replicator of a cluster store. */
+const CLUSTER_STORE = { hasChannels: true, maxMembers: MAX_PARTITIONED_MEMBERS, largeAbove: 100 };
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
 const RESTING_MEMORY_SHARE = 0.6;
 /** Their journals are compacted earlier, or a node with little data would read gigabytes at its start. */
@@ -273,6 +276,14 @@ export class NodeParts {
     return reachabilityProblems({ listening: this.#listening, advertise, join, hasMembers });
   }
 
+  /** A cheap excerpt of `peers`. */
+  #supplies(): PeerSupply[] {
+    const now = this.driver.now();
+    return [...this.replicator.membership.members.others()]
+      .filter((member) => !isDownFor(member, this.#options.dropAfterMs, now))
+      .map((member) => this.replicator.supplyOf(member));
+  }
+
   /** The members that are known only from the data folder, have an address, and have had no failed dial attempt yet. */
   #untriedMembers(): string[] {
     const { unmet } = this.replicator.membership.savedMembers;
@@ -300,7 +311,7 @@ export class NodeParts {
       isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
       // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
       mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
-      hasChannels: partitions > 1 && host === undefined,
+      ...(partitions > 1 && host === undefined && CLUSTER_STORE),
       ...(host && { ...COPY_TIMES, chunkCells: COPY_CHUNK_CELLS, isKnownAlive: host.isKnownAlive }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
@@ -418,7 +429,7 @@ export class NodeParts {
       joinMs,
       returnMs,
       seeds: () => this.endpoints.seeds(),
-      peers: () => this.peers(),
+      peers: () => this.#supplies(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
       hasOwnData: this.host?.isComplete ?? (() => this.hasOwnData),
@@ -444,7 +455,7 @@ export class NodeParts {
       // last one, so it serves anyway.
       soleMemoryShortage: () =>
         !this.host && this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
-      transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
+      transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
       ready: (missingSeeds) => {
         for (const { url, trouble } of missingSeeds) log.warn({ seed: url, trouble }, 'serving without a seed');
@@ -498,7 +509,7 @@ export class NodeParts {
 
 /** Creates the empty store of a new run of the node. */
 function makeEngine(
-  { ttl, cache, maxMemory }: ResolvedOptions,
+  { ttl, cache, maxMemory, partitions }: ResolvedOptions,
   { name, previousIncarnation, host }: NodeResources,
 ): Engine {
   const node = checkName(name);
@@ -507,7 +518,8 @@ function makeEngine(
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.
-  engine.rights.assignInitialRights(host && COPY_RIGHTS_CHECK_MS);
+  // A cluster store has no bounded counters. After the end of each owner of rights, all nodes would query all others.
+  if (host !== undefined || partitions === 1) engine.rights.assignInitialRights(host && COPY_RIGHTS_CHECK_MS);
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;

@@ -5,7 +5,7 @@
  * code or, if it has none, by its wording (console/remedies.ts).
  */
 import { describeValue } from '../base/argument.js';
-import { MAX_CLOSED_MEMBERS, MAX_MEMBERS } from '../base/limits.js';
+import { MAX_CLOSED_MEMBERS } from '../base/limits.js';
 import type { ObjectsStatus, QueueStatus } from '../objects/status.js';
 import type { Membership } from '../sync/membership/membership.js';
 import { listNames } from '../sync/scrub/name-list.js';
@@ -215,11 +215,11 @@ function withoutScheme(url: string): string {
  * joining slower.
  */
 export function memberTableProblems({ table, members }: Membership): string[] {
-  const { room, size, endedCount } = table;
+  const { capacity, room, size, endedCount } = table;
   const away = [...members.others()].filter(({ down }) => down).map(({ node }) => node);
-  const isFilling = away.length > 0 && endedCount > MAX_MEMBERS - size;
+  const isFilling = away.length > 0 && endedCount > capacity - size;
   if (room > 0 && !isFilling) return [];
-  const freeRows = MAX_MEMBERS + MAX_CLOSED_MEMBERS - size;
+  const freeRows = capacity + MAX_CLOSED_MEMBERS - size;
   const effect =
     room === 0 ? 'ignores further ones' : `has room for ${freeRows} more, of which ${room} can be running or evicted`;
   const remedy = isFilling

@@ -2,13 +2,13 @@
  * Describes how much of the cluster's data a joining node has received, for logs and status. Example: `receiving 40 %
  * (4,000 of 10,000 keys, 1.2 MB) from us-1`.
  */
-import type { PeerStatus } from '../sync/peer-status.js';
+import type { PeerSupply } from '../sync/peer-status.js';
 
 /**
  * Returns undefined if no data is arriving.
  * @param pending number of received cells that are not merged yet
  */
-export function describeTransfer(peers: readonly PeerStatus[], pending: number): string | undefined {
+export function describeTransfer(peers: readonly PeerSupply[], pending: number): string | undefined {
   const parts = peers.flatMap(({ node, arriving, postponed }) => {
     if (postponed) return [`OUT_OF_MEMORY: no memory for the data of ${node}`];
     if (arriving === undefined) return [];

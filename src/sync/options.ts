@@ -3,7 +3,7 @@
  * does no I/O, asks the node about its memory and its disk.
  */
 import { registeredTags } from '../crdt/registry.js';
-import { DEFAULT_MAX_SKEW_MS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
+import { DEFAULT_MAX_SKEW_MS, MAX_MEMBERS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
 import type { IncarnationId } from './membership/member-table.js';
 import type { Compression } from './wire/compressed-message.js';
 import type { Identity } from './wire/identity.js';
@@ -89,6 +89,10 @@ export interface ReplicatorOptions {
   readonly temporaryMs?: number;
   /** Once the member table has over twice this many departed or evicted nodes, it is trimmed to this many. */
   readonly keptMembers?: number;
+  /** The room in the member table for running and evicted nodes. */
+  readonly maxMembers?: number;
+  /** A cluster with more members than this is *large* (cluster-size.ts). */
+  readonly largeAbove?: number;
 
   // Sending frames (batches of changed cells).
 
@@ -168,6 +172,8 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   isKnownAlive: () => false,
   temporaryMs: 86_400_000,
   keptMembers: 32,
+  maxMembers: MAX_MEMBERS,
+  largeAbove: Number.POSITIVE_INFINITY,
 
   lateAfterMs: 1000,
   maxInFlight: 256,

@@ -95,6 +95,18 @@ export function peerStatus(member: Member, parts: Parts, now: number): PeerStatu
   };
 }
 
+/** The part of the status that a joining node polls. It compares no version vectors, and so is cheap. */
+export type PeerSupply = Pick<PeerStatus, 'node' | 'state' | 'arriving' | 'postponed'>;
+
+export function peerSupply(member: Member, link: Link | undefined, receiver: Receiver): PeerSupply {
+  return {
+    node: member.node,
+    state: stateOf(member, link, receiver),
+    arriving: link && receiver.bulkProgress(link),
+    postponed: link !== undefined && receiver.isPostponing(link),
+  };
+}
+
 function stateOf(member: Member, link: Link | undefined, receiver: Receiver): PeerStatus['state'] {
   if (member.down) return 'down';
   if (link !== undefined) return receiver.isSynced(link) ? 'live' : 'syncing';

@@ -42,7 +42,7 @@ import { Link } from './link.js';
 import type { Output } from './events.js';
 import { DEFAULTS, type ReplicatorOptions } from './options.js';
 import { type ChannelItem, readItems } from './partitions/channel-message.js';
-import { type PeerStatus, peerStatus } from './peer-status.js';
+import { type PeerStatus, peerStatus, type PeerSupply, peerSupply } from './peer-status.js';
 import { ActorReuse } from './replication/actor-reuse.js';
 import { Barriers } from './replication/barrier.js';
 import { MemberClusterView } from './replication/cluster-view.js';
@@ -121,14 +121,15 @@ export class Replicator {
     // Frames.
     const sender = new Sender(replica, settings, links, this.#checkpoints);
     const regionOf = (node: string): string | undefined => membership.members.get(node)?.region;
-    const isSourceFor = sender.isSourceFor.bind(sender);
+    const isSourceFor = (peer: string, writer: string): boolean =>
+      sender.isSourceFor(membership.members.get(peer), writer);
     const hasServed = membership.hasServed.bind(membership);
     const { node, actors } = replica;
     const sources = new SourceSelection(node, settings.region, actors, regionOf, isSourceFor, hasServed);
     const claims = new FrameClaims(replica, settings, links, this.barriers);
     const isSendingSmallerTransfer = sender.isSendingSmallerTransfer.bind(sender);
     this.#sender = sender;
-    this.receiver = new Receiver(replica, settings, links, sources, claims, isSendingSmallerTransfer);
+    this.receiver = new Receiver(replica, settings, links, sources, claims, isSendingSmallerTransfer, membership.size);
 
     // Work in the background.
     this.scrub = new Scrub(replica, settings, links);
@@ -172,7 +173,7 @@ export class Replicator {
     const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress }, this.#store.replica);
     this.#links.add(link);
     this.#heartbeats.noteReceived(link, now);
-    this.#admission.open(link);
+    this.#admission.open(link, this.membership.size.isLarge);
   }
 
   /**
@@ -238,6 +239,7 @@ export class Replicator {
    */
   tick(now: number): void {
     const { replica } = this.#store;
+    this.membership.size.update(this.#sender.peerCount);
     this.#clusterView.tick(now);
     this.#completeness.tick(now);
     this.#excludeStall(now);
@@ -346,6 +348,10 @@ export class Replicator {
   /** The status of every other member in the member table. */
   peers(now: number): PeerStatus[] {
     return this.statusOf(this.membership.members.others(), now);
+  }
+
+  supplyOf(member: Member): PeerSupply {
+    return peerSupply(member, this.#links.to(member), this.receiver);
   }
 
   statusOf(members: Iterable<Member>, now: number): PeerStatus[] {

@@ -181,6 +181,10 @@ describe('the regions and links of the demo', () => {
     ]);
   });
 
+  it('change no nodes of a region that has not started', async () => {
+    expect(await (await open(2)).region('us').change('add')).toMatch(/not ready/);
+  });
+
   it('count as connected while changes can take another path', async () => {
     const world = await open(3);
     world.cut('us-eu');

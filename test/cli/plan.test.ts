@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { simulateNode } from '../../bench/large-node.js';
+import { simulateMoves } from '../../bench/large-placement.js';
 import { simulateKeyBytes, simulateTraffic } from '../../bench/partition-group.js';
 import { workloadOf } from '../../src/cli/plan/command.js';
-import { bytesPerKey, planFor, trafficOfCopy } from '../../src/cli/plan/sizing.js';
+import { bytesPerKey, planFor, trafficOfCopy, trafficOfLinks } from '../../src/cli/plan/sizing.js';
 import { bytes } from '../../src/cli/table.js';
 import { place } from '../../src/sync/partitions/placement.js';
 import { run } from './run.js';
@@ -51,8 +53,25 @@ describe('merganser plan', () => {
     expect(Math.abs(trafficOfCopy(workload, 200) / simulateTraffic(workload, 200, 1) - 1)).toBeLessThan(0.3);
   });
 
+  it('agrees with the real moves through a join, a leave and a crash', () => {
+    const { join, leave, crash } = simulateMoves({ regions: 3, nodesPerRegion: 16, partitions: 64, copies: 2 }, 10);
+    for (const orderly of [join, leave]) expect(orderly).toMatchObject({ fullest: 8, copies: 2, fewestCopies: 2 });
+    expect(crash).toMatchObject({ fullest: 9, copies: 2, fewestCopies: 1 });
+  });
+
+  it('agrees with the traffic of a real node in a large cluster', async () => {
+    const { steady, change, nodesUp } = await simulateNode(
+      { regions: 2, nodesPerRegion: 60, partitions: 64, copies: 2 },
+      2,
+    );
+    expect(nodesUp).toBe(120);
+    expect(Math.abs(trafficOfLinks(120, 3) / (steady.received / 2) - 1)).toBeLessThan(0.3);
+    // A new member must not cost each link a list of all members.
+    expect((change.sent - steady.sent) / 120).toBeLessThan(1000);
+  });
+
   it('names the limit that a plan exceeds', () => {
-    expect(planFor(workloadOf({ keys: '2b', regions: '20' })).exceeded.join()).toMatch(/at most 1024/);
+    expect(planFor(workloadOf({ keys: '2b', regions: '20' })).exceeded.join()).toMatch(/at most 2000/);
     expect(planFor(workloadOf({ keys: '100b', nodeMemory: '1tb' })).exceeded.join()).toMatch(/too much data/);
   });
 

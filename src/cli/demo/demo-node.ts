@@ -31,6 +31,8 @@ export class DemoNode {
   readonly #ending = new AbortController();
   #process: ServerProcess | undefined;
   #isReady = false;
+  /** Set between the signal and the end of the process, so that the next key selects another node. */
+  #isKilled = false;
   /** Whether the node was started, and has not left. */
   isMember = false;
 
@@ -43,13 +45,14 @@ export class DemoNode {
 
   /** Whether the node serves clients. */
   get isReady(): boolean {
-    return this.#isReady;
+    return this.#isReady && !this.#isKilled;
   }
 
   /** Resolves when the node serves clients. Errors: NOT_READY. */
   async start(): Promise<void> {
     this.#ending.signal.throwIfAborted();
     this.isMember = true;
+    this.#isKilled = false;
     this.#process = new ServerProcess(
       this.#options,
       { onEnd: () => this.#noteEnd() },
@@ -61,7 +64,14 @@ export class DemoNode {
         detached: true,
       },
     );
-    await this.#process.awaitReady();
+    try {
+      await this.#process.awaitReady();
+    } catch (error) {
+      // Free the name and the port, so that the node can be added again.
+      await this.#process.stop();
+      this.isMember = false;
+      throw error;
+    }
     this.#isReady = true;
   }
 
@@ -72,6 +82,7 @@ export class DemoNode {
       await post(this.url, '/v1/admin/leave', {}, LEAVE_MS);
     } catch (error) {
       this.#isReady = true;
+      if (this.#process?.pid === undefined) this.#noteEnd();
       throw error;
     }
     await this.#process?.stop();
@@ -80,6 +91,7 @@ export class DemoNode {
 
   /** Kills the process without any cleanup. It restarts by itself. */
   kill(): void {
+    this.#isKilled = true;
     this.#process?.signal('SIGKILL');
   }
 

@@ -53,6 +53,8 @@ export class DemoRegion {
 
   /** Adds, removes or kills a node. Returns the result as a message. Errors: NOT_READY, and those of a leave. */
   async change(kind: NodeChange): Promise<string> {
+    // The others join through the first node. And `start` would run a node a second time that was added before.
+    if (!this.isReady) return `${this.#first.name} is not ready: try again in a moment`;
     const others = this.#nodes.slice(1);
     const node = kind === 'add' ? others.find((one) => !one.isMember) : others.findLast((one) => one.isReady);
     if (node === undefined) return `the region has no further node to ${kind}`;

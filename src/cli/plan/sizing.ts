@@ -2,7 +2,7 @@
  * Computes the nodes, partitions, memory and traffic that a workload needs (docs/sizing.md). The costs of keys and
  * writes are fitted to measurements of real stores and replicators; test/cli/plan.test.ts repeats these measurements.
  */
-import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONS } from '../../base/limits.js';
+import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONED_NODES, MAX_PARTITIONS } from '../../base/limits.js';
 
 export interface Workload {
   readonly keys: number;
@@ -42,7 +42,14 @@ const COPY_BYTES = 1.5e6;
 /** A cautious assumption for the writes per second that a node executes or merges, besides serving reads. */
 const NODE_WRITES = 50_000;
 /** Heartbeats per second, in one direction of a link. */
-const IDLE_LINK_BYTES = 30;
+const IDLE_LINK_BYTES = 22;
+/** The memory for a member and its link, and for each actor of the cluster store at each link. */
+const LINK_BYTES = 30e3;
+const LINK_ACTOR_BYTES = 135;
+/** All nodes together publish their figures at most this often per second. */
+const MAX_PUBLICATIONS = 10;
+/** A node receives at most this many ACKs per second for the figures of others. */
+const MAX_ACKS = 400;
 const FRAMES_PER_SECOND = 100;
 const USUAL_PARTITIONS = 64;
 /** With fewer copies per node, one copy more or less makes the shares uneven. */
@@ -69,6 +76,22 @@ export function trafficOfCopy({ type, regions, copies, keyBytes, valueBytes }: W
   return changes + peers * (7 * Math.min(writes, 10) + payload / 52);
 }
 
+/** The memory of a node for its links and the cluster store, if no node has restarted yet. */
+export function bytesOfLinks(nodes: number): number {
+  return (nodes - 1) * (LINK_BYTES + nodes * LINK_ACTOR_BYTES);
+}
+
+/** The bytes per second that a node receives besides the changes of its copies, while all nodes publish figures. */
+export function trafficOfLinks(nodes: number, partitionsPerNode: number): number {
+  const peers = nodes - 1;
+  const publications = Math.min(peers, MAX_PUBLICATIONS);
+  // A frame also lists the nodes that have published since the previous frame of its link.
+  const frames = publications * (130 + 9 * partitionsPerNode + 4 * Math.min(peers / 3, 100));
+  // Each peer acknowledges each publication, as an entry of a version vector.
+  const acks = 10 * Math.min(4 * peers, MAX_ACKS) + 3 * peers * publications;
+  return peers * IDLE_LINK_BYTES + frames + acks;
+}
+
 export function planFor(workload: Workload): Plan {
   const { keys, regions, copies, writesPerSecond } = workload;
   const partitions = choosePartitions(workload);
@@ -76,29 +99,32 @@ export function planFor(workload: Workload): Plan {
   const partitionsPerNode = Math.ceil((partitions * copies) / nodesPerRegion);
   const nodes = nodesPerRegion * regions;
   const ofCopy = trafficOfCopy(workload, writesPerSecond / partitions);
-  // While its data changes, each node writes its figures once a second to the store that all nodes share.
-  const figures = { ...workload, regions: nodes, copies: 1, keyBytes: 20, valueBytes: 60 + 9 * partitionsPerNode };
-  const ofLinks =
-    (nodes - 1) * IDLE_LINK_BYTES + trafficOfCopy(figures, partitions > 1 ? Math.min(nodes, writesPerSecond) : 0);
+  const hasFigures = partitions > 1 && writesPerSecond > 0;
+  const ofLinks = hasFigures ? trafficOfLinks(nodes, partitionsPerNode) : (nodes - 1) * IDLE_LINK_BYTES;
+  const maxNodes = partitions > 1 ? MAX_PARTITIONED_NODES : MAX_MEMBERS;
   const exceeded: string[] = [];
   const warnings: string[] = [];
-  if (nodes > MAX_MEMBERS)
+  if (nodes > maxNodes)
     exceeded.push(
-      `the plan needs ${nodes} nodes, but a cluster has at most ${MAX_MEMBERS}: use larger nodes, or several clusters`,
+      `the plan needs ${nodes} nodes, but a cluster has at most ${maxNodes}: use larger nodes, or several clusters`,
     );
-  if (capacityOfNode(workload, partitions) < 1 || keys / partitions > MAX_CELLS)
+  if (capacityOfNode(workload, partitions, nodes) < 1 || keys / partitions > MAX_CELLS)
     exceeded.push(
-      `one of ${MAX_PARTITIONS} partitions has too much data or too many writes for a node: use several clusters`,
+      `one of ${partitions} partitions has too much data or too many writes for a node: use larger nodes, or several clusters`,
     );
-  if (nodes > TRIED_NODES)
-    warnings.push(`each node links to all ${nodes - 1} others; a cluster of this size is untested, so try it first`);
+  if (nodes > TRIED_NODES && nodes <= maxNodes)
+    warnings.push(
+      `each node links to all ${nodes - 1} others; a cluster of this size was only simulated, so try it first`,
+    );
   if (copies === 1) warnings.push('with one copy, a region lacks the keys of a node while that node is down');
   return {
     nodesPerRegion,
     partitions,
     bytesPerKey: bytesPerKey(workload),
     partitionsPerNode,
-    bytesPerNode: Math.round(PROCESS_BYTES + partitionsPerNode * bytesOfCopy(workload, partitions)),
+    bytesPerNode: Math.round(
+      PROCESS_BYTES + bytesOfLinks(nodes) + partitionsPerNode * bytesOfCopy(workload, partitions),
+    ),
     nodeBytesPerSecond: Math.round(partitionsPerNode * ofCopy + ofLinks),
     regionBytesPerSecond: Math.round(partitions * copies * ofCopy + nodesPerRegion * ofLinks),
     exceeded,
@@ -116,13 +142,19 @@ function choosePartitions(workload: Workload): number {
 
 /** Includes a spare node, so that the others have room for the share of one that fails. */
 function nodesFor(workload: Workload, partitions: number): number {
-  const capacity = Math.max(1, capacityOfNode(workload, partitions));
-  return capacity >= partitions ? workload.copies : Math.ceil((partitions * workload.copies) / capacity) + 1;
+  // More nodes need more memory for their links, which can require still more nodes.
+  for (let nodes = workload.copies; ;) {
+    const capacity = Math.max(1, capacityOfNode(workload, partitions, nodes * workload.regions));
+    const needed = capacity >= partitions ? workload.copies : Math.ceil((partitions * workload.copies) / capacity) + 1;
+    if (needed <= nodes || needed * workload.regions > MAX_PARTITIONED_NODES) return needed;
+    nodes = needed;
+  }
 }
 
-/** The number of copies for which a node has the memory and the time. */
-function capacityOfNode(workload: Workload, partitions: number): number {
-  const byMemory = (USABLE_SHARE * workload.nodeBytes - PROCESS_BYTES) / bytesOfCopy(workload, partitions);
+/** The number of copies for which a node has the memory and the time. @param nodes in all regions */
+function capacityOfNode(workload: Workload, partitions: number, nodes = 1): number {
+  const fixed = PROCESS_BYTES + bytesOfLinks(Math.min(nodes, MAX_PARTITIONED_NODES));
+  const byMemory = (USABLE_SHARE * workload.nodeBytes - fixed) / bytesOfCopy(workload, partitions);
   return Math.floor(Math.min(byMemory, (NODE_WRITES * partitions) / workload.writesPerSecond));
 }
 

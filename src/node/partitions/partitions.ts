@@ -67,6 +67,8 @@ export class Partitions {
   #ending: Ending | undefined;
   /** Describes the input from which `map` was built. */
   #mapSource = '';
+  /** Changes whenever `#mapSource` may change, and is much cheaper to compute. */
+  #checkedInputs = '';
   #updatedAt = Number.NEGATIVE_INFINITY;
   #updatedVersion = '';
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -288,12 +290,19 @@ export class Partitions {
 
   /** Returns whether the map has changed. */
   #rebuildMap(now: number): boolean {
-    const { own, members, savedMembers } = this.host.replicator.membership;
+    const { own, members, savedMembers, table } = this.host.replicator.membership;
     const others = [...members.others(), ...savedMembers.unmetMembers(now)].map((member) => ({
       row: member,
       hasLink: isLinked(member),
       isReplaced: isDownFor(member, this.options.repairAfterMs, now),
     }));
+    // The hash of the table covers the names and incarnations of the members.
+    const absent = others
+      .filter(({ hasLink, isReplaced }) => !hasLink || isReplaced)
+      .map(({ row, hasLink, isReplaced }) => [row.node, hasLink, isReplaced]);
+    const inputs = [this.reports.version, this.host.engine.isFenced, table.hash, ...absent].join();
+    if (inputs === this.#checkedInputs) return false;
+    this.#checkedInputs = inputs;
     const nodes = [{ row: own, hasLink: true, isReplaced: false }, ...others]
       .flatMap(({ row: { node, region, incarnation }, hasLink, isReplaced }): MapNode[] => {
         const report = this.reports.of(node);

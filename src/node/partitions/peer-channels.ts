@@ -6,7 +6,7 @@ import { onAbort } from '../../base/abort.js';
 import { within } from '../../objects/within.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { type Channel, type ChannelEnd, Channels } from '../../sync/partitions/channels.js';
-import type { PartitionMap } from '../../sync/partitions/partition-map.js';
+import { type PartitionMap, partitionsAt } from '../../sync/partitions/partition-map.js';
 import { CHUNK, FRAGMENT, FRAME } from '../../sync/wire/message.js';
 import type { NodeParts } from '../node-parts.js';
 import { Throttle } from '../peers/throttle.js';
@@ -62,7 +62,8 @@ export class PeerChannels {
     for (const { node, linkId } of replicator.membership.members.others()) {
       const channels = linkId === undefined ? undefined : this.#channelsOf(linkId);
       if (channels === undefined) continue;
-      map.nodes.get(node)?.states.forEach((state, partition) => state && channels.connect(partition, now));
+      const peer = map.nodes.get(node);
+      if (peer !== undefined) for (const partition of partitionsAt(peer)) channels.connect(partition, now);
       channels.tick(now, Math.max(0, Date.now()));
     }
   }

@@ -91,6 +91,8 @@ export class SendScheduler {
   readonly #transfers = new PerLink<Transfers>(() => ({ current: undefined, committed: undefined, resume: undefined }));
   /** By node name. */
   readonly #interrupted = new Map<string, Interrupted>();
+  /** The links that may have a `current` transfer. `canAdvance` runs after each message, so it visits only these. */
+  readonly #sending = new Set<Link>();
   #lastTransferId = 0;
   /** The id of the link that was served last. */
   #lastServed = 0;
@@ -132,6 +134,7 @@ export class SendScheduler {
   #sendBegin(link: Link, { epoch, seq }: SendStream, transfer: BulkSend): void {
     const { actors } = this.#replica;
     this.#transfers.of(link).current = transfer;
+    this.#sending.add(link);
     const begin = {
       epoch,
       seq,
@@ -178,7 +181,10 @@ export class SendScheduler {
 
   /** Whether any transfer can continue now. */
   get canAdvance(): boolean {
-    for (const link of this.#links.all()) if (this.#canContinue(link)) return true;
+    for (const link of this.#sending) {
+      if (this.current(link) === undefined || this.#links.get(link.id) !== link) this.#sending.delete(link);
+      else if (this.#canContinue(link)) return true;
+    }
     return false;
   }
 

@@ -91,10 +91,10 @@ export class Admission {
   }
 
   /** Sends HELLO on a new link. */
-  open(link: Link): void {
+  open(link: Link, isLargeCluster: boolean): void {
     const hello = makeHello(this.#replica, this.#options);
     this.#handshakes.of(link).challenge = hello.challenge;
-    this.#links.send(link, writeHello(hello));
+    this.#links.send(link, writeHello(isLargeCluster ? { ...hello, tableHash: this.#membership.table.hash } : hello));
   }
 
   /**
@@ -149,7 +149,7 @@ export class Admission {
 
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
-    link.process = hello;
+    link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
     checkClusterAndClock(hello, this.#replica.node, this.#options);
     checkCertificate(link, hello);
     this.#checkIncarnation(hello);
@@ -235,6 +235,9 @@ export class Admission {
     const vv = importVersionVector(hello, this.#replica);
     const member = this.#membership.connect(link, row, now);
     if (member === undefined) return undefined;
+    // Release the named version vector, which takes some 200 bytes per actor.
+    this.#handshakes.of(link).hello = { ...hello, vv: [] };
+    if (hello.tableHash !== undefined) this.#membership.gossip.noteHello(link, hello.tableHash);
     link.actors.peer = hello.node;
     this.#replica.clock.observe(hello.hlc);
     member.acknowledged = vv.clone();
@@ -247,7 +250,10 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
   // Actor numbers are local, so each entry names its actor in full. `issuers` are the incarnations that wrote as the
   // actor (base/issuers.ts), and `n` is its last dot here.
   const vv = replica.vv.dots
-    .map((n, i) => ({ ...replica.actors.get(i), issuers: replica.actors.issuers(i), n }))
+    .map((n, i) => {
+      const { node, incarnation } = replica.actors.get(i);
+      return { node, incarnation, issuers: replica.actors.issuers(i), n };
+    })
     .filter((entry) => entry.n > 0);
   return {
     protocol: PROTOCOL,
@@ -298,7 +304,7 @@ function checkCertificate({ certifiedNodes }: Link, { node }: Hello): void {
 function importVersionVector(hello: Hello, replica: Replica): VersionVector {
   const vv = new VersionVector();
   const { actors } = replica;
-  const claims = hello.vv.map(({ issuers, n, ...actor }) => ({ actor, issuers, n }));
+  const claims = hello.vv.map((actor) => ({ actor, issuers: actor.issuers, n: actor.n }));
   // Check all entries before the actor table changes. An entry can reveal that a restarted node has reused the dots of
   // writes that still exist on one side of this link (diverged-writes.ts).
   for (const claim of claims) {

@@ -62,6 +62,11 @@ export class Gossip {
     return this.#exchanges.of(link).receivedHash === this.#table.hash;
   }
 
+  /** Records the hash in the peer's HELLO. If this table has the same, the new link need not carry any rows. */
+  noteHello(link: Link, tableHash: number): void {
+    this.#exchanges.of(link).receivedHash = tableHash;
+  }
+
   /** Queues a changed row for all peers. */
   queueRow(node: string): void {
     for (const link of this.#links.all()) this.#exchanges.of(link).dueRows.add(node);
@@ -127,7 +132,7 @@ export class Gossip {
 
   /**
    * Divides rows among messages of at most MAX_MEMBERS rows. The rows of nodes that have left come last, so that the
-   * first message names all members. Each message repeats this node's row, because the receiver judges the other rows
+   * first messages name all members. Each message repeats this node's row, because the receiver judges the other rows
    * by its field `forgotten` (forgetting.ts).
    */
   #splitIntoBatches(rows: MemberRow[]): MemberRow[][] {

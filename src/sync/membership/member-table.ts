@@ -22,7 +22,7 @@
  *
  * Invariants: rows only ascend in that total order, so merging is commutative, associative and idempotent; equal tables
  * have equal hashes. Only forgetting.ts removes rows.
- * Cost: some 300 bytes per row; at most `MAX_MEMBERS` rows, plus `MAX_CLOSED_MEMBERS` of nodes that have left.
+ * Cost: some 300 bytes per row; at most `capacity` rows, plus `MAX_CLOSED_MEMBERS` of nodes that have left.
  * Source: SWIM (Das, Gupta, Motivala 2002). Its incarnation number corresponds to the pair (`incarnation`, `version`).
  */
 import { MerganserError } from '../../base/error.js';
@@ -175,6 +175,12 @@ export class MemberTable {
   endedCount = 0;
   /** Number of rows whose node has left. */
   #closedCount = 0;
+  /** The most rows of running and evicted nodes. */
+  readonly capacity: number;
+
+  constructor(capacity: number = MAX_MEMBERS) {
+    this.capacity = capacity;
+  }
 
   get(node: string): MemberRow | undefined {
     return this.#rows.get(node);
@@ -190,7 +196,7 @@ export class MemberTable {
 
   /** Number of further running nodes that fit into the table. */
   get room(): number {
-    return roomOf(this.size, this.#closedCount);
+    return roomOf(this.capacity, this.size, this.#closedCount);
   }
 
   /** Whether `put` would need room for the row: its node is unknown, or has left and now returns as a new process. */
@@ -211,7 +217,7 @@ export class MemberTable {
       else size++;
       if (row.state === 'closed') closedCount++;
     }
-    return roomOf(size, closedCount) >= 0;
+    return roomOf(this.capacity, size, closedCount) >= 0;
   }
 
   /** Stores a row if it is new or wins by `compareRows`, and returns whether it did. Errors: TOO_MANY_MEMBERS. */
@@ -256,8 +262,8 @@ export class MemberTable {
 }
 
 /** The room for running nodes in a table. Closed rows take some of it only once their own room is used up. */
-function roomOf(size: number, closedCount: number): number {
-  return MAX_MEMBERS - size + Math.min(closedCount, MAX_CLOSED_MEMBERS);
+function roomOf(capacity: number, size: number, closedCount: number): number {
+  return capacity - size + Math.min(closedCount, MAX_CLOSED_MEMBERS);
 }
 
 /** Whether two rows of a node belong to the same process. */

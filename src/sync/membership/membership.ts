@@ -50,6 +50,7 @@ import type { Links, RefusalDetails } from '../links.js';
 import type { Link } from '../link.js';
 import { sumOf } from '../traffic.js';
 import type { Goodbye } from '../wire/message.js';
+import { ClusterSize, type SizeSettings } from './cluster-size.js';
 import { Evictions } from './evictions.js';
 import { Forgetting, type ForgettingOptions } from './forgetting.js';
 import { Gossip } from './gossip.js';
@@ -74,7 +75,13 @@ import { Rejection, type RejectionOptions } from './rejection.js';
 import type { TableMessage } from './table-message.js';
 
 export interface MembershipOptions
-  extends OwnRowOptions, NameOwnershipOptions, OwnIncarnationOptions, ForgettingOptions, RejectionOptions {
+  extends
+    OwnRowOptions,
+    NameOwnershipOptions,
+    OwnIncarnationOptions,
+    ForgettingOptions,
+    RejectionOptions,
+    SizeSettings {
   /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
   /** A member that has left has this long to close its link. */
@@ -82,13 +89,15 @@ export interface MembershipOptions
   /** How long a new member counts as a newcomer. */
   readonly newcomerMs: number;
   readonly gossipMs?: number;
+  readonly maxMembers: number;
   /** Whether a silent member need not be suspected (options.ts). */
   readonly isKnownAlive?: (member: Member) => boolean;
 }
 
 export class Membership {
-  readonly table: MemberTable = new MemberTable();
+  readonly table: MemberTable;
   readonly members: Members;
+  readonly size: ClusterSize;
   readonly gossip: Gossip;
   /** Decides which process of a peer may use the peer's name. */
   readonly nameOwnership: NameOwnership;
@@ -116,7 +125,9 @@ export class Membership {
   divergence: string | undefined;
 
   constructor(store: Engine, options: MembershipOptions, links: Links) {
-    const { table } = this;
+    const table = new MemberTable(options.maxMembers);
+    this.table = table;
+    this.size = new ClusterSize(table, options);
     this.#store = store;
     this.#options = options;
     this.#links = links;
@@ -382,7 +393,9 @@ export class Membership {
   /** Detects silent members, and sends changed rows. */
   tick(now: number): void {
     const { downAfterMs, gossipMs = 0, heartbeatMs, isKnownAlive } = this.#options;
-    for (const { node } of this.members.checkSilence(now, downAfterMs, isKnownAlive))
+    const isExempt = (member: Member): boolean =>
+      isKnownAlive?.(member) === true || this.size.awaitsFirstLink(member, now);
+    for (const { node } of this.members.checkSilence(now, downAfterMs, isExempt))
       this.#links.report('down', node, `${node} counts as down`);
     // Stop waiting for the acknowledgements of joining members that do not catch up.
     this.members.checkJoiners(this.#store.replica.vv, (node) => this.hasServed(node), now);

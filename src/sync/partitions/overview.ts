@@ -1,5 +1,5 @@
 /** The field `partitions` of a node's status, and the part of it that follows from the partition map alone. */
-import type { CopyState, Ending, MapNode, PartitionMap } from './partition-map.js';
+import { type CopyState, type Ending, type MapNode, type PartitionMap, partitionsAt } from './partition-map.js';
 
 /** A node with its copies. The figures of other nodes can be some seconds old. */
 export interface PartitionHolder {
@@ -88,7 +88,7 @@ export function overviewOf(map: PartitionMap): Overview {
 
 function holderOf({ node, region, weight, isUp, ending, states }: MapNode): Overview['nodes'][number] {
   const partitions: Record<CopyState, number[]> = { copying: [], loading: [], serving: [], dropping: [] };
-  states.forEach((state, partition) => state && partitions[state].push(partition));
+  for (const partition of partitionsAt({ states })) partitions[states[partition]!].push(partition);
   return { node, region, weight, isUp, ending, partitions };
 }
 

@@ -39,6 +39,19 @@ export interface MapNode extends Candidate {
   readonly isReplaced: boolean;
 }
 
+/** A report outlives many maps, so its states are scanned only once. */
+const scanned = new WeakMap<MapNode['states'], readonly number[]>();
+
+/** The partitions of which a node has a copy, in any state. */
+export function partitionsAt({ states }: Pick<MapNode, 'states'>): readonly number[] {
+  let partitions = scanned.get(states);
+  if (partitions === undefined) {
+    partitions = [...states.keys()].filter((partition) => states[partition] !== undefined);
+    scanned.set(states, partitions);
+  }
+  return partitions;
+}
+
 export interface MapSettings {
   /** The number of partitions. */
   readonly count: number;
@@ -52,9 +65,12 @@ export class PartitionMap {
   readonly settings: MapSettings;
   /** The members of all regions that have published a report. */
   readonly nodes: ReadonlyMap<string, MapNode>;
+  readonly ownRegion: readonly MapNode[];
   /** Where the partitions should be in the own region. */
   readonly placement: Placement;
   readonly #servers: (readonly MapNode[])[] = [];
+  readonly #keepers: (readonly MapNode[])[] = [];
+  #holders: MapNode[][] | undefined;
   /** Describes the input of `placement`. */
   readonly #placementSource: string;
 
@@ -62,6 +78,7 @@ export class PartitionMap {
   constructor(settings: MapSettings, nodes: readonly MapNode[], previous?: PartitionMap) {
     this.settings = settings;
     this.nodes = new Map(nodes.map((one) => [one.node, one]));
+    this.ownRegion = nodes.filter(({ region }) => region === settings.region);
     const candidates = this.ownRegion.filter(({ isReplaced, ending }) => !isReplaced && ending !== 'leaving');
     this.#placementSource = JSON.stringify([settings, candidates.map((one) => [one.node, one.machine, one.weight])]);
     const isSame = previous !== undefined && previous.#placementSource === this.#placementSource;
@@ -73,20 +90,24 @@ export class PartitionMap {
     return [...this.placement.keys()];
   }
 
-  get ownRegion(): MapNode[] {
-    return [...this.nodes.values()].filter(({ region }) => region === this.settings.region);
+  /** The nodes with a complete copy of the partition, whether they are up or not. Without any, its data is lost. */
+  holders(partition: number): readonly MapNode[] {
+    return (this.#holders ??= this.#findHolders())[partition] ?? [];
   }
 
-  /** The nodes with a complete copy of the partition, whether they are up or not. Without any, its data is lost. */
-  holders(partition: number): MapNode[] {
-    return [...this.nodes.values()].filter(({ states }) => (states[partition] ?? 'copying') !== 'copying');
+  #findHolders(): MapNode[][] {
+    const holders = this.placement.map((): MapNode[] => []);
+    for (const node of this.nodes.values())
+      for (const partition of partitionsAt(node))
+        if (node.states[partition] !== 'copying') holders[partition]?.push(node);
+    return holders;
   }
 
   /** The nodes that serve the partition now, and will continue to. */
-  keepers(partition: number): MapNode[] {
-    return this.servers(partition).filter(
+  keepers(partition: number): readonly MapNode[] {
+    return (this.#keepers[partition] ??= this.servers(partition).filter(
       ({ states, ending }) => states[partition] === 'serving' && ending === undefined,
-    );
+    ));
   }
 
   /**

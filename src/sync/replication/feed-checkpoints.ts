@@ -36,6 +36,13 @@ export class FeedCheckpoints {
 
   /** The position from which to scan for a peer that covers `vv`. */
   positionFor(vv: VersionVector): number {
-    return this.#positions[this.#vectors.findLastIndex((vector) => vv.covers(vector))] ?? 0;
+    // Vectors only grow, so the entries that `vv` covers in one checkpoint need no check in the older ones.
+    let actor = 0;
+    for (let i = this.#vectors.length - 1; i >= 0; i--) {
+      const { dots } = this.#vectors[i]!;
+      while (actor < dots.length && dots[actor]! <= vv.get(actor)) actor++;
+      if (actor >= dots.length) return this.#positions[i]!;
+    }
+    return 0;
   }
 }

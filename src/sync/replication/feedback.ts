@@ -16,6 +16,7 @@
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
+import type { ClusterSize } from '../membership/cluster-size.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { PerLink } from '../per-link.js';
@@ -44,7 +45,8 @@ interface Reported {
 
 export class Feedback {
   readonly #replica: Replica;
-  readonly #lateAfterMs: number;
+  readonly #options: { readonly lateAfterMs: number };
+  readonly #size: ClusterSize;
   readonly #links: Links;
   readonly #sources: SourceSelection;
   readonly #reported = new PerLink<Reported>(() => ({
@@ -55,9 +57,16 @@ export class Feedback {
     wantAt: 0,
   }));
 
-  constructor(replica: Replica, lateAfterMs: number, links: Links, sources: SourceSelection) {
+  constructor(
+    replica: Replica,
+    options: { readonly lateAfterMs: number },
+    links: Links,
+    sources: SourceSelection,
+    size: ClusterSize,
+  ) {
     this.#replica = replica;
-    this.#lateAfterMs = lateAfterMs;
+    this.#options = options;
+    this.#size = size;
     this.#links = links;
     this.#sources = sources;
   }
@@ -75,10 +84,12 @@ export class Feedback {
   /** Sends an ACK if one was requested, or if it is time to report new changes of third nodes. */
   tick(link: Link, stream: ReceiveStream, now: number): void {
     const reported = this.#reported.of(link);
-    const areOthersDue = now - reported.othersReportedAt >= this.#lateAfterMs / REPORTS_OF_OTHERS;
+    const areOthersDue = now - reported.othersReportedAt >= this.#options.lateAfterMs / REPORTS_OF_OTHERS;
     if (areOthersDue) {
       const hasNews = reported.isAckDue || !reported.vv.covers(this.#replica.vv);
       if (hasNews) this.#sendAck(link, stream, 'all nodes', now);
+      // Long vectors are not compared again in every tick.
+      else if (this.#size.isLarge) reported.othersReportedAt = now;
     } else if (reported.isAckDue) this.#sendAck(link, stream, 'the peer', now);
   }
 
@@ -111,7 +122,7 @@ export class Feedback {
 
   /** Selects anew which peer sends the changes of each node (source-selection.ts), and tells the peers. */
   requestSources(streams: ReadonlyMap<Link, ReceiveStream>, now: number): void {
-    if (!this.#sources.isDue(now, this.#lateAfterMs)) return;
+    if (!this.#sources.isDue(now, this.#options.lateAfterMs)) return;
     const peers = [...streams];
     const candidates = peers.map(([link, { parked, postponed, receivedAt }]) => {
       const { node, region, acknowledged } = link.admittedMember;
@@ -120,7 +131,13 @@ export class Feedback {
       const dataAt = parked.length > 0 || postponed !== undefined ? now : receivedAt;
       return { node, region, acknowledged, bytes: this.#links.traffic(link).receivedBytes, dataAt };
     });
-    const selections = this.#sources.select(candidates, this.#replica.vv, now, this.#lateAfterMs);
+    const selections = this.#sources.select(
+      candidates,
+      this.#replica.vv,
+      now,
+      this.#options.lateAfterMs,
+      this.#size.isLarge,
+    );
     for (const [i, [link, stream]] of peers.entries())
       this.#sendWantIfNeeded(link, stream, selections[i] as Selection, now);
   }

@@ -47,6 +47,8 @@ export class LazyPush {
   #lastCheck: { readonly at: number; readonly vv: VersionVector };
   /** Whether the next frame omits no actor. The sender sets this after a NACK, and `SendStream.noteSent` clears it. */
   includesAll = false;
+  /** The result of `fewEagerActors`, and the version of the actor table from which it was computed. */
+  #few: { readonly actors: readonly number[]; readonly version: number } | undefined;
 
   /**
    * @param peer the connected process
@@ -64,12 +66,13 @@ export class LazyPush {
   receive(want: Want, now: number): void {
     if (this.#want !== undefined && want.version <= this.#want.version) return;
     this.#want = want;
+    this.#few = undefined;
     this.#heldUntil = want.hold ? now + HOLD_MS : 0;
   }
 
   /** Whether the peer expects the changes of the node `writer` from this node, according to its last WANT. */
   isSourceOf(writer: string): boolean {
-    return this.#want?.hold === false && !this.#want.lazy.has(writer);
+    return this.#want?.hold === false && isWanted(this.#want, writer);
   }
 
   /** Whether the peer wants to receive nothing at the moment. */
@@ -85,7 +88,8 @@ export class LazyPush {
    */
   findLate(vv: VersionVector, acknowledged: VersionVector, now: number, lateAfterMs: number): void {
     if (now - this.#lastCheck.at < lateAfterMs) return;
-    this.#late = this.#lastCheck.vv.dots.map((n, actor) => n > acknowledged.get(actor));
+    const { vv: earlier } = this.#lastCheck;
+    this.#setLate(acknowledged.covers(earlier) ? [] : earlier.dots.map((n, actor) => n > acknowledged.get(actor)));
     this.#lastCheck = { at: now, vv: vv.clone() };
   }
 
@@ -96,7 +100,7 @@ export class LazyPush {
 
   /** Makes no change count as late. Called while the peer acknowledges nothing, because sending more would not help. */
   restartWaiting(now: number): void {
-    this.#late = [];
+    this.#setLate([]);
     this.#lastCheck = { at: now, vv: this.#lastCheck.vv };
   }
 
@@ -109,7 +113,28 @@ export class LazyPush {
     return (actor) => {
       if (actor === peerActor) return false;
       const isLate = this.#late[actor] === true;
-      return isLate || !want.lazy.has(this.#actors.get(actor).node);
+      return isLate || isWanted(want, this.#actors.get(actor).node);
     };
   }
+
+  /** The actors that `eagerActors` selects, if the peer has named the few that it wants; otherwise undefined. */
+  fewEagerActors(): readonly number[] | undefined {
+    if (this.includesAll || this.#want?.only === undefined) return undefined;
+    const { size, version } = this.#actors;
+    if (this.#few?.version === version) return this.#few.actors;
+    const isEager = this.eagerActors();
+    const actors: number[] = [];
+    for (let actor = 0; actor < size; actor++) if (isEager(actor)) actors.push(actor);
+    this.#few = { actors, version };
+    return actors;
+  }
+
+  #setLate(late: boolean[]): void {
+    if (late.length > 0 || this.#late.length > 0) this.#few = undefined;
+    this.#late = late;
+  }
+}
+
+function isWanted({ lazy, only }: Want, writer: string): boolean {
+  return only?.has(writer) ?? !lazy.has(writer);
 }

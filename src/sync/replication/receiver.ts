@@ -26,6 +26,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import { readBegin, readChunkStart } from '../bulk/bulk-message.js';
 import { ReceiveSessions } from '../bulk/receive-sessions.js';
+import type { ClusterSize } from '../membership/cluster-size.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { ReplicatorOptions } from '../options.js';
@@ -54,6 +55,7 @@ export class Receiver {
   readonly #replica: Replica;
   readonly #options: Required<ReplicatorOptions>;
   readonly #links: Links;
+  readonly #size: ClusterSize;
   /** Selects, for each node, the peer (*source*) that should deliver its changes. */
   readonly #sources: SourceSelection;
   /** Sends the ACKs, and tells each peer for which nodes it is the source. */
@@ -68,6 +70,8 @@ export class Receiver {
   readonly #limitsWithoutTimeout: QueueLimits;
   /** The streams of all admitted peers. */
   readonly #streams = new Map<Link, ReceiveStream>();
+  /** Those of them that may have parked frames. */
+  readonly #waiting = new Map<Link, ReceiveStream>();
 
   constructor(
     replica: Replica,
@@ -76,13 +80,15 @@ export class Receiver {
     sources: SourceSelection,
     claims: FrameClaims,
     isSendingSmallerTransfer: IsSendingSmallerTransfer,
+    size: ClusterSize,
   ) {
+    this.#size = size;
     this.#replica = replica;
     this.#options = options;
     this.#limitsWithoutTimeout = { ...options, parkMs: Number.POSITIVE_INFINITY };
     this.#links = links;
     this.#sources = sources;
-    this.#feedback = new Feedback(replica, options.lateAfterMs, links, sources);
+    this.#feedback = new Feedback(replica, options, links, sources, size);
     this.#bulk = new ReceiveSessions(replica, options, links);
     this.applier = new FrameApplier(replica, options.sliceCells, claims, isSendingSmallerTransfer);
   }
@@ -95,13 +101,15 @@ export class Receiver {
     // The first ACK has the whole version vector. A new link also changes which peer is the best source for each node.
     this.#feedback.ackAll(link, stream, now);
     this.#sources.noteLinkChange(link.member?.node);
-    this.#feedback.requestSources(this.#streams, now);
+    // In a large cluster, the next tick selects once for all links that have opened meanwhile.
+    if (!this.#size.isLarge) this.#feedback.requestSources(this.#streams, now);
   }
 
   closed(link: Link, now: number): void {
     const stream = this.#streams.get(link);
     if (stream === undefined) return;
     this.#streams.delete(link);
+    this.#waiting.delete(link);
     this.#bulk.closed(link, stream, now);
     this.#sources.noteLinkChange();
   }
@@ -118,7 +126,9 @@ export class Receiver {
 
   /** Applies all frames that are applicable now. The caller must close the links of peers with invalid frames. */
   apply(now: number): readonly Outcome[] {
-    const outcomes = this.applier.apply(this.#streams, now);
+    for (const [link, { parked }] of this.#waiting) if (parked.length === 0) this.#waiting.delete(link);
+    // Each message leads here, so a large cluster cannot afford a look at all streams.
+    const outcomes = this.applier.apply(this.#size.isLarge ? this.#waiting : this.#streams, now);
     for (const outcome of outcomes) {
       const { link, kind } = outcome;
       const stream = this.#streamOf(link);
@@ -301,6 +311,7 @@ export class Receiver {
       ...(transfer !== undefined && { transfer }),
     });
     if (isCommit) stream.transfer = undefined;
+    this.#waiting.set(link, stream);
     this.applier.noteParked();
   }
 

@@ -88,7 +88,10 @@ export class SendStream implements EncoderState {
 
   /** Whether a frame must be sent. @param vv this node's current version vector */
   isDue(vv: VersionVector): boolean {
-    return this.full || this.#peerHasStaleChunks || this.sent.isMissingAny(this.lazyPush.eagerActors(), vv);
+    if (this.full || this.#peerHasStaleChunks) return true;
+    const few = this.lazyPush.fewEagerActors();
+    if (few !== undefined) return few.some((actor) => vv.get(actor) > this.sent.vv.get(actor));
+    return this.sent.isMissingAny(this.lazyPush.eagerActors(), vv);
   }
 
   /**

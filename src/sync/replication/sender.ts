@@ -32,6 +32,7 @@ import { SendScheduler } from '../bulk/send-scheduler.js';
 import type { Resume } from '../bulk/bulk-message.js';
 import type { Links } from '../links.js';
 import { unknownType } from '../membership/known-types.js';
+import type { Member } from '../membership/member.js';
 import type { Link } from '../link.js';
 import type { ReplicatorOptions } from '../options.js';
 import { encodeShortFrame } from '../wire/frame.js';
@@ -169,10 +170,14 @@ export class Sender {
   }
 
   /** Whether the peer requests the changes of this writer from this node. */
-  isSourceFor(peer: string, writer: string): boolean {
-    for (const [link, { lazyPush }] of this.#streams)
-      if (link.member?.node === peer) return lazyPush.isSourceOf(writer);
-    return false;
+  isSourceFor(peer: Member | undefined, writer: string): boolean {
+    const link = peer && this.#links.to(peer);
+    return link !== undefined && this.#streams.get(link)?.lazyPush.isSourceOf(writer) === true;
+  }
+
+  /** The number of links to admitted peers. */
+  get peerCount(): number {
+    return this.#streams.size;
   }
 
   receiveResume(link: Link, resume: Resume, now: number): void {

@@ -40,13 +40,21 @@ import { SendAllRequest } from './send-all-request.js';
 export type Selection = Omit<Want, 'version'>;
 
 export function isSameSelection(one: Selection, two: Selection): boolean {
-  return one.hold === two.hold && one.lazy.size === two.lazy.size && [...one.lazy].every((node) => two.lazy.has(node));
+  return one.hold === two.hold && isSameSet(one.lazy, two.lazy) && isSameSet(one.only, two.only);
+}
+
+function isSameSet(one: ReadonlySet<string> | undefined, two: ReadonlySet<string> | undefined): boolean {
+  if (one === two) return true;
+  return one !== undefined && one.size === two?.size && [...one].every((node) => two.has(node));
 }
 
 /** The minimum time for which a source chosen by rule 1 is kept, as a multiple of `lateAfterMs`. */
 const PINNED_LATE_PERIODS = 30;
 /** Number of selections per `lateAfterMs`. */
 const SELECTIONS_PER_LATE_PERIOD = 4;
+/** At most this many equally good peers are hashed to choose one of them. */
+const MAX_TIED = 64;
+const NO_NODES: ReadonlySet<string> = new Set();
 
 export class SourceSelection {
   readonly #ownName: string;
@@ -65,8 +73,10 @@ export class SourceSelection {
   readonly #pinned = new Map<string, { readonly source: string; readonly until: number }>();
   /** The peer, if any, that sends the changes of all nodes for a short time: see `requestAll`. */
   readonly #sendAll = new SendAllRequest();
-  /** Cache for one call of `select`: number of writes per node in each version vector. */
-  #writesByNodeCache = new Map<VersionVector, Map<string, number>>();
+  /** The nodes of this region that can be relays, and the relay of each writer among them. */
+  #relays = { among: NO_NODES, byWriter: new Map<string, string>() };
+  /** The actors of each node, as of `#actorsVersion`. */
+  readonly #actorsByNode = new Map<string, number[]>();
   /** The sum of this node's version vector at the last selection. `#expirePinned` detects new writes with it. */
   #dotsAtSelection = 0;
   /** Whether a link has changed, or a peer was requested to send everything, since the last selection. */
@@ -121,37 +131,80 @@ export class SourceSelection {
    * Selects the sources, and returns the content of the WANT for each peer, in the order of `peers`.
    * @param peers the connected peers, each with the version vector that it has reported (`acknowledged`)
    * @param vv this node's version vector
+   * @param isShort whether to name the writers that each peer should send, instead of those to omit
    */
-  select(peers: readonly Candidate[], vv: VersionVector, now: number, lateAfterMs: number): Selection[] {
+  select(
+    peers: readonly Candidate[],
+    vv: VersionVector,
+    now: number,
+    lateAfterMs: number,
+    isShort = false,
+  ): Selection[] {
     this.#isOutdated = false;
     this.#selectedAt = now;
-    this.#actorsVersion = this.#actors.version;
-    this.#writesByNodeCache = new Map();
+    if (this.#actorsVersion !== this.#actors.version) this.#indexActors();
     const onlySource = this.#catchUp.sourceFor(vv, peers, now, lateAfterMs);
-    if (onlySource !== undefined) return this.#selectForCatchUp(onlySource, peers, vv);
+    if (onlySource !== undefined) return this.#selectForCatchUp(onlySource, peers, vv, isShort);
 
     this.#sendAll.expire(now);
     this.#expirePinned(vv, now);
     if (now - this.#offeredAt >= lateAfterMs) this.#pinSourcesOfLateWriters(peers, vv, now, lateAfterMs);
-    const choices = Array.from(this.#writers(peers), (writer) => ({
-      writer,
-      source: this.#chooseSource(writer, peers),
-    }));
+    this.#updateRelays(peers);
+    const linked = new Set(peers.map(({ node }) => node));
+    const writers = [...this.#writers(peers)];
+    const bySource = new Map<string | undefined, Set<string>>();
+    for (const writer of writers) {
+      const source = this.#chooseSource(writer, linked.has(writer), peers);
+      bySource.set(source, (bySource.get(source) ?? new Set<string>()).add(writer));
+    }
     return peers.map(({ node: peer }) => {
       if (peer === this.#sendAll.peer) return { hold: false, lazy: new Set() };
-      const sentByOthers = choices.filter(({ source }) => source !== undefined && source !== peer);
-      return { hold: false, lazy: new Set(sentByOthers.map(({ writer }) => writer)) };
+      const only = bySource.get(peer) ?? NO_NODES;
+      // Any peer may have writes of an earlier process of this node, and the long form never omits those either.
+      if (isShort) return { hold: false, lazy: NO_NODES, only: new Set([this.#ownName, ...only]) };
+      return { hold: false, lazy: new Set(writers.filter((writer) => !only.has(writer))) };
     });
+  }
+
+  #indexActors(): void {
+    this.#actorsVersion = this.#actors.version;
+    this.#actorsByNode.clear();
+    for (let actor = 0; actor < this.#actors.size; actor++) {
+      const { node } = this.#actors.get(actor);
+      const actors = this.#actorsByNode.get(node);
+      if (actors === undefined) this.#actorsByNode.set(node, [actor]);
+      else actors.push(actor);
+    }
+  }
+
+  #updateRelays(peers: readonly Candidate[]): void {
+    const near = peers.filter(({ node, region }) => region === this.#region && this.#hasFinishedJoining(node));
+    const among = new Set([this.#ownName, ...near.map(({ node }) => node)]);
+    const hasFormerPeers = this.#relays.byWriter.size > peers.length + this.#actors.size;
+    if (hasFormerPeers || !isSameSet(among, this.#relays.among)) this.#relays = { among, byWriter: new Map() };
+  }
+
+  #relayOf(writer: string): string {
+    const { among, byWriter } = this.#relays;
+    const relay =
+      byWriter.get(writer) ??
+      rendezvous(
+        writer,
+        [...among].filter((node) => node !== writer),
+      );
+    byWriter.set(writer, relay);
+    return relay;
   }
 
   /**
    * While this node is far behind, `source` sends everything. Peers that could send the same backlog are put on hold,
    * and the remaining peers send only their own changes.
    */
-  #selectForCatchUp(source: string, peers: readonly Candidate[], vv: VersionVector): Selection[] {
+  #selectForCatchUp(source: string, peers: readonly Candidate[], vv: VersionVector, isShort: boolean): Selection[] {
     return peers.map((peer) => {
       if (peer.node === source) return { hold: false, lazy: new Set() };
       if (this.#catchUp.mustHold(peer, vv)) return { hold: true, lazy: new Set() };
+      if (isShort) return { hold: false, lazy: NO_NODES, only: new Set([this.#ownName, peer.node]) };
       const lazy = this.#writers(peers);
       lazy.delete(peer.node);
       return { hold: false, lazy };
@@ -192,19 +245,14 @@ export class SourceSelection {
   }
 
   /** Chooses a writer's source by the rules in the header, and pins it under rule 5. Undefined if there is no peer. */
-  #chooseSource(writer: string, peers: readonly Candidate[]): string | undefined {
+  #chooseSource(writer: string, isLinked: boolean, peers: readonly Candidate[]): string | undefined {
     // Rule 1, or an earlier choice by rule 5.
     const pinned = this.#pinned.get(writer);
     if (pinned !== undefined) return pinned.source;
     // Rule 2: a connected writer in this region sends its changes itself.
-    const isLinked = peers.some((peer) => peer.node === writer);
     if (isLinked && this.#regionOf(writer) === this.#region) return writer;
     // Rule 3: the writer's relay in this region forwards the changes.
-    const sameRegion = peers.filter((peer) => peer.region === this.#region && peer.node !== writer);
-    const relay = rendezvous(writer, [
-      this.#ownName,
-      ...sameRegion.map((peer) => peer.node).filter(this.#hasFinishedJoining),
-    ]);
+    const relay = this.#relayOf(writer);
     // Skip a relay that requests these changes from this node, as it may if it has no link to the writer. Otherwise the
     // two nodes would wait for each other.
     if (relay !== this.#ownName && !this.#isSourceFor(relay, writer)) return relay;
@@ -218,33 +266,15 @@ export class SourceSelection {
   }
 
   #peerWithMostWrites(writer: string, peers: readonly Candidate[]): string | undefined {
+    const actors = this.#actorsByNode.get(writer) ?? [];
+    const writes = peers.map(({ acknowledged }) => actors.reduce((sum, actor) => sum + acknowledged.get(actor), 0));
+    const most = Math.max(...writes);
+    const tied = peers
+      .filter((_, i) => writes[i] === most)
+      .slice(0, MAX_TIED)
+      .map(({ node }) => node);
     // Break ties by hashing. The key includes this node's name, so that different nodes choose different peers.
-    const winsTie = (node: string, rival: string): boolean =>
-      rendezvous(writer + this.#ownName, [node, rival]) === node;
-    let best: string | undefined;
-    let mostWrites = 0;
-    for (const { node, acknowledged } of peers) {
-      const writes = this.#writesOf(acknowledged, writer);
-      if (best === undefined || writes > mostWrites || (writes === mostWrites && winsTie(node, best))) {
-        best = node;
-        mostWrites = writes;
-      }
-    }
-    return best;
-  }
-
-  /** The number of writes of a node that a version vector contains: the sum over the node's actors. */
-  #writesOf(vv: VersionVector, writer: string): number {
-    let sums = this.#writesByNodeCache.get(vv);
-    if (sums === undefined) {
-      sums = new Map();
-      for (let actor = 0; actor < vv.dots.length; actor++) {
-        const { node } = this.#actors.get(actor);
-        sums.set(node, (sums.get(node) ?? 0) + vv.get(actor));
-      }
-      this.#writesByNodeCache.set(vv, sums);
-    }
-    return sums.get(writer) ?? 0;
+    return tied.length === 0 ? undefined : rendezvous(writer + this.#ownName, tied);
   }
 }
 

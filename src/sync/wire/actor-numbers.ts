@@ -46,7 +46,7 @@ const MIN_ISSUER_BYTES = 2;
 
 /** A definition by the peer. */
 interface DefinedActor {
-  readonly actor: Actor;
+  actor: Actor;
   issuers: Issuers;
   /** Index among the sender's definitions. */
   index: number;
@@ -61,7 +61,7 @@ export class ActorNumbers {
   /** Indexed by the sender's numbers. */
   readonly #byRemote: DefinedActor[] = [];
   /** Indexed by the local numbers. */
-  readonly #byLocal = new Map<number, DefinedActor>();
+  readonly #byLocal: DefinedActor[] = [];
   /** Number of the peer's definitions that were received without a gap; an ACK confirms them. */
   receivedDefinitions = 0;
   /** Number of local definitions that the peer has confirmed; later ones are repeated in every message. */
@@ -90,8 +90,11 @@ export class ActorNumbers {
     if (defined.local === undefined) {
       const { node, incarnation } = defined.actor;
       defined.local = this.#replica.actors.intern(node, incarnation);
-      this.#byLocal.set(defined.local, defined);
-      this.#addIssuers(defined);
+      this.#byLocal[defined.local] = defined;
+      // Every link has a definition of every actor, so they share the objects of the table where these are equal.
+      defined.actor = this.#replica.actors.get(defined.local);
+      if (!this.#mayDiverge(defined)) defined.issuers = this.#replica.actors.issuers(defined.local);
+      else this.#addIssuers(defined);
     }
     return defined.local;
   }
@@ -101,7 +104,8 @@ export class ActorNumbers {
    * with a dot that a restarted process has issued again.
    */
   checkClaimed(remote: number, n: number): void {
-    checkClaim(this.#replica, this.peer, claimOf(this.#byRemote[remote] as DefinedActor, n));
+    const defined = this.#byRemote[remote] as DefinedActor;
+    if (this.#mayDiverge(defined)) checkClaim(this.#replica, this.peer, claimOf(defined, n));
   }
 
   /**
@@ -109,7 +113,7 @@ export class ActorNumbers {
    * dots that a restarted process has announced it will issue again. Errors: DIVERGED_WRITES.
    */
   checkRaised(local: number, n: number): void {
-    const claim = claimOf(this.#byLocal.get(local) as DefinedActor, n);
+    const claim = claimOf(this.#byLocal[local] as DefinedActor, n);
     checkClaim(this.#replica, this.peer, claim);
     checkPendingReuse(this.#replica, this.peer, claim);
   }
@@ -120,11 +124,17 @@ export class ActorNumbers {
    * @param peerVector the peer's version vector, in local numbers
    */
   recheckDivergedWrites(peerVector: VersionVector): void {
-    const { version } = this.#replica.actors;
-    if (this.#checkedVersion === version) return;
-    this.#checkedVersion = version;
-    for (const [local, defined] of this.#byLocal)
-      checkClaim(this.#replica, this.peer, claimOf(defined, peerVector.get(local)));
+    const { actors } = this.#replica;
+    if (this.#checkedVersion === actors.version) return;
+    this.#checkedVersion = actors.version;
+    this.#byLocal.forEach((defined, local) => {
+      if (this.#mayDiverge(defined)) checkClaim(this.#replica, this.peer, claimOf(defined, peerVector.get(local)));
+    });
+  }
+
+  /** False in the usual case, in which neither node knows of a reuse of the actor, and so all checks would pass. */
+  #mayDiverge({ issuers, local }: DefinedActor): boolean {
+    return local === undefined || !isNeverReused(issuers) || !isNeverReused(this.#replica.actors.issuers(local));
   }
 
   /** Records that the peer's ACK has confirmed the first `count` local definitions. */
@@ -170,6 +180,11 @@ export class ActorNumbers {
     checkClaim(this.#replica, this.peer, claimOf(defined, 0));
     this.#replica.actors.addIssuers(defined.local as number, defined.issuers);
   }
+}
+
+/** Whether only the incarnation that names the actor has written as it. */
+function isNeverReused(issuers: Issuers): boolean {
+  return issuers.length === 1 && issuers[0]!.since === 0;
 }
 
 /** The claim to have all dots of an actor up to `n`. */

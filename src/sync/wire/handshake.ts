@@ -29,6 +29,9 @@ const MAGIC = 0x4d52474e;
 /** A `NamedDot` has four fields of at least one byte. */
 const MIN_NAMED_DOT_BYTES = 4;
 
+/** Precedes the optional field `tableHash`, to tell it from the fields that later versions add. */
+const TABLE_HASH = 1;
+
 export interface Hello {
   /** The newest and the oldest protocol version that the sender supports. */
   readonly protocol: number;
@@ -48,6 +51,8 @@ export interface Hello {
   readonly complete: boolean;
   /** The version vector. */
   readonly vv: readonly NamedDot[];
+  /** The hash of the sender's member table. Only the nodes of a large cluster send it (cluster-size.ts). */
+  readonly tableHash?: number;
 }
 
 /** An entry of a version vector: the name of an actor (node and incarnation), and its last dot `n`. */
@@ -80,6 +85,10 @@ export function writeHello(hello: Hello): Uint8Array {
     w.uint(n);
     writeIssuers(w, incarnation, issuers);
   }
+  if (hello.tableHash !== undefined) {
+    w.byte(TABLE_HASH);
+    w.uint(hello.tableHash);
+  }
   return w.finish();
 }
 
@@ -106,7 +115,8 @@ export function readHello(r: Reader): Hello {
   const complete = r.byte() === 1;
   const vv: NamedDot[] = [];
   for (let left = r.count(MIN_NAMED_DOT_BYTES); left > 0; left--) vv.push(readNamedDot(r));
-  return { protocol, oldestProtocol, cluster, node, incarnation, key, challenge, wall, hlc, complete, vv };
+  const hello = { protocol, oldestProtocol, cluster, node, incarnation, key, challenge, wall, hlc, complete, vv };
+  return r.left > 0 && r.byte() === TABLE_HASH ? { ...hello, tableHash: r.uint() } : hello;
 }
 
 function readNamedDot(r: Reader): NamedDot {

@@ -158,28 +158,44 @@ export interface Want {
   readonly hold: boolean;
   /** Nodes whose changes the sender gets from another peer. These changes should only be sent if they are late. */
   readonly lazy: ReadonlySet<string>;
+  /**
+   * The short form for large clusters: all nodes except these are lazy, and `lazy` is empty. A release that does not
+   * know the field therefore sends all changes, which costs only traffic.
+   */
+  readonly only?: ReadonlySet<string>;
 }
+
+/** The flags of a WANT. */
+const HOLD = 1;
+const HAS_ONLY = 2;
 
 export function writeWant(want: Want): Uint8Array {
   const w = new Writer();
   w.byte(WANT);
   w.uint(want.version);
-  w.byte(want.hold ? 1 : 0);
-  w.uint(want.lazy.size);
-  for (const node of want.lazy) w.string(node);
+  w.byte((want.hold ? HOLD : 0) | (want.only === undefined ? 0 : HAS_ONLY));
+  for (const nodes of want.only === undefined ? [want.lazy] : [want.lazy, want.only]) {
+    w.uint(nodes.size);
+    for (const node of nodes) w.string(node);
+  }
   return w.finish();
 }
 
 /** Errors: MALFORMED_MESSAGE. */
 export function readWant(r: Reader): Want {
   const version = r.uint();
-  const hold = (r.byte() & 1) === 1;
-  const lazy = new Set<string>();
+  const flags = r.byte();
+  const want = { version, hold: (flags & HOLD) !== 0, lazy: readNodes(r) };
+  return (flags & HAS_ONLY) === 0 ? want : { ...want, only: readNodes(r) };
+}
+
+function readNodes(r: Reader): Set<string> {
+  const nodes = new Set<string>();
   const count = r.count(/* minimum bytes per name */ 1);
   if (count > MAX_ACTORS)
     throw new MerganserError('MALFORMED_MESSAGE', `a WANT names ${count} nodes; the limit is ${MAX_ACTORS}`);
-  for (let left = count; left > 0; left--) lazy.add(r.string(MAX_NAME_BYTES));
-  return { version, hold, lazy };
+  for (let left = count; left > 0; left--) nodes.add(r.string(MAX_NAME_BYTES));
+  return nodes;
 }
 
 /** Limits of the texts in a GOODBYE. */

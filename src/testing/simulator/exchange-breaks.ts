@@ -106,7 +106,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
       const r = new Reader(bytes);
       r.byte(); // Skip the type of the message.
       // A WANT message requests a peer to hold back all changes (`hold`) or some (`lazy`). Clear both requests.
-      return writeWant({ ...readWant(r), hold: false, lazy: new Set() });
+      return writeWant({ version: readWant(r).version, hold: false, lazy: new Set() });
     }),
   },
   'never-apply-jointly': {

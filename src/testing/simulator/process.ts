@@ -165,6 +165,8 @@ export class Process {
       memory: { share: 0, isFull: false, hasRoomFor: () => !this.#lacksMemory(plan, now()) },
       // The backoff after a frame was refused for lack of memory.
       postponeMs: lateAfterMs,
+      // Some worlds with over three nodes follow the rules of large clusters, but with the usual intervals.
+      ...(plan.isCompressed && plan.nodes > 3 && { largeAbove: plan.nodes - 1 }),
       // A frame that forwards more than this many unreported writes of a node needs that node's confirmation.
       maxAhead: 3,
       newcomerMs: checksNewcomers ? 10 * lateAfterMs : 0,

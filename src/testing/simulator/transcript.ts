@@ -109,7 +109,8 @@ export function describeMessage(wireBytes: Uint8Array): string {
       return `GOODBYE ${code}: ${message}`;
     }
     case wire.WANT: {
-      const { hold, lazy } = wire.readWant(r);
+      const { hold, lazy, only } = wire.readWant(r);
+      if (only !== undefined) return `WANT only ${[...only].join(' ')}`;
       return hold ? 'WANT nothing' : `WANT all${lazy.size === 0 ? '' : ` but ${[...lazy].join(' ')}`}`;
     }
     case wire.BARRIER:

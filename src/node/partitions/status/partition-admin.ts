@@ -22,7 +22,7 @@ import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } fr
 /** The shortest interval between two publications of a node's figures. */
 const PUBLISH_MS = 1_000;
 /** All nodes receive them, so the interval grows with the cluster: together they publish at most ten times a second. */
-const PUBLISH_MS_PER_NODE = 100;
+export const PUBLISH_MS_PER_NODE = 100;
 
 export class PartitionAdmin implements PartitionAdminPort {
   /** The progress of the rebalance, as of the last publication. */
