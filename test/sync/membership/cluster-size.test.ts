@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
-import { MAX_MEMBERS, MAX_PARTITIONED_MEMBERS } from '../../../src/base/limits.js';
+import { MAX_PARTITIONED_MEMBERS } from '../../../src/base/limits.js';
 import { statementOf } from '../../../src/sync/membership/member-table.js';
 import { readTable } from '../../../src/sync/membership/table-message.js';
 import { readWant, TABLE, WANT } from '../../../src/sync/wire/message.js';
@@ -65,8 +65,7 @@ describe('a large cluster', () => {
     else lab.link(peer, node);
     lab.run(50);
     const { size, table } = node.replicator.membership;
-    if (isSeed) expect(table.size).toBe(2000);
-    else expect(table.size).toBeLessThanOrEqual(MAX_MEMBERS / 2);
+    expect(table.size).toBe(isSeed ? 2000 : 2);
     expect([size.slowdown, node.closed]).toEqual([1, []]);
   });
 });
