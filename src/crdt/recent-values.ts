@@ -33,10 +33,15 @@ export class RecentValues {
   /** The total `size` of all cached values. */
   #size = 0;
   #maxBytes = MAX_BYTES;
+  #places = PLACES;
 
-  /** Divides the memory among this many caches, such as those of a node's partitions. */
+  /**
+   * Divides the memory and the places among this many caches, such as those of a node's partitions. With more places,
+   * values would live long enough to become garbage in V8's old generation.
+   */
   shareAmong(caches: number): void {
     this.#maxBytes = Math.floor(MAX_BYTES / caches);
+    this.#places = Math.ceil(PLACES / caches);
   }
 
   /** Looks up the number in a slot. Returns undefined if the number is not a place, such as a reference to bytes. */
@@ -50,8 +55,13 @@ export class RecentValues {
    * @param evict must make the slot of the value at this place refer to bytes, and call `remove`
    */
   add(recent: Recent, evict: (place: number) => void): number {
+    // `shareAmong` may have shortened the ring.
+    for (let last = this.#values.length - 1; last > this.#places; last--) {
+      if (this.#values[last] !== undefined) evict(last);
+      this.#values.length = last;
+    }
     do {
-      this.#newest = (this.#newest % PLACES) + 1;
+      this.#newest = this.#newest < this.#places ? this.#newest + 1 : 1;
       if (this.#values[this.#newest] !== undefined) evict(this.#newest);
     } while (this.#size + recent.size > this.#maxBytes && this.#size > 0);
     this.#values[this.#newest] = recent;
