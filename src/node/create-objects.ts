@@ -120,7 +120,7 @@ function mayEnd(parts: Parts, { node }: Member): boolean {
 }
 
 /** The other nodes that are up, as far as this one knows. */
-export function runningMembers(parts: Parts): Member[] {
+export function runningMembers(parts: Pick<Parts, 'replicator' | 'driver'>): Member[] {
   return [...parts.replicator.membership.members.others()].filter(
     ({ down, stoppedAt }) => !down && stoppedAt === undefined,
   );

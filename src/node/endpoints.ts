@@ -15,16 +15,11 @@
 import type { Socket } from 'node:net';
 import type { ObjectStore } from '../objects/object-store.js';
 import type { Engine } from '../store/engine.js';
-import type { AccessControl } from './access/access-control.js';
 import { limitStranger } from './access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
-import type { ClientTally } from './clients/tally.js';
-import type { SessionQuota } from './clients/session-quota.js';
-import type { TurnQueue } from './clients/turn-queue.js';
 import { PARTITIONED_SHARE_MS, peerAddress } from './config.js';
 import type { Driver } from './driver.js';
-import type { InternalErrors } from './internal-errors.js';
 import type { Gateway, GatewayOptions } from './clients/gateway.js';
 import type { HttpSource } from './http/routes.js';
 import type { NodeWaits } from './clients/replication-waits.js';
@@ -35,7 +30,6 @@ import { objectBytes } from './http/objects/connection-signal.js';
 import { requestBytes } from './http/request-order.js';
 import type { NodeLog } from './log.js';
 import { transferBudget } from './memory/budgets.js';
-import type { ConnectionMemory } from './memory/connection-memory.js';
 import type { ResolvedOptions } from './node-options.js';
 import { deliverEviction, type EvictOrder, OrderRequests } from './peers/eviction-relay.js';
 import type { WebSocketTransport } from './peers/websocket-transport.js';
@@ -43,6 +37,7 @@ import type { S3Requests } from './s3/s3-requests.js';
 import type { RedisClients } from './redis/redis-clients.js';
 import type { DialFailure, NodeStatus, SeedStatus } from './status.js';
 import type { Refusal } from './readiness.js';
+import type { SharedParts } from './shared-parts.js';
 import { realTimers } from './timers.js';
 import type { Transport } from './peers/transport.js';
 
@@ -56,24 +51,13 @@ interface PeerAtLink {
 }
 
 /** The parts of the node that the endpoints use. */
-export interface EndpointsHost {
+export interface EndpointsHost extends SharedParts {
   readonly store: Engine;
   readonly objects: ObjectStore;
   /** Runs replication, and receives the events of all links. */
   readonly driver: Driver;
   readonly log: NodeLog;
-  readonly internalErrors: InternalErrors;
   readonly options: ResolvedOptions;
-  /** The memory budget for the buffers of connections. */
-  readonly connectionMemory: ConnectionMemory;
-  /** A separate budget for uploads and downloads of objects. */
-  readonly transferMemory: ConnectionMemory;
-  readonly access: AccessControl;
-  readonly turns: TurnQueue;
-  readonly tally: ClientTally;
-  /** Whether these are the endpoints of a partition's copy. */
-  readonly isCopy: boolean;
-  readonly quotas: Set<SessionQuota>;
   /** Milliseconds since the node became ready; negative if it is not. */
   readonly readyForMs: () => number;
 }
@@ -84,10 +68,16 @@ export interface EndpointsSource
   readonly waits: NodeWaits;
 }
 
+/** The handlers that use the store. The copy of a partition has only these, and its node calls them. */
+export type StoreHandlers = Pick<
+  ListenerHandlers,
+  'data' | 'doc' | 'client' | 'backup' | 'restore' | 'exportKeys' | 'importKeys' | 'digest'
+>;
+
 export class Endpoints implements Transport {
   readonly #host: EndpointsHost;
   // `open` and `serve` set the next five fields. They stay undefined in a node that serves no clients.
-  handlers: ListenerHandlers | undefined;
+  handlers: StoreHandlers | undefined;
   #listener: Listener | undefined;
   /** Keeps the sessions of clients, and executes their requests. */
   #gateway: Gateway | undefined;
@@ -147,40 +137,55 @@ export class Endpoints implements Transport {
     listener.serve(handlers);
   }
 
-  /** Creates the handlers for a listener. The copy of a partition has no listener: its node calls them. */
-  async open(source: EndpointsSource): Promise<ListenerHandlers> {
+  /** Creates the gateway and `handlers`. */
+  async openStore(source: EndpointsSource): Promise<StoreHandlers> {
     const { Gateway } = await import('./clients/gateway.js');
     const { DataRequests } = await import('./http/data/requests.js');
-    const { RedisClients } = await import('./redis/redis-clients.js');
-    const { objects, log, connectionMemory, isCopy } = this.#host;
-    const { waits, waitForCopies, fresh } = source;
-    const transport = await this.#loadTransport();
+    const { waits, waitForCopies, fresh, backup, restore, exportKeys, importKeys, digest } = source;
+    const { objects, connectionMemory } = this.#host;
     const gateway = new Gateway(this.#gatewayOptions(waits));
     const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
-    const redis = isCopy ? undefined : new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
     this.#gateway = gateway;
     this.#httpData = data;
-    this.redis = redis;
     this.handlers = {
-      ...source,
+      backup,
+      restore,
+      exportKeys,
+      importKeys,
+      digest,
+      data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
       ...this.#webSocketHandlers(gateway),
+    };
+    return this.handlers;
+  }
+
+  /** Like `openStore`, and creates all other handlers for a listener. */
+  async open(source: EndpointsSource): Promise<ListenerHandlers> {
+    const { RedisClients } = await import('./redis/redis-clients.js');
+    const { objects, log, connectionMemory, options } = this.#host;
+    const transport = await this.#loadTransport();
+    const ofStore = await this.openStore(source);
+    const gateway = this.#gateway as Gateway;
+    const redis = new RedisClients(gateway, connectionMemory, options.maxMemory);
+    this.redis = redis;
+    return {
+      ...source,
+      ...ofStore,
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
       slowCommands: () => gateway.slowLog.status,
       metrics: metricsLoader(gateway, source),
-      data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
       unavailable: () => gateway.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),
       // Clients of other protocols.
       s3: this.#s3Handler(objects, gateway),
-      redis: (socket) => redis?.accept(socket),
+      redis: (socket) => redis.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
       // Connections from other nodes.
       memberDialled: (from) => transport.refusals.noteDiallingMember(from),
       peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
       peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
     };
-    return this.handlers;
   }
 
   #gatewayOptions(waits: NodeWaits): GatewayOptions {

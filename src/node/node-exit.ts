@@ -177,10 +177,10 @@ export class NodeExit {
    * objects must be handed over, because no disk keeps them.
    */
   async #secureDataWhileServing(requestedAt: number): Promise<boolean> {
-    const { departure, driver, history, objects, readiness, replicator } = this.#parts;
+    const { departure, driver, objects, readiness, replicator, role } = this.#parts;
     const { stopMs } = this.#options;
     readiness.stop();
-    history.stop();
+    role.beginStop?.();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
     // `close` may be called inside a transaction. Let the transaction end first, so that the flush below does not send
     // or save uncommitted changes.
@@ -220,13 +220,13 @@ export class NodeExit {
 
   /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
   async #releaseResources(isSaved: boolean): Promise<void> {
-    const { access, endpoints, memory } = this.#parts;
+    const { endpoints, memory, role } = this.#parts;
     // Refuse new links first, because closing the folder can take seconds. A peer that reconnected meanwhile would
     // assume that this node is running again.
     endpoints.refusePeers();
     this.closeFailure = (await this.#closeDiskInTime(isSaved)) ?? this.closeFailure;
     memory.close();
-    if (this.#parts.host === undefined) access.unwatch();
+    role.stop?.();
     await endpoints.closeAll();
   }
 

@@ -13,6 +13,8 @@
  * dependencies, the larger ones in the `#make…` methods. Parts that need each other are connected by callbacks, which
  * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
  *
+ * The copy of a partition consists of the same parts. What differs between it and a node is in their *roles* (role.ts).
+ *
  * Terms that the callbacks use:
  *
  *   `vv`            this node's version vector: for each actor (author of writes), the number of writes received
@@ -29,36 +31,34 @@ import type { PeerStatus, PeerSupply } from '../sync/peer-status.js';
 import { Replicator } from '../sync/replicator.js';
 import { AccessControl } from './access/access-control.js';
 import type { Credentials } from './access/credentials.js';
-import { Tokens } from './access/tokens.js';
-import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
 import { ClientTally } from './clients/tally.js';
 import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
-import { MAX_PARTITIONED_MEMBERS } from '../base/limits.js';
-import { checkName, type ListenAddress, PARTITIONED_SHARE_MS } from './config.js';
-import { createObjects, hashOfBucket, runningMembers } from './create-objects.js';
+import { checkName, type ListenAddress } from './config.js';
+import { createObjects } from './create-objects.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
 import { Driver } from './driver.js';
 import { Endpoints } from './endpoints.js';
-import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import { connectionBudget, connectionLimit, ghostBudget, keyBudget, transferBudget } from './memory/budgets.js';
+import { ghostBudget, keyBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
+import { NodeRole } from './node-role.js';
 import { RELEASE } from './package-folder.js';
 import type { OpenedStorage } from './object-storage.js';
+import { CopyRole } from './partitions/copy-role.js';
 import type { CopyHost, PartitionsPort } from './partitions/ports.js';
 import { Deflation } from './peers/deflate.js';
 import { advertisedAddresses } from './peers/advertised-addresses.js';
-import { MemberDialler } from './peers/member-dialler.js';
 import { newIdentity } from './peers/identity.js';
 import { reachabilityProblems } from './reachability.js';
 import { Readiness } from './readiness.js';
 import { handleEvent } from './replicator-events.js';
+import type { Role } from './role.js';
 import type { DialFailure, DialledPeer } from './status.js';
 import { Backups } from './storage/backups.js';
 import type { Folder } from './storage/disk.js';
@@ -66,7 +66,6 @@ import { StoredData } from './storage/stored-data.js';
 import { realTimers } from './timers.js';
 import { describeTransfer } from './transfer-progress.js';
 import { Waits } from './waits.js';
-import { thisThread } from './this-thread.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -86,24 +85,11 @@ export interface NodeResources {
   readonly host?: CopyHost;
 }
 
-/**
- * Copies of partitions are compared less often than whole nodes, so that an idle link stays quiet. They also wait longer
- * before they repeat anything, because their messages queue behind those of all other copies. The node detects a link
- * that is really silent, and ends its channels.
- */
-const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000, gossipMs: 2_000 };
-/** A node that receives a partition also serves clients, which wait while it decodes a chunk. */
-const COPY_CHUNK_CELLS = 500;
 /** Most partitions have no bounded counter, and frequent checks of their rights would take a quarter of each step. */
 const COPY_RIGHTS_CHECK_MS = 1_000;
-/** The options for the replicator of a cluster store. */
-const CLUSTER_STORE = { hasChannels: true, maxMembers: MAX_PARTITIONED_MEMBERS, largeAbove: 100 };
-/** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
-const RESTING_MEMORY_SHARE = 0.6;
-/** Their journals are compacted earlier, or a node with little data would read gigabytes at its start. */
-const COPY_CHECKPOINT_BYTES = 4 << 20;
 
 export class NodeParts {
+  readonly role: Role;
   readonly engine: Engine;
   readonly replicator: Replicator;
   readonly driver: Driver;
@@ -118,8 +104,6 @@ export class NodeParts {
 
   /** Decides when the starting node may serve clients. */
   readonly readiness: Readiness;
-  /** Selects the members that this node dials besides its seeds. */
-  readonly memberDialler: MemberDialler;
   /** Promises that wait for replication. */
   readonly waits: Waits;
   /** Computes the digest of all data, on request. */
@@ -131,8 +115,6 @@ export class NodeParts {
   readonly departure: Departure;
   /** Logs unexpected errors. */
   readonly internalErrors: InternalErrors;
-  /** Recent measurements of the node and its peers. */
-  readonly history: History;
   /** Checks the credentials and permissions of clients. */
   readonly access: AccessControl;
   /** The work of clients that was postponed to later turns of the event loop. */
@@ -144,8 +126,7 @@ export class NodeParts {
   readonly host: CopyHost | undefined;
   /** Set by `createNode` for a node with partitions. */
   partitions: PartitionsPort | undefined;
-  /** Whether a member ends together with this node. Never for a copy, which can move to another thread. */
-  readonly isSibling = (node: string): boolean => this.host === undefined && thisThread.isSibling(node);
+  readonly isSibling: Role['isSibling'];
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
@@ -156,8 +137,6 @@ export class NodeParts {
    * then waits less for other members (readiness.ts). `MerganserNode.start` sets it.
    */
   hasOwnData = false;
-  /** The members from which this joining node expects data. Saved on disk, so that the wait survives a restart. */
-  readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;
   readonly #storage: OpenedStorage;
   #objects: Objects | undefined;
@@ -165,50 +144,40 @@ export class NodeParts {
 
   constructor(options: ResolvedOptions, resources: NodeResources) {
     const { listening, folder, credentials, storage, host } = resources;
-    const { log, dropAfterMs, maxMemory } = options;
+    const { log, dropAfterMs } = options;
     this.#options = options;
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
-    this.internalErrors = host?.internalErrors ?? new InternalErrors(log);
-    this.turns = host?.turns ?? new TurnQueue(options.partitions > 1 ? PARTITIONED_SHARE_MS : undefined);
-    this.tally = host?.tally ?? new ClientTally();
-    this.quotas = host?.quotas ?? new Set();
+    this.#storage = storage;
     this.host = host;
 
     // The data, in memory and on disk.
     const engine = makeEngine(options, resources);
     this.engine = engine;
     this.memory = this.#makeMemoryControl(folder);
-    // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
-    const budget = (): number =>
-      connectionBudget(maxMemory, this.memory.releasableBytes + this.engine.replica.snapshotCopies.bytes);
-    const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
-    this.connectionMemory = host?.connectionMemory ?? new ConnectionMemory(budget, log, clientLimit);
-    this.transferMemory = host?.transferMemory ?? new ConnectionMemory(() => transferBudget(maxMemory), log);
+    const role = host === undefined ? new NodeRole(this, options, credentials, storage) : new CopyRole(this, host);
+    this.role = role;
+    this.isSibling = role.isSibling;
+    this.internalErrors = role.shared.internalErrors;
+    this.turns = role.shared.turns;
+    this.tally = role.shared.tally;
+    this.quotas = role.shared.quotas;
+    this.connectionMemory = role.shared.connectionMemory;
+    this.transferMemory = role.shared.transferMemory;
+    this.access = role.shared.access;
     this.dataFolder = folder && this.#makeStoredData(folder);
-    // Access tokens expire by `likelyTime`: the wall clock, unless it has jumped and another node contradicts it.
-    const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
     this.backups = this.#makeBackups(credentials);
 
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
-    this.access = host?.access ?? new AccessControl({ credentials, tokens, timers: realTimers, log });
-    this.#storage = storage;
     this.endpoints = new Endpoints({
+      ...role.shared,
       store: engine,
-      objects: (host ?? this).objects,
+      objects: role.objects,
       driver: this.driver,
       log,
-      internalErrors: this.internalErrors,
       options,
-      connectionMemory: this.connectionMemory,
-      transferMemory: this.transferMemory,
-      access: this.access,
-      turns: this.turns,
-      tally: this.tally,
-      isCopy: resources.host !== undefined,
-      quotas: this.quotas,
       readyForMs: () => this.readiness.readyForMs,
     });
 
@@ -227,12 +196,7 @@ export class NodeParts {
       isCopy: host !== undefined,
       isSibling,
     });
-    this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
-      this.internalErrors.reportRejection(this.endpoints.dialMembers(urls)),
-    );
-    this.#awaitedMembers = new AwaitedMembers(replicator.membership, this.dataFolder?.members);
     this.readiness = this.#makeReadiness();
-    this.history = this.#makeHistory();
   }
 
   /** Created at the first use, because the copy of a partition needs it only for documents with a backing store. */
@@ -284,22 +248,14 @@ export class NodeParts {
       .map((member) => this.replicator.supplyOf(member));
   }
 
-  /** The members that are known only from the data folder, have an address, and have had no failed dial attempt yet. */
-  #untriedMembers(): string[] {
-    const { unmet } = this.replicator.membership.savedMembers;
-    const isUntried = (addresses: readonly string[]): boolean =>
-      addresses.length > 0 && this.endpoints.dialFailure(addresses) === undefined;
-    return unmet.filter(({ addresses }) => isUntried(addresses)).map(({ node }) => node);
-  }
-
   /** Why dialling a peer has failed. Undefined if the peer is connected, or if no attempt has failed. */
   #dialFailure({ node, link }: PeerStatus): DialFailure | undefined {
     const addresses = this.replicator.membership.table.get(node)?.addresses ?? [];
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, credentials, storage, host }: NodeResources): Replicator {
-    const { partitions, region, compress } = this.#options;
+  #makeReplicator({ isTemporary, listening, credentials }: NodeResources): Replicator {
+    const { region, compress } = this.#options;
     return new Replicator(this.engine, {
       identity: newIdentity(),
       cluster: qualifiedCluster(this.#options),
@@ -307,18 +263,13 @@ export class NodeParts {
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
-      buckets: (host ?? storage).backed.map(({ bucket }) => hashOfBucket(bucket)),
-      isFirst: host?.knowsAllCopies ?? (() => this.isBootstrapped),
-      // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
-      mayReuseActor: host?.mayReuseActor ?? (() => partitions === 1),
-      ...(partitions > 1 && host === undefined && CLUSTER_STORE),
-      ...(host && { ...COPY_TIMES, chunkCells: COPY_CHUNK_CELLS, isKnownAlive: host.isKnownAlive }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: Date.now,
       compression: new Deflation(compress),
       memory: this.memory.limit,
       ...(this.dataFolder && { disk: this.dataFolder.journal }),
+      ...this.role.replicatorOptions(),
     });
   }
 
@@ -333,7 +284,7 @@ export class NodeParts {
   }
 
   #makeStoredData(folder: Folder): StoredData {
-    const { fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
+    const { fsync, acceptDamage, maxMemory, log } = this.#options;
     return new StoredData({
       folder,
       store: this.engine,
@@ -342,12 +293,11 @@ export class NodeParts {
       log,
       onSynced: () => this.driver.notifySoon(),
       isAlone: () => this.isAlone,
-      hasSeeds: join.length > 0 || this.host?.hasOtherHolders === true,
       acceptDamage,
-      ...(this.host && { checkpointBytes: COPY_CHECKPOINT_BYTES }),
       checkMemory: () => this.memory.checkWhileLoading(),
       // The copies of partitions read their journals at the same time.
       ghostBytes: ghostBudget(maxMemory) / this.#options.partitions,
+      ...this.role.storageOptions(),
     });
   }
 
@@ -359,7 +309,7 @@ export class NodeParts {
       secret,
       log,
       connectionMemory: this.connectionMemory,
-      hasUnbackedObjects: async () => this.host === undefined && this.objects.hasUnbackedObjects(),
+      hasUnbackedObjects: () => this.role.hasUnbackedObjects(),
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
         const { members, savedMembers } = this.replicator.membership;
@@ -371,14 +321,6 @@ export class NodeParts {
     });
   }
 
-  #makeHistory(): History {
-    const { node } = this.engine.replica;
-    const { region } = this.#options;
-    const peers = () => this.partitions?.admin.peers(this.peers()) ?? this.peers();
-    const measure = () => ({ node, region, memoryShare: this.memory.limit.share, peers: peers() });
-    return new History(realTimers, Date.now, measure);
-  }
-
   #makeDriver(): Driver {
     const { log, flushMs, ended } = this.#options;
     return new Driver({
@@ -387,81 +329,42 @@ export class NodeParts {
       journal: this.dataFolder?.journal,
       memberFile: this.dataFolder?.members,
       flushMs,
-      transport: this.host?.transport ?? {
-        send: (link, bytes) => this.endpoints.send(link, bytes),
-        close: (link, code, message) => this.endpoints.close(link, code, message),
-      },
       onEvent: (event) => {
         if (['down', 'evicted', 'left'].includes(event.event)) this.#objects?.noteLostNode();
         const { endpoints, internalErrors, replicator } = this;
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
-      relayEviction: (order) => {
-        // Each copy of a partition derives its evictions by itself.
-        if (this.host === undefined) this.internalErrors.reportRejection(this.endpoints.relayEviction(order));
-      },
-      fetchEvictions: (link) => this.internalErrors.reportRejection(this.endpoints.fetchEvictions(link)),
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
-      onChannels: (link, items) => this.partitions?.received(link, items),
-      group: this.host?.drivers,
-      needsIdleSteps: () =>
-        !this.readiness.isReady ||
-        this.waits.hasPending ||
-        this.engine.replica.expiryIndex.count > 0 ||
-        this.memory.limit.share > RESTING_MEMORY_SHARE,
-      onWritable: () => this.partitions?.writableChanged(),
+      ...this.role.driverOptions(),
     });
   }
 
   /** Gives `Readiness` the facts from which it decides whether the starting node must still wait. */
   #makeReadiness(): Readiness {
-    const { join, joinMs, returnMs, log, region } = this.#options;
+    const { joinMs, returnMs, log, region } = this.#options;
     const { node } = this.engine.replica;
     const { membership, actorReuse } = this.replicator;
-    // An empty list of seeds (`--join none`) means that the node must not wait for others. An omitted list does not.
-    const joinsNone = join?.length === 0;
-    // `diallingMember` is a node that has dialled this one, claiming to know it as a member. The claim is not
-    // authenticated, so it may delay the start only if this node would otherwise serve an empty store.
-    const needsData = (): boolean => !joinsNone && this.engine.replica.vv.dots.every((writes) => writes === 0);
     return new Readiness({
       timers: realTimers,
       joinMs,
       returnMs,
-      seeds: () => this.endpoints.seeds(),
       peers: () => this.#supplies(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
-      hasOwnData: this.host?.isComplete ?? (() => this.hasOwnData),
-      copyBlocker: this.host?.blocker,
-      // The members that have reported writes which this node lacks, to this run or before a restart.
-      membersAhead: () => [
-        ...membership.members.membersAhead(this.engine.replica.vv),
-        ...(this.isAlone || joinsNone ? [] : this.#awaitedMembers.fromEarlierRun),
-      ],
       predatesData: (member) => this.#predatesData(member),
-      // A joining node is *searching* while it may still find a member with data.
-      searching: () => (this.host === undefined ? membership.searching : []),
-      announceSearch: (searching) => {
-        if (!this.host) this.driver.changeMembership((_, now) => membership.announceSearching(searching, now));
-      },
-      refusal: () => this.endpoints.recentLinkRefusal,
-      diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
-      untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
-      // A lack of memory delays the start only if no other member is full too. A copy of a partition may be the
-      // last one, so it serves anyway.
-      soleMemoryShortage: () =>
-        !this.host && this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
       transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
       ready: (missingSeeds) => {
         for (const { url, trouble } of missingSeeds) log.warn({ seed: url, trouble }, 'serving without a seed');
         log.info({ node, region, release: RELEASE }, 'ready');
-        this.#beginServing();
+        this.role.beginServing?.();
+        this.driver.changeMembership((_, now) => membership.announceServing(now));
       },
+      ...this.role.readinessOptions(),
     });
   }
 
@@ -476,23 +379,10 @@ export class NodeParts {
     return vv.dots.every((writes, actor) => writes === 0 || memberStart < actors.get(actor).incarnation);
   }
 
-  /** Called when the node becomes ready. Announces that to the members, and resumes the uploads of the previous run. */
-  #beginServing(): void {
-    const { membership } = this.replicator;
-    this.#awaitedMembers.forget();
-    this.driver.changeMembership((_, now) => membership.announceServing(now));
-    if (this.host !== undefined) return;
-    for (const problem of this.reachabilityProblems()) this.#options.log.warn({}, problem);
-    const areAllMembersUp = runningMembers(this).length === [...membership.members.others()].length;
-    // Defer these tasks to a later turn, because this method runs inside a step of the driver.
-    realTimers.after(0, () => this.internalErrors.reportRejection(this.objects.resume(areAllMembersUp)));
-    realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
-  }
-
   /** The last part of each step of the driver. */
   #finishStep(): void {
     const now = this.driver.now();
-    this.memory.check(/* mayMeasure */ this.host?.drivers.claimMeasurement(now));
+    this.memory.check(this.role.mayMeasureMemory(now));
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
@@ -501,9 +391,7 @@ export class NodeParts {
     // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
-    if (this.host !== undefined) return;
-    if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
-    this.memberDialler.check(now);
+    this.role.finishStep?.(now);
   }
 }
 

@@ -91,7 +91,7 @@ export class MerganserNode {
     this.#log = options.log;
     this.#parts = new NodeParts(options, resources);
     this.#exit = new NodeExit(resources.name, options, this.#parts, resources.isTemporary);
-    this.objects = (resources.host ?? this.#parts).objects;
+    this.objects = this.#parts.role.objects;
     this.name = resources.name;
     this.region = options.region;
     this.cluster = options.cluster;
@@ -134,10 +134,10 @@ export class MerganserNode {
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
-    if (listener !== undefined || host !== undefined) {
+    if (listener !== undefined) {
       const handlers = await endpoints.open(this.#httpSource());
-      if (listener !== undefined) endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
-    }
+      endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
+    } else if (host !== undefined) await endpoints.openStore(this.#httpSource());
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
@@ -147,13 +147,11 @@ export class MerganserNode {
   }
 
   #startBackgroundWork(): void {
-    const { access, history, host, internalErrors, readiness } = this.#parts;
-    if (host === undefined) access.watch();
-    // The copy of a partition has no objects, but saves its documents in the buckets of its node.
-    if (host === undefined || host.backed.length > 0)
+    const { internalErrors, readiness, role } = this.#parts;
+    role.start?.();
+    if (role.hasObjectWork)
       this.#exit.stopObjects = runObjectStorage(this.#parts.objects, internalErrors, () => this.#mayRunObjectWork);
     readiness.begin();
-    if (host === undefined) history.start();
   }
 
   /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
@@ -516,7 +514,7 @@ export class MerganserNode {
       status: () => this.status(),
       reportError: (error) => internalErrors.report(error),
       digest: () => this.digest(),
-      history: () => this.#parts.history.report(),
+      history: () => this.#parts.role.shared.history.report(),
       vv: () => engine.vv(),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
@@ -540,7 +538,7 @@ export class MerganserNode {
       },
       waitForCopies: (copies, options) => waits.waitForCopies(copies, options),
       fresh: (options) => waits.fresh(options),
-      objects: (this.#parts.host ?? this.#parts).objects,
+      objects: this.#parts.role.objects,
       access: this.#parts.access,
       log: this.#log,
       ...(this.#parts.host === undefined && thisProcess.requests?.(this)),

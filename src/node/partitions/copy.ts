@@ -14,7 +14,7 @@ import { hasLeftOrWasEvicted, type IncarnationId } from '../../sync/membership/m
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { Gateway } from '../clients/gateway.js';
 import type { DriverGroup } from '../driver-group.js';
-import type { ListenerHandlers } from '../http/listener.js';
+import type { StoreHandlers } from '../endpoints.js';
 import type { NodeLog } from '../log.js';
 import { MerganserNode } from '../node.js';
 import type { ResolvedOptions } from '../node-options.js';
@@ -106,8 +106,8 @@ export class Copy {
   }
 
   /** Serves clients and operators, as the handlers of a node's listener do. */
-  get handlers(): ListenerHandlers {
-    return this.parts.endpoints.handlers as ListenerHandlers;
+  get handlers(): StoreHandlers {
+    return this.parts.endpoints.handlers as StoreHandlers;
   }
 
   get gateway(): Gateway {
@@ -159,19 +159,12 @@ export class Copy {
 
   #asHost(): CopyHost {
     const { host, map, resources } = this.#context;
-    const { access, memory, connectionMemory, transferMemory, internalErrors, turns } = host;
     const holders = map().holders(this.partition);
     return {
-      access,
-      memory,
-      connectionMemory,
-      transferMemory,
-      internalErrors,
-      turns,
+      shared: host.role.shared,
+      memory: host.memory,
       drivers: this.#context.drivers,
       cellGroup: this.#context.cellGroup,
-      tally: host.tally,
-      quotas: host.quotas,
       objects: host.objects,
       backed: resources.storage.backed,
       hasKey: (key) => partitionOfKey(key, this.#context.options.partitions) === this.partition,

@@ -8,19 +8,14 @@ import type { ExactDigest } from '../../store/exact-digest.js';
 import type { Store } from '../../store/store.js';
 import type { IncarnationId } from '../../sync/membership/member-table.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
-import type { AccessControl } from '../access/access-control.js';
-import type { ClientTally } from '../clients/tally.js';
-import type { TurnQueue } from '../clients/turn-queue.js';
 import type { DriverGroup } from '../driver-group.js';
-import type { SessionQuota } from '../clients/session-quota.js';
 import type { CollectionBacking } from '../collection-backing.js';
 import type { BackupSource } from '../http/backup.js';
 import type { ListenerHandlers } from '../http/listener.js';
 import type { PartitionOrders } from '../http/partition-routes.js';
-import type { InternalErrors } from '../internal-errors.js';
-import type { ConnectionMemory } from '../memory/connection-memory.js';
 import type { MemoryControl } from '../memory/memory-control.js';
 import type { Transport } from '../peers/transport.js';
+import type { SharedParts } from '../shared-parts.js';
 import type { DialledPeer, NodeStatus } from '../status.js';
 import type { StatusSource } from '../status-source.js';
 import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../waits.js';
@@ -89,16 +84,10 @@ export interface PartitionsPort {
 
 /** What the copy of a partition gets from its node. */
 export interface CopyHost {
-  readonly access: AccessControl;
+  readonly shared: SharedParts;
   readonly memory: MemoryControl;
-  readonly connectionMemory: ConnectionMemory;
-  readonly transferMemory: ConnectionMemory;
-  readonly internalErrors: InternalErrors;
   readonly drivers: DriverGroup;
   readonly cellGroup: CellGroup;
-  readonly turns: TurnQueue;
-  readonly tally: ClientTally;
-  readonly quotas: Set<SessionQuota>;
   /** The object storage of the node, and its buckets with a backing store. The copy saves its documents there. */
   readonly objects: Objects;
   readonly backed: readonly { readonly bucket: string }[];
