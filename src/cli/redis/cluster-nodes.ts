@@ -35,7 +35,8 @@ export class ClusterNodes {
     if (!(await this.isCluster())) return { nodes: [this.#first], layout: '' };
     const slots = await this.#first.cluster('SLOTS');
     const ranges = slots.map(([first, last, master]) => ({ first, last, host: master![0], port: master![1] }));
-    if (ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0) < HASH_SLOTS)
+    const hasFailedSlots = /^cluster_slots_fail:[1-9]/m.test(await this.#first.cluster('INFO'));
+    if (hasFailedSlots || ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0) < HASH_SLOTS)
       throw new MerganserError('PARTITION_UNAVAILABLE', 'no node serves a part of the source: start all its nodes');
     const nodes = new Set(ranges.map(({ host, port }) => this.#connectionTo(host, port)));
     return { nodes: [...nodes], layout: JSON.stringify(ranges) };

@@ -69,6 +69,11 @@ export interface Route extends ClientRoute {
    * Errors: MOVED, CROSSSLOT, TRYAGAIN, CLUSTERDOWN.
    */
   enter(command: Command, request: Request): boolean;
+  /**
+   * Whether a node that stops or is drained executes a request, which it does only to send the client elsewhere.
+   * Errors for a request with keys: MOVED, CROSSSLOT, TRYAGAIN, CLUSTERDOWN.
+   */
+  servesWhileStopping(command: Command, request: Request): boolean;
   /** Called when no command is running or blocked. */
   release(): void;
   close(): void;

@@ -49,7 +49,7 @@ export function execute(context: Context, request: Request, isAfterRemoval = fal
   request.wasQuick = false;
   try {
     named = commandOf(request);
-    checkClientState(context, named);
+    checkClientState(context, named, request);
     client.lastCommand = named.name;
     const { command } = named;
     if (context.route !== undefined && !isAfterRemoval && !context.route.enter(command, request)) return undefined;
@@ -242,13 +242,15 @@ function checkArity({ name, command }: NamedCommand, count: number): void {
 }
 
 /** Errors: NOAUTH before authentication, LOADING while the node serves no clients, ERR for a subscriber. */
-function checkClientState({ client, server }: Context, { name, command }: NamedCommand): void {
+function checkClientState({ client, route, server }: Context, { name, command }: NamedCommand, request: Request): void {
   if (command.allowsAnonymous !== true) {
     if (!client.isAuthenticated) throw new RedisError('NOAUTH Authentication required.');
     // `refusal` is set while the node serves no clients, for example while it stops. The commands of a running EXEC
     // (`mustFinishCommand`) are exempt, so that the transaction does not stay half done.
-    if (server.refusal !== undefined && command.isAlwaysServed !== true && !client.mustFinishCommand)
-      throw server.refusal;
+    if (server.refusal !== undefined && command.isAlwaysServed !== true && !client.mustFinishCommand) {
+      const isServed = server.refusal.code === 'SHUTTING_DOWN' && route?.servesWhileStopping(command, request) === true;
+      if (!isServed) throw server.refusal;
+    }
   }
   if (client.respVersion === 2 && client.isSubscribed && command.isForSubscribers !== true) {
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';

@@ -36,9 +36,10 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     maxmemory: settings.maxMemory,
     maxmemory_policy: 'noeviction',
   }),
-  Persistence: ({ refusal }) => ({
+  Persistence: ({ cluster, refusal }) => ({
     // `refusal` is set while the node serves no clients, for any reason.
-    loading: refusal === undefined ? 0 : 1,
+    // Clients wait while this is 1, so a cluster node that stops could not redirect them.
+    loading: refusal === undefined || (cluster !== undefined && refusal.code === 'SHUTTING_DOWN') ? 0 : 1,
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,
   }),

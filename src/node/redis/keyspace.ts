@@ -13,6 +13,8 @@ export class Keyspace {
   /** The clients that are blocked in commands such as BLPOP. */
   readonly waiting: WaitingClients;
   readonly keyEvents: KeyEvents;
+  /** Whether this copy has the role of master. */
+  isMaster = false;
   /** Whether commands wait, because the partition is getting another master (cluster/master-changes.ts). */
   isPaused = false;
   /** Clients up to this ID get MOVED, because they have connected before this copy ceased to be the master. */

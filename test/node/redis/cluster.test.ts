@@ -112,6 +112,45 @@ describe('a node with partitions', () => {
     await expect.poll(() => errorOf(client.call('GET', key))).toMatch(/^CLUSTERDOWN .* only at b/);
     expect(await errorOf(client.call('KEYS', '*'))).toMatch(/^CLUSTERDOWN/);
     expect(await client.call('INCR', aKeyAt(a))).toBe(1);
+    // Clients fail on a gap in the hash slots (redis/redis-py#2988).
+    expect(await client.call('CLUSTER', 'SLOTS')).toEqual([[0, 16_383, expect.anything()]]);
+    expect(await client.call('CLUSTER', 'INFO')).toMatch(/cluster_slots_fail:[1-9]/);
+  });
+
+  it('redirects the clients that still come after a drain (Nordix/hiredis-cluster#85)', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    const key = aKeyAt(b);
+    await b.drain();
+    const client = await clientOf(b);
+    const [get, multi, queued, exec, ping] = await send(client, `GET ${key}`, 'MULTI', `INCR ${key}`, 'EXEC', 'PING');
+    expect([get, multi, queued]).toEqual([moved(key, a), 'OK', moved(key, a)]);
+    expect([exec, ping].map((reply) => (reply as Error).message.split(' ')[0])).toEqual(['EXECABORT', 'LOADING']);
+    expect(await client.call('INFO')).toContain('\nloading:0');
+    expect(await client.call('CLUSTER', 'SLOTS')).toHaveLength(1);
+  });
+
+  it('executes commands only at the master, even if the next master learns late of its role', async () => {
+    withoutFailureDetection();
+    const [a, b] = await aRegion(['a', 'b', 'c'], { copies: 2 });
+    const key = KEYS.find((one) => !partitionsOf(a).map.placement[partitionsOf(a).of(one)]!.includes('c'))!;
+    const partition = partitionsOf(a).of(key);
+    const [master, next] = partitionsOf(a).map.placement[partition]![0] === 'a' ? [a, b] : [b, a];
+    const [atMaster, atNext] = [await clientOf(master), await clientOf(next)];
+    expect(await atMaster.call('INCR', key)).toBe(1);
+    await next.fresh();
+    expect(await atNext.call('INCR', key)).toEqual(moved(key, master));
+    const popped = (await clientOf(master)).call('BLPOP', `{${key}}list`, '0');
+    await expect.poll(() => atMaster.call('INFO')).toContain('blocked_clients:1');
+    const steps = vi.spyOn(partitionsOf(next), 'step').mockReturnValue();
+    partitionsOf(master).announce('stopping');
+    expect(await popped).toEqual(moved(key, next));
+    await next.fresh();
+    // Both nodes wait, because clients give up after a few redirections back and forth.
+    const replies = [atMaster.call('INCR', key), atNext.call('INCR', key)];
+    const pings = Promise.all([master, next].map(async (node) => (await clientOf(node)).call('PING')));
+    expect(await Promise.race([...replies, pings])).toEqual(['PONG', 'PONG']);
+    steps.mockRestore();
+    expect(await Promise.all(replies)).toEqual([moved(key, next), 2]);
   });
 
   it('shares messages, notifications and functions with the other nodes', async () => {

@@ -21,6 +21,8 @@ import type { Keyspaces, KeyspaceUser } from './keyspaces.js';
 const NO_HASH_SLOT = -1;
 const MAX_QUOTED_CHARACTERS = 128;
 const USE_HASH_TAG = 'give them the same hash tag, as in {user:7}:name and {user:7}:calls';
+/** Clients need these to follow a redirection. EXEC executes nothing at a node that stops. */
+const SERVED_WHILE_STOPPING: ReadonlySet<string> = new Set(['cluster', 'readonly', 'multi', 'exec', 'discard']);
 /** Replaces the watch of a key whose partition has another master now. */
 const MOVED_WATCH: KeyWatch = { hasChanged: () => true, end: () => undefined };
 
@@ -64,6 +66,16 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     if (client.queue.length === 0) this.#queued = undefined;
     if (command === TRANSACTIONS.exec) return this.#selectForExec();
     return this.#select(command.isNeverQueued === true ? NO_HASH_SLOT : this.#hashSlotOfQueued(command, request));
+  }
+
+  servesWhileStopping(command: Command, request: Request): boolean {
+    if (this.#context.client.isInScript) return false;
+    if (hashSlotOf(command, request) === NO_HASH_SLOT) return SERVED_WHILE_STOPPING.has(request.word(0));
+    this.enter(command, request);
+    this.mustRepeat = false;
+    // Clients repeat a transaction after TRYAGAIN too, without its WATCH.
+    if (this.#context.client.watched.size > 0) return false;
+    throw new RedisError('TRYAGAIN the node is stopping, and no other node is the master of the key yet');
   }
 
   release(): void {
@@ -151,11 +163,11 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     if (hashSlot !== NO_HASH_SLOT) {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
-      if (keyspace === undefined) throw this.#keyspaces.redirection(hashSlot);
-      const isRedirected = !keyspace.isPaused && context.client.id <= keyspace.lastRedirectedClient;
-      if (isRedirected) throw this.#keyspaces.redirection(hashSlot);
-      this.mustRepeat = keyspace.isPaused || !keyspace.gateway.isServing;
-      if (this.mustRepeat) return false;
+      if (keyspace?.isMaster !== true) keyspace = this.#keyspaces.insteadOfMaster(hashSlot, context.client.id);
+      if (keyspace === undefined || keyspace.isPaused || !keyspace.gateway.isServing) {
+        this.mustRepeat = true;
+        return false;
+      }
       keyspace.wasUsed = true;
       this.#used[partition] = 1;
     }
@@ -178,8 +190,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       this.#queued = { hashSlot, quoted };
     }
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    const isHere = keyspace !== undefined && this.#context.client.id > keyspace.lastRedirectedClient;
-    return !isHere && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
+    return keyspace?.isMaster !== true && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
   }
 
   #selectForExec(): boolean {

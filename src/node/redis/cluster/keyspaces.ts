@@ -94,11 +94,24 @@ export class Keyspaces implements ClusterView {
     }
   }
 
+  /**
+   * The keyspace for a client at a node that is not the master of a hash slot; undefined if the client must wait.
+   * Errors: those of `redirection`.
+   */
+  insteadOfMaster(hashSlot: number, client: number): Keyspace | undefined {
+    const partition = partitionOfHashSlot(hashSlot, this.count);
+    const keyspace = this.of(partition);
+    if (keyspace?.isPaused === true) return undefined;
+    const couldServe = keyspace !== undefined && client > keyspace.lastRedirectedClient;
+    if (this.#changes.awaitsMaster(partition, couldServe)) return undefined;
+    if (couldServe && this.#changes.tryToStandIn(partition, keyspace)) return keyspace;
+    throw this.redirection(hashSlot);
+  }
+
   /** The reply for a hash slot that this node does not serve. */
   redirection(hashSlot: number): RedisError {
     const partition = partitionOfHashSlot(hashSlot, this.count);
-    const { map, self } = this.#partitions;
-    const claimant = map.servers(partition)[0]?.node === self ? this.#changes.claimantOf(partition) : undefined;
+    const claimant = this.#open[partition] === undefined ? undefined : this.#changes.claimantOf(partition);
     const others = claimant === undefined ? this.#partitions.remote(partition) : [claimant];
     for (const { node } of others) {
       const address = addressOf(this.#partitions, node);

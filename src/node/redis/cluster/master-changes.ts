@@ -8,6 +8,9 @@
  * serves again, and the next one sends clients there until it has caught up. Only the claim of a node that is down or
  * cut off is ignored.
  *
+ * Other copies redirect their clients to the master. They *stand in* for it only if no node claims the partition for
+ * MAX_PAUSE_MS, or if each node of the region holds all keys, so that clients without a cluster mode can work.
+ *
  * The claims are a presence, so they end with their process: neither a restart nor a backup brings them back.
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -35,6 +38,11 @@ export class MasterChanges {
   readonly #claims = new Set<number>();
   readonly #changing = new WeakSet<Keyspace>();
   readonly #removed = new WeakSet<Keyspace>();
+  readonly #standIns = new WeakSet<Keyspace>();
+  /** The servers of each partition when the map last showed this node as its master. */
+  readonly #formerServers = new Map<number, readonly MapNode[]>();
+  /** Since when clients wait for another node to claim a partition. */
+  readonly #vacantSince = new Map<number, number>();
 
   constructor(partitions: Partitions, clients: Clients) {
     this.#partitions = partitions;
@@ -43,8 +51,10 @@ export class MasterChanges {
 
   /** Takes or gives up the role, if the map asks for that. */
   update(partition: number, keyspace: Keyspace): void {
-    const { self, host } = this.#partitions;
+    const { self, host, map } = this.#partitions;
     const master = this.#masterOf(partition);
+    if (master === self) this.#formerServers.set(partition, map.servers(partition));
+    this.#noteOtherMaster(partition, keyspace);
     if (this.#changing.has(keyspace) || this.#removed.has(keyspace) || master === undefined) return;
     if ((master === self) === this.#claims.has(partition)) return;
     keyspace.isPaused = true;
@@ -65,8 +75,53 @@ export class MasterChanges {
   /** Withdraws the claim of a copy that has ended, and so has passed on its writes. */
   remove(partition: number, keyspace: Keyspace): void {
     this.#removed.add(keyspace);
-    this.#claims.delete(partition);
+    if (keyspace.isMaster) this.#withdraw(partition, keyspace);
     this.publish();
+  }
+
+  /**
+   * Whether clients must wait until another node claims a partition.
+   * @param couldServe whether this node's copy would stand in otherwise
+   */
+  awaitsMaster(partition: number, couldServe: boolean): boolean {
+    if (!this.#servesOnlyAtMasters || (!couldServe && !this.#vacantSince.has(partition))) return false;
+    if (this.claimantOf(partition) !== undefined || this.#neighbours(partition).length === 0) {
+      this.#vacantSince.delete(partition);
+      return false;
+    }
+    const since = this.#vacantSince.get(partition) ?? performance.now();
+    this.#vacantSince.set(partition, since);
+    return performance.now() - since < MAX_PAUSE_MS;
+  }
+
+  /** Returns whether a copy that is not the master may execute a command. */
+  tryToStandIn(partition: number, keyspace: Keyspace): boolean {
+    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) this.#standIns.add(keyspace);
+    // A stand-in must end its watches before it redirects, and cannot do so inside a command.
+    else if (this.#standIns.has(keyspace)) queueMicrotask(() => this.#noteOtherMaster(partition, keyspace));
+    return this.#standIns.has(keyspace);
+  }
+
+  get #servesOnlyAtMasters(): boolean {
+    const { ownRegion, settings } = this.#partitions.map;
+    return ownRegion.length > settings.copies;
+  }
+
+  /** If another node claims the partition, ends the wait for that, and the watches and blocked commands of a stand-in. */
+  #noteOtherMaster(partition: number, keyspace: Keyspace): void {
+    if (!this.#standIns.has(keyspace) && !this.#vacantSince.has(partition)) return;
+    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) return;
+    this.#vacantSince.delete(partition);
+    if (this.#standIns.delete(keyspace)) this.#redirect(partition, keyspace);
+  }
+
+  #withdraw(partition: number, keyspace: Keyspace): void {
+    keyspace.isMaster = false;
+    this.#claims.delete(partition);
+    // A new copy knows that it is the next master. An older one may not know yet, and would send the clients back.
+    const [next] = this.#partitions.remote(partition);
+    if (this.#formerServers.get(partition)?.some(({ node }) => node === next?.node) === true)
+      this.#vacantSince.set(partition, performance.now());
   }
 
   /** Stores the claims if they differ from the stored ones. */
@@ -107,7 +162,10 @@ export class MasterChanges {
       if (isOver()) return true;
       if (!isKnown() || this.claimantOf(partition) !== undefined) return false;
       keyspace.lastRedirectedClient = 0;
+      keyspace.isMaster = true;
       this.#claims.add(partition);
+      this.#standIns.delete(keyspace);
+      this.#vacantSince.delete(partition);
       return true;
     };
     if (await poll(tryToClaim, MAX_PAUSE_MS)) return;
@@ -148,7 +206,7 @@ export class MasterChanges {
     await poll(() => isOver() || !this.#clients.isWritingIn(keyspace));
     const isPassedOn = this.#trackWrites(partition, keyspace);
     if ((await poll(() => isOver() || isPassedOn(), MAX_PAUSE_MS)) && !isOver()) {
-      this.#claims.delete(partition);
+      this.#withdraw(partition, keyspace);
       return this.#redirect(partition, keyspace);
     }
     keyspace.lastRedirectedClient = 0;
@@ -160,7 +218,7 @@ export class MasterChanges {
     const { map, self } = this.#partitions;
     if (this.#removed.has(keyspace)) return;
     const newest = this.#clients.redirect(partition, keyspace);
-    // A copy that stays serves later connections, as every copy does.
+    // A copy that stays may stand in for later connections, as every copy may.
     if (map.placement[partition]?.includes(self) === true) keyspace.lastRedirectedClient = newest;
   }
 

@@ -9,6 +9,8 @@ export interface Master {
   readonly isSelf: boolean;
   /** The first and the last hash slot of each range, in ascending order. */
   readonly ranges: readonly (readonly [number, number])[];
+  /** How many of these hash slots no node serves now. */
+  readonly unserved: number;
 }
 
 export interface ClusterView {

@@ -108,7 +108,8 @@ function nodes(context: Context): void {
 
 function info(context: Context): void {
   const masters = mastersFor(context);
-  const served = masters.flatMap(({ ranges }) => ranges).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  const listed = masters.flatMap(({ ranges }) => ranges).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  const served = masters.reduce((rest, { unserved }) => rest - unserved, listed);
   const fields = {
     // Clients refuse to connect in the state `fail`, so one missing partition must not cause it.
     state: served > 0 ? 'ok' : 'fail',
