@@ -7,6 +7,11 @@ import type { NodeLog } from '../log.js';
 /** For this long, the same text from further copies is logged at the level debug. */
 const REPEAT_MS = 10_000;
 
+/** PEER_LEFT says "… stops", although the other node may only have dropped its copy. */
+function isRoutine(context: object): boolean {
+  return 'event' in context || 'lacking' in context || ('code' in context && context.code === 'PEER_LEFT');
+}
+
 /** Returns a function that returns the log of a partition. */
 export function copyLogs(log: NodeLog): (partition: number) => NodeLog {
   const recent = new Set<string>();
@@ -24,8 +29,7 @@ export function copyLogs(log: NodeLog): (partition: number) => NodeLog {
     return {
       debug: (context, message) => write('debug', context, message),
       info: (context, message) => write('debug', context, message),
-      warn: (context, message) =>
-        write('event' in context || 'lacking' in context ? 'debug' : 'warn', context, message),
+      warn: (context, message) => write(isRoutine(context) ? 'debug' : 'warn', context, message),
       error: (context, message) => write('error', context, message),
     };
   };

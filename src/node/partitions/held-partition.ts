@@ -160,7 +160,9 @@ export class HeldPartition {
         token = copy.parts.engine.token();
       });
     } catch (error) {
-      options.log.warn({ partition, cause: String(error) }, 'cannot drop a partition yet');
+      // The copy reports a failed leave, which would read as if the node had tried to leave.
+      const cause = String(error).replace(/^.* stays in the cluster, because /, '');
+      options.log.warn({ partition, cause }, 'cannot drop a partition yet');
       if (copy.gateway.isServing) {
         await this.#pause();
         if (map().placement[partition]?.includes(copy.node.name) === true) this.#dropBegan = undefined;

@@ -43,7 +43,16 @@ export class PartitionExit {
     const countLeft = (): number =>
       partitions.unopened + [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
     const left = await this.#waitWhileProgressing(countLeft, timeoutMs);
-    if (left > 0 && !force) throw new MerganserError('TIMEOUT', describeRest(left));
+    if (left > 0 && !force) throw new MerganserError('TIMEOUT', describeRest(left, this.#remedyForLeave()));
+  }
+
+  #remedyForLeave(): string | undefined {
+    const { isPaused, map } = this.#partitions;
+    if (isPaused) return 'run merganser partitions resume';
+    const down = map.ownRegion.filter(({ isUp, isReplaced }) => !isUp && !isReplaced).map(({ node }) => node);
+    if (down.length > 0) return `start or evict ${down.join(', ')}, or wait for --repair-after`;
+    const staysAny = this.#others().some(({ isLinked, isStopping }) => isLinked && !isStopping);
+    return staysAny ? undefined : 'keep another node running';
   }
 
   async drain(timeoutMs: number): Promise<void> {
@@ -139,8 +148,8 @@ export class PartitionExit {
   }
 }
 
-function describeRest(count: number): string {
-  return `no other node has taken ${describeCount(count)}: see merganser partitions, and repeat the command`;
+function describeRest(count: number, remedy = 'see merganser partitions'): string {
+  return `no other node has taken ${describeCount(count)}: ${remedy}, and repeat the command`;
 }
 
 function describeCount(count: number): string {

@@ -98,6 +98,12 @@ describe('partitions', () => {
     expect(withoutDisk.storeOf(key).keys()).toEqual([]);
   });
 
+  it('name the node for which a leave waits (basho/riak#1135)', async () => {
+    const [a, b] = await aRegion(['a', 'b']);
+    await b.close();
+    await expect(a.leave({ timeoutMs: 100 })).rejects.toThrow(/start or evict b, or wait for --repair-after/);
+  });
+
   it('stay where they are while moves are paused', async () => {
     const a = await aHolder('a');
     partitionsOf(a).pause(true);
