@@ -83,7 +83,7 @@ export class Endpoints implements Transport {
   #gateway: Gateway | undefined;
   #httpData: DataRequests | undefined;
   /** The Redis clients. Those of a partition's copy belong to its node, which sets this field while they use it. */
-  redis: Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> | undefined;
+  redis: (Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> & { keepShares?(): void }) | undefined;
   /** The links to peers; undefined until `#loadTransport` is first called. */
   #peerTransport: WebSocketTransport | undefined;
   readonly #evictionFetches = new OrderRequests();

@@ -27,6 +27,7 @@
 import { checkDuration } from '../base/argument.js';
 import { checkCollectionName } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
+import { checkKey } from '../base/key.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../base/known-options.js';
 import type { ObjectStore } from '../objects/object-store.js';
 import type { AnyDocument } from '../store/collections/collection.js';
@@ -111,6 +112,16 @@ export class MerganserNode {
   storeOf(key: string, options?: NoOptions): Store {
     refuseOptions(options);
     return this.#parts.partitions?.storeOf(key) ?? this.store;
+  }
+
+  /**
+   * Ends the share of a gauge or presence that this program wrote before its partition moved to other nodes. Otherwise
+   * it lasts as long as this node. Errors: BAD_KEY.
+   */
+  endMovedShares(key: string, options?: NoOptions): void {
+    refuseOptions(options);
+    checkKey(key);
+    this.#parts.partitions?.endMovedShares(key);
   }
 
   /** @internal */

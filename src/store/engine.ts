@@ -37,7 +37,7 @@ import { ContainerHandle } from './handles/container.js';
 import type { Counter } from './handles/counter.js';
 import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
-import { noteMovedShare, type PreviousCopy } from './handles/moved-shares.js';
+import { movedSharesName, noteMovedShare, type PreviousCopy } from './handles/moved-shares.js';
 import { Presence } from './handles/presence.js';
 import { OwnRegister } from './handles/own-register.js';
 import { Register } from './handles/register.js';
@@ -145,6 +145,11 @@ export class Engine extends Store {
   /** Notes that another copy of the partition also counts an amount of a gauge (handles/moved-shares.ts). */
   noteMovedShare(key: string, from: PreviousCopy, amount: number): ReturnType<typeof noteMovedShare> {
     return noteMovedShare(this.#access, key, from, amount);
+  }
+
+  /** The notes that correct a gauge (handles/moved-shares.ts). */
+  notesOf(key: string): Presence {
+    return new Presence(this.#access, movedSharesName(key));
   }
 
   /** A log under a reserved name. @param cap number of entries that it keeps */

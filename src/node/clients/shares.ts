@@ -28,6 +28,10 @@ export class Shares {
     return count;
   }
 
+  all(): Iterable<{ readonly key: string; readonly share: Share }> {
+    return this.#shares.values();
+  }
+
   has(type: TypeName, key: string): boolean {
     return this.#shares.has(`${type} ${key}`);
   }

@@ -14,7 +14,7 @@ const HANDOVER_MS = 3_000;
 /** The wait for other regions, because only this copy can answer a durable write over HTTP, or WAIT. */
 const OTHER_REGIONS_MS = 2_000;
 /** How long the shares of a client stay visible while it sends them to the next copy. */
-const SHARES_MS = 5_000;
+export const SHARES_MS = 5_000;
 
 /**
  * Stops executing requests, and resolves with true once the clients can be disconnected. Resolves with false if the copy
@@ -30,6 +30,7 @@ export async function prepareHandover(parts: NodeParts): Promise<boolean> {
   await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
   if (!endpoints.isWriting) {
     gateway.sessions.beginMove();
+    endpoints.redis?.keepShares?.();
     const written = engine.replica.vv.clone();
     if (await confirmWrites(parts)) {
       const { members } = replicator.membership;

@@ -30,6 +30,8 @@ import { CopyTransport } from './copy-transport.js';
 import { type PeerChannels, SAVE_MS } from './peer-channels.js';
 import type { CopyHost } from './ports.js';
 import type { Reports } from './reports.js';
+import { KeptShares, watchShareRecords } from './shares/kept-shares.js';
+import type { ShareOwners } from './shares/share-owners.js';
 
 /** What all copies of a node have in common. */
 export interface CopyContext {
@@ -43,6 +45,7 @@ export interface CopyContext {
   readonly cellGroup: CellGroup;
   readonly peers: PeerChannels;
   readonly reports: Reports;
+  readonly owners: ShareOwners;
   readonly map: () => PartitionMap;
   readonly logOf: (partition: number) => NodeLog;
 }
@@ -52,6 +55,10 @@ export class Copy {
   readonly node: MerganserNode;
   readonly transport: CopyTransport;
   isComplete: boolean;
+  /** Undefined until the copy meets a share that must be kept. */
+  keptShares: KeptShares | undefined;
+  /** Whether the embedding program may have shares in this copy. */
+  isUsedByProgram = false;
   readonly #context: CopyContext;
   /** When the copy had read its data; undefined before. */
   #loadedAt: number | undefined;
@@ -65,6 +72,7 @@ export class Copy {
     this.node = new MerganserNode(optionsOfCopy(context, partition), { ...resources, host: this.#asHost() });
     this.parts.replicator.carrier = context.host.replicator;
     this.parts.engine.replica.scope = new KeyScope(partition, context.options.partitions);
+    watchShareRecords(this.parts.engine, (name) => this.openKeptShares().noteChange(name));
   }
 
   /**
@@ -112,6 +120,16 @@ export class Copy {
 
   get gateway(): Gateway {
     return this.parts.endpoints.gateway as Gateway;
+  }
+
+  openKeptShares(): KeptShares {
+    return (this.keptShares ??= new KeptShares(this.#context, this.partition, this.parts.engine));
+  }
+
+  #keepShares(): () => boolean {
+    // Shares can have returned to the program without a call of it.
+    if (this.isUsedByProgram || this.keptShares !== undefined) this.openKeptShares().keepForProgram();
+    return this.keptShares?.trackHandover() ?? (() => true);
   }
 
   /** Resolves with true once this copy has the writes of a session token, on its disk if it has one. */
@@ -173,6 +191,7 @@ export class Copy {
       isComplete: () => this.isComplete,
       mayReuseActor: () => this.#reachesAllCopies(),
       isKnownAlive: (other) => this.#isKnownAlive(other),
+      keepShares: () => this.#keepShares(),
       blocker: () => this.#blocker(),
       knowsAllCopies: () => (this.#knowsAllCopies ||= this.#hasMetAllCopies()),
     };

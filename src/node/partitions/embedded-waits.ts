@@ -30,6 +30,8 @@ export class EmbeddedWaits implements PartitionWaits {
     const copy = this.#partitions.local(partition);
     if (copy !== undefined) {
       this.#used.add(partition);
+      copy.isUsedByProgram = true;
+      copy.keptShares?.catchUp();
       return copy;
     }
     const [other] = this.#partitions.remote(partition);

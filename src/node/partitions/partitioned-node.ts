@@ -96,6 +96,10 @@ export class PartitionedNode implements PartitionsPort {
     return this.waits.copyOf(key).node.store;
   }
 
+  endMovedShares(key: string): void {
+    this.partitions.owners.end(key);
+  }
+
   machineOf(node: string): string | undefined {
     return this.partitions.map.nodes.get(node)?.machine;
   }

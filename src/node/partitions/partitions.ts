@@ -35,6 +35,7 @@ import { NodeRequests } from './node-requests.js';
 import { PeerChannels } from './peer-channels.js';
 import { Reports } from './reports.js';
 import { Room } from './room.js';
+import { ShareOwners } from './shares/share-owners.js';
 
 /** The interval of the control loop while nothing changes. */
 const UPDATE_MS = 190;
@@ -53,6 +54,7 @@ export class Partitions {
   readonly reports: Reports;
   readonly requests: NodeRequests;
   readonly room: Room;
+  readonly owners: ShareOwners;
   /** The partitions of which this node has a copy, in any state. */
   readonly held: Map<number, HeldPartition> = new Map();
   /** Called after `map` was replaced. */
@@ -87,6 +89,7 @@ export class Partitions {
     this.requests = new NodeRequests(host);
     this.onChange.add(() => this.requests.keepOnly((node) => this.map.nodes.get(node)?.isUp === true));
     this.room = new Room(host, this.held);
+    this.owners = new ShareOwners(host.engine);
     const users = {
       endOf: (partition: number) => {
         const copy = this.held.get(partition)?.copy;
@@ -105,6 +108,7 @@ export class Partitions {
       folders,
       peers,
       reports,
+      owners: this.owners,
       map: () => this.map,
       cellGroup: new CellGroup(options.partitions, spareRecordBudget(options.maxMemory)),
       logOf: copyLogs(log),
@@ -223,6 +227,8 @@ export class Partitions {
   step(): void {
     const { driver, engine, readiness } = this.host;
     const now = driver.now();
+    for (const { copy } of this.held.values())
+      if (copy?.keptShares && copy.parts.readiness.isReady) copy.keptShares.step();
     const isDue = now - this.#updatedAt >= UPDATE_MS || this.#version !== this.#updatedVersion;
     if (!isDue || !readiness.isReady || engine.replica.hasDeferredWork) return;
     this.#updatedAt = now;
@@ -250,6 +256,7 @@ export class Partitions {
       for (const listener of this.onChange) listener();
     } else if (this.room.isRetryDue && mayWrite && !this.#isClosing) this.#move();
     if (mayWrite && !this.#isClosing) this.#found();
+    this.owners.step();
     this.peers.update(this.map, now);
     // While the cluster refuses this process, no other copy would receive the writes of its clients.
     const isRefused = this.host.admin.refusal !== undefined;

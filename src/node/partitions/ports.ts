@@ -59,6 +59,7 @@ export interface PartitionsPort {
   route(handlers: ListenerHandlers): ListenerHandlers;
   /** The store of this node's copy of the key's partition. Errors: WRONG_NODE. */
   storeOf(key: string): Store;
+  endMovedShares(key: string): void;
   /** The `machine` that a node has reported. */
   machineOf(node: string): string | undefined;
   /** Called at the end of each step of the node's driver. */
@@ -99,6 +100,8 @@ export interface CopyHost {
   readonly hasOtherHolders: boolean;
   /** Whether the copy has had all data of its partition, though it may lack recent writes. */
   isComplete(this: void): boolean;
+  /** Called just before a dropped copy is fenced. The result tells whether other copies show its kept shares. */
+  keepShares(): () => boolean;
   /** Why the copy must not serve yet, unless a serving copy has sent it all data. */
   blocker(this: void): string | undefined;
   /** Whether the copy's member table names all copies of the partition (sync/membership/completeness.ts). */

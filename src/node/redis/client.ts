@@ -170,6 +170,9 @@ export class Client {
    */
   hasWokenWaiters = false;
 
+  /** Ends the shares that the client has in partitions with another master (partitions/shares/kept-shares.ts). */
+  endKeptShares: (() => void) | undefined;
+
   constructor(id: number, connection: ClientConnection) {
     this.id = id;
     this.connection = connection;
@@ -190,7 +193,12 @@ export class Client {
     return true;
   }
 
+  hasSharesAt(gateway: Gateway): boolean {
+    return (this.#shares.get(gateway)?.size ?? 0) > 0;
+  }
+
   dropShares(): void {
+    this.endKeptShares?.();
     for (const gateway of this.#shares.keys()) this.dropSharesAt(gateway);
   }
 

@@ -92,6 +92,10 @@ export class GaugeShare {
     this.#share = n;
   }
 
+  get amount(): number {
+    return this.#share;
+  }
+
   get isEmpty(): boolean {
     return this.#share === 0;
   }

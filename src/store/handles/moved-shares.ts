@@ -5,6 +5,7 @@
  *
  * The companion is a presence, so a note is hidden together with the share that it corrects.
  */
+import type { Actor } from '../../base/actor.js';
 import type { Access } from '../access.js';
 import type { Share } from '../data-type.js';
 import { Presence } from './presence.js';
@@ -21,7 +22,7 @@ export function movedSharesName(key: string): string {
 export function countedTwice(access: Access, key: string): number {
   const { actors } = access.replica;
   let sum = 0;
-  for (const { meta } of new Presence(access, movedSharesName(key)).members()) {
+  for (const { meta } of new Presence(access, movedSharesName(key)).page(undefined, Number.POSITIVE_INFINITY)) {
     const [node, incarnation, amount] = meta as Note;
     const actor = actors.actorOfIncarnation(node, incarnation);
     if (actor !== undefined && !actors.isHidden(actor) && actors.newestIssuer(actor).incarnation === incarnation)
@@ -37,4 +38,18 @@ export function noteMovedShare(access: Access, key: string, from: PreviousCopy, 
   const earlier = notes.get(member) as Note | undefined;
   notes.join(member, [...from, (earlier?.[2] ?? 0) + amount]);
   return earlier === undefined ? { isEmpty: true, end: () => notes.leave(member) } : undefined;
+}
+
+/**
+ * Notes an amount that several copies add to their shares, and that must count once; 0 ends that. One note per copy
+ * subtracts it. A second one adds it again, and counts once because all copies write it under the same `name`.
+ */
+export function noteCommonShare(notes: Presence, { node, incarnation }: Actor, name: string, amount: number): void {
+  for (const [member, subtracted] of [
+    [`${name} ${node}`, amount],
+    [name, -amount],
+  ] as const) {
+    if (amount === 0) notes.leave(member);
+    else notes.join(member, [node, incarnation, subtracted] satisfies Note);
+  }
 }

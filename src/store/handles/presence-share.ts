@@ -7,11 +7,17 @@ const MEMBERS_PER_CALL = 500;
 export class PresenceShare {
   readonly #join: (member: string, meta: unknown) => void;
   readonly #leave: (member: string) => void;
+  readonly #metaOf: (member: string) => unknown;
   readonly #members = new Set<string>();
 
-  constructor(join: (member: string, meta: unknown) => void, leave: (member: string) => void) {
+  constructor(
+    join: (member: string, meta: unknown) => void,
+    leave: (member: string) => void,
+    metaOf: (member: string) => unknown,
+  ) {
     this.#join = join;
     this.#leave = leave;
+    this.#metaOf = metaOf;
   }
 
   /** Errors: as `Presence.join`. */
@@ -29,6 +35,14 @@ export class PresenceShare {
 
   has(member: string): boolean {
     return this.#members.has(member);
+  }
+
+  /** The members with their metadata, except those that a deletion of the key has removed. */
+  *entries(): Generator<[member: string, meta: unknown]> {
+    for (const member of this.#members) {
+      const meta = this.#metaOf(member);
+      if (meta !== undefined) yield [member, meta];
+    }
   }
 
   get size(): number {

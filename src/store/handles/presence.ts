@@ -17,6 +17,7 @@ import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toValue, type Value, writeValue } from '../../base/value.js';
 import * as crdt from '../../crdt/presence.js';
+import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { OrderTrees } from '../indexes/order-tree.js';
@@ -42,7 +43,7 @@ export interface MembersOptions {
 /** The default session for code that uses the store directly. */
 const NO_SESSION = '';
 /** Prefix of the session names of clients. SESSION_NAME excludes it, so other callers cannot use these names. */
-const CLIENT_PREFIX = '\u0000';
+export const CLIENT_PREFIX = '\u0000';
 const SESSION_NAME = /^[\x20-\x7e]{0,128}$/;
 const NO_META = toValue({});
 const PAGE_SIZE = 1000;
@@ -76,7 +77,28 @@ export class Presence extends ContainerHandle {
     return new PresenceShare(
       (member, meta) => this.#join(member, meta, session),
       (member) => this.#leave(member, session),
+      (member) => this.#metaOfSession(member, session),
     );
+  }
+
+  /** @internal Whether the member is present through another node than this one. */
+  static isPresentElsewhere(presence: Presence, member: string): boolean {
+    const { slots, self } = presence.access.replica;
+    for (let slot = presence.#headOf(member); slot !== NO_SLOT; slot = slots.next(slot))
+      if (slots.actor(slot) !== self && crdt.isVisible(slots, slot)) return true;
+    return false;
+  }
+
+  #metaOfSession(member: string, session: string): Value | undefined {
+    const { slots, self } = this.access.replica;
+    let item = crdt.sessionsOf(slots, this.#headOf(member), self);
+    while (item !== undefined && item.session !== session) item = item.next;
+    return item?.meta;
+  }
+
+  #headOf(member: string): number {
+    const cell = this.elementCell(member);
+    return cell === NO_CELL ? NO_SLOT : this.access.replica.cells.head(cell);
   }
 
   /** Adds a session of a member, or replaces its data. */

@@ -30,11 +30,13 @@ it('keys expire on time after a move, and cached values stay evictable', async (
   expect(store.keys()).toEqual(['{k}late']);
 });
 
-it('the presence of a dropped copy ends', async () => {
+it('the presence of a dropped copy ends with its node', async () => {
   const a = await aHolder('a');
   a.storeOf('agents').presence('agents').join('ann');
   const b = await aHolder('b', a, HEAVY);
   b.storeOf('agents').presence('agents').join('bea');
+  await settled([a, b]);
+  await a.close();
   await expect
     .poll(() => ['ann', 'bea'].map((name) => b.storeOf('agents').presence('agents').has(name)))
     .toEqual([false, true]);

@@ -1,5 +1,6 @@
 /** A node with partitions is a node of a Redis Cluster. */
 import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
 import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nameOf } from '../../../src/node/redis/names.js';
@@ -35,6 +36,12 @@ async function beforeMove() {
     return settled([a, b]);
   };
   return { a, b, key, move, client: await clientOf(a) };
+}
+
+function withoutKeptShares(node: MerganserNode): void {
+  vi.spyOn(partitionsOf(node).owners, 'add').mockImplementation(() => {
+    throw new MerganserError('TOO_MANY_KEYS', 'the store is full');
+  });
 }
 
 describe('a node with partitions', () => {
@@ -264,8 +271,9 @@ describe('the move of a partition', () => {
     await expect.poll(() => atB.call('INCR', key)).toBe(4);
   });
 
-  it('ends shares together with their connection', async () => {
-    const { b, key, move, client } = await beforeMove();
+  it('ends shares together with their connection if they cannot be kept', async () => {
+    const { a, b, key, move, client } = await beforeMove();
+    withoutKeptShares(a);
     expect(await client.call('MG.GAUGE.INCR', key)).toBe(1);
     await move();
     await expect(client.reply()).rejects.toThrow(/closed/);
@@ -274,6 +282,7 @@ describe('the move of a partition', () => {
 
   it('answers a long write before it ends a connection with shares', async () => {
     const { a, key, move, client } = await beforeMove();
+    withoutKeptShares(a);
     const partitions = partitionsOf(a);
     const staying = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'a') as string;
     await send(client, `MG.GAUGE.INCR ${key}`, `SET ${staying} 1`);

@@ -123,6 +123,10 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     return regions;
   }
 
+  get client(): Context['client'] {
+    return this.#context.client;
+  }
+
   isBusyIn(keyspace: Keyspace): boolean {
     return this.#context.client.connection.hasLongCommand && (this.#usesOthers || this.#context.keyspace === keyspace);
   }
@@ -140,9 +144,8 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       watch.end();
       client.watched.set(key, MOVED_WATCH);
     }
-    // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-    if (client.dropSharesAt(keyspace.gateway)) client.connection.endAfterCommand();
-    else if (this.#context.keyspace === keyspace)
+    client.dropSharesAt(keyspace.gateway);
+    if (this.#context.keyspace === keyspace)
       client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
   }
 

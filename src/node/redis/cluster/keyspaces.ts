@@ -8,6 +8,7 @@
  */
 import { partitionOfHashSlot } from '../../../base/hash-slot.js';
 import type { Partitions } from '../../partitions/partitions.js';
+import type { Context } from '../command.js';
 import { Keyspace } from '../keyspace.js';
 import { RedisError } from '../redis-error.js';
 import type { Server } from '../server.js';
@@ -16,11 +17,12 @@ import { addressOf, mastersOf } from './masters.js';
 import type { ClusterView, Master } from './ports.js';
 
 export interface KeyspaceUser {
+  readonly client: Context['client'];
   /** Whether a long command uses the keyspace now. */
   isBusyIn(keyspace: Keyspace): boolean;
   /** Whether the running command changes no keys and no watches. */
   readonly isOnlyReading: boolean;
-  /** Ends the watches, the shares and the blocked command in a partition that has another master now. */
+  /** Ends the watches and the blocked command in a partition that has another master now. */
   redirect(partition: number, keyspace: Keyspace): void;
   /** Must drop all references to a keyspace that was removed. */
   leave(partition: number, keyspace: Keyspace): void;
@@ -42,7 +44,9 @@ export class Keyspaces implements ClusterView {
     this.#open = Array.from({ length: this.count }, () => undefined);
     this.#changes = new MasterChanges(partitions, {
       isWritingIn: (keyspace) => [...this.users].some((user) => user.isBusyIn(keyspace) && !user.isOnlyReading),
+      keepShares: (partition, keyspace) => this.#keepShares(partition, keyspace),
       redirect: (partition, keyspace) => {
+        this.#keepShares(partition, keyspace);
         for (const user of this.users) user.redirect(partition, keyspace);
         return server.lastClientId;
       },
@@ -133,10 +137,12 @@ export class Keyspaces implements ClusterView {
     const { gateway, parts } = copy;
     const keyEvents = this.#server.keyEvents.forCopy(gateway.store, () => this.#reportsExpiry(partition));
     const keyspace = new Keyspace(gateway, keyEvents);
+    keyspace.supersedeMember = (key, member, client) => copy.keptShares?.supersede(key, member, client);
     const isBusy = (): boolean => [...this.users].some((user) => user.isBusyIn(keyspace));
     const remove = (): void => {
       parts.endpoints.redis = this.#open[partition] = undefined;
       keyEvents.close();
+      this.#keepShares(partition, keyspace);
       this.#changes.remove(partition, keyspace);
       for (const user of this.users) user.leave(partition, keyspace);
     };
@@ -144,6 +150,7 @@ export class Keyspaces implements ClusterView {
       get isWriting() {
         return isBusy();
       },
+      keepShares: () => this.#keepShares(partition, keyspace),
       stop: remove,
       destroy: remove,
     };
@@ -152,9 +159,29 @@ export class Keyspaces implements ClusterView {
     return keyspace;
   }
 
+  #keepShares(partition: number, { gateway }: Keyspace): void {
+    const { held, host, owners } = this.#partitions;
+    const clients = [...this.users].flatMap(({ client }) => (client.hasSharesAt(gateway) ? [client] : []));
+    if (clients.length === 0) return;
+    for (const client of clients) endKeptSharesWith(client, owners);
+    try {
+      const kept = held.get(partition)?.copy?.openKeptShares();
+      kept?.keepForClients(clients.map((client) => ({ client, shares: client.sharesAt(gateway) })));
+    } catch (error) {
+      host.internalErrors.report(error);
+      // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
+      for (const client of clients) if (client.dropSharesAt(gateway)) client.connection.endAfterCommand();
+    }
+  }
+
   /** All copies of a key expire. The server with the first name reports that, so that subscribers get one message. */
   #reportsExpiry(partition: number): boolean {
     const { map, self } = this.#partitions;
     return map.servers(partition).every(({ node }) => node >= self);
   }
+}
+
+/** A function of its own, so that its closure keeps no dropped copy in memory. */
+function endKeptSharesWith(client: Context['client'], owners: Partitions['owners']): void {
+  client.endKeptShares = () => owners.end(client);
 }

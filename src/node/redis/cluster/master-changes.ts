@@ -28,6 +28,8 @@ const MAX_PAUSE_MS = 3000;
 interface Clients {
   /** Whether a long command may still write to the keyspace. */
   isWritingIn(keyspace: Keyspace): boolean;
+  /** Lets the shares of the connections outlast the change. */
+  keepShares(partition: number, keyspace: Keyspace): void;
   /** Redirects the present connections. Returns the ID of the newest one. */
   redirect(partition: number, keyspace: Keyspace): number;
 }
@@ -204,6 +206,8 @@ export class MasterChanges {
     const isOver = (): boolean => this.#removed.has(keyspace) || this.#masterOf(partition) === this.#partitions.self;
     keyspace.lastRedirectedClient = Number.POSITIVE_INFINITY;
     await poll(() => isOver() || !this.#clients.isWritingIn(keyspace));
+    // The next master must have the kept shares before their clients arrive there.
+    if (!isOver()) this.#clients.keepShares(partition, keyspace);
     const isPassedOn = this.#trackWrites(partition, keyspace);
     if ((await poll(() => isOver() || isPassedOn(), MAX_PAUSE_MS)) && !isOver()) {
       this.#withdraw(partition, keyspace);

@@ -13,6 +13,7 @@
 import { MerganserError } from '../../../base/error.js';
 import { listInSteps, type Steps } from '../../../base/steps.js';
 import { Bounded } from '../../../store/handles/bounded.js';
+import type { PresenceShare } from '../../../store/handles/presence-share.js';
 import { RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { replyInParts } from '../long-replies.js';
@@ -90,29 +91,34 @@ function addToGauge({ store, keyspace, client }: Context, request: Request, sign
 }
 
 /** KEY MEMBER [data]. Replies with the number of members. */
-function join({ store, keyspace, client }: Context, request: Request): number {
+function join(context: Context, request: Request): number {
   if (request.count > 4) throw syntaxError();
-  const key = request.key(1);
-  const presence = store.presence(key);
   const data = request.count === 4 ? storedValueOf(request.bytesAt(3)) : {};
-  client.sharesAt(keyspace.gateway).change(
-    'presence',
-    key,
-    () => presence.newShare(),
-    (share) => share.join(request.name(2), data),
-  );
-  return presence.count();
+  return changeMember(context, request, (share, member) => share.join(member, data));
 }
 
 /** KEY MEMBER. Replies with the number of members. */
-function leave({ store, keyspace, client }: Context, request: Request): number {
+function leave(context: Context, request: Request): number {
+  return changeMember(context, request, (share, member) => share.leave(member));
+}
+
+function changeMember(
+  { store, keyspace, client }: Context,
+  request: Request,
+  change: (share: PresenceShare, member: string) => void,
+): number {
   const key = request.key(1);
   const presence = store.presence(key);
+  const member = request.name(2);
   client.sharesAt(keyspace.gateway).change(
     'presence',
     key,
     () => presence.newShare(),
-    (share) => share.leave(request.name(2)),
+    (share) => {
+      const wasOwn = share.has(member);
+      change(share, member);
+      if (!wasOwn) keyspace.supersedeMember?.(key, member, client.name);
+    },
   );
   return presence.count();
 }
