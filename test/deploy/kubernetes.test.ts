@@ -123,6 +123,12 @@ it('with partitions and without volumes, the nodes have no data folder, and the 
   expect(readSettings({}, environment).node.data).toBeUndefined();
 });
 
+it('with partitions and seeds in other regions, the notes say how to begin without them', async () => {
+  const settings = ['--set', 'partitions=64', '--set', 'join={wss://us.example:7400}'];
+  const { stdout } = await helm('install', 'first', CHART, '--dry-run=client', ...settings);
+  expect(stdout).toContain('merganser bootstrap --yes');
+});
+
 it('an upgrade keeps the secret of the cluster', async () => {
   const secret = (): Promise<string> =>
     kubectl('--namespace', 'shop', 'get', 'secret', 'merganser', '--output', 'jsonpath={.data.secret}');
