@@ -264,7 +264,7 @@ export class ClientSessions {
 
   abandonMove(): void {
     for (const session of this.#moving.splice(0))
-      if (session.isOwn) this.#options.internalErrors.run(() => session.announceMove(undefined));
+      if (session.isOwn && session.isOpen) this.#options.internalErrors.run(() => session.announceMove(undefined));
   }
 
   /** Whether a client has not yet restored its shares at another copy, since `beginMove`. */

@@ -27,6 +27,18 @@ function drop(node: MerganserNode, { gateway, partition }: Copy, onStop: () => v
   partitionsOf(node).held.get(partition)?.drop();
 }
 
+/** Drops a copy, whose last write does not reach `late` until the resulting function is called. */
+function dropUnconfirmed(node: MerganserNode, from: Copy, late: Copy, onStop?: () => void): Promise<() => void> {
+  const key = aKeyAt(node);
+  return new Promise((resolve) =>
+    drop(node, from, () => {
+      resolve(holdMessages(late.parts.driver));
+      from.node.store.counter(key).increment();
+      onStop?.();
+    }),
+  );
+}
+
 it('continues at a new copy although its first write falls into the move', async () => {
   const { a, counter, from } = await aSession();
   await new Promise((resolve) => drop(a, from, () => resolve(counter.increment())));
@@ -47,17 +59,13 @@ it('needs no step of the next copy', async () => {
 
 it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its writes', async (fault) => {
   withoutFailureDetection();
-  const { a, counter, from, to } = await aSession();
+  const { a, from, to } = await aSession();
   const stop = vi.spyOn(from.gateway, 'stop');
-  const release = await new Promise<() => void>((resolve) =>
-    drop(a, from, () => {
-      resolve(holdMessages(to.parts.driver));
-      from.node.store.counter(counter.key).increment();
-      if (fault === 'slow') return;
-      from.transport.closeAll();
-      from.parts.driver.closed(from.parts.replicator.membership.members.get('b')?.linkId as number);
-    }),
-  );
+  const release = await dropUnconfirmed(a, from, to, () => {
+    if (fault === 'slow') return;
+    from.transport.closeAll();
+    from.parts.driver.closed(from.parts.replicator.membership.members.get('b')?.linkId as number);
+  });
   await new Promise(setImmediate);
   const stops = stop.mock.calls.length;
   release();
@@ -67,21 +75,16 @@ it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its w
 
 it('gives other regions time to confirm the last writes', async () => {
   withoutFailureDetection();
-  const { a, b, counter, from } = await aSession();
+  const { a, b, from } = await aSession();
   const far = await aHolder('far', a, { copies: 2, region: 'far' });
   await settled([a, b, far]);
-  const { driver } = partitionsOf(far).local(from.partition)!.parts;
+  const distant = partitionsOf(far).local(from.partition)!;
   await expect.poll(() => from.parts.peers().map(({ state }) => state)).toEqual(['live', 'live']);
   const { waits } = from.parts;
   const waitUntil = waits.waitUntil.bind(waits);
   vi.spyOn(waits, 'waitUntil').mockImplementation((isDone) => waitUntil(isDone));
   const stop = vi.spyOn(from.gateway, 'stop');
-  const release = await new Promise<() => void>((resolve) =>
-    drop(a, from, () => {
-      resolve(holdMessages(driver));
-      from.node.store.counter(counter.key).increment();
-    }),
-  );
+  const release = await dropUnconfirmed(a, from, distant);
   const { engine, replicator } = from.parts;
   await waitUntil(() => replicator.membership.members.get('b')!.acknowledged.covers(engine.replica.vv));
   await new Promise(setImmediate);
@@ -95,19 +98,27 @@ it('is abandoned if the next copy does not confirm in time', async () => {
   withoutFailureDetection();
   const { a, counter, from, to } = await aSession();
   const stop = vi.spyOn(from.gateway, 'stop');
-  const release = await new Promise<() => void>((resolve) =>
-    drop(a, from, () => {
-      resolve(holdMessages(to.parts.driver));
-      from.node.store.counter(counter.key).increment();
-      // All waits time out at once.
-      vi.spyOn(from.parts.waits, 'waitUntil').mockResolvedValue();
-    }),
-  );
+  const release = await dropUnconfirmed(a, from, to, () => {
+    // All waits time out at once.
+    vi.spyOn(from.parts.waits, 'waitUntil').mockResolvedValue();
+  });
   await counter.increment();
   const outcome = [await counter.value(), stop.mock.calls.length];
   vi.mocked(from.parts.waits).waitUntil.mockRestore();
   release();
   expect(outcome).toEqual([2, 0]);
+});
+
+it('stays closed if it ends during a move that is abandoned', async () => {
+  const a = await aHolder('a');
+  const { sessions } = partitionsOf(a).local(partitionsOf(a).of('k'))!.gateway;
+  const attach = vi.spyOn(sessions, 'attach');
+  await (await aClient(urlOf(a), { exactlyOnce: true })).gauge('k').set(1);
+  const [session] = attach.mock.calls[0]!;
+  sessions.beginMove();
+  session.close();
+  sessions.abandonMove();
+  expect(session.isOpen).toBe(false);
 });
 
 it('returns to the previous copy if its channel breaks during the handover', async () => {
@@ -117,13 +128,9 @@ it('returns to the previous copy if its channel breaks during the handover', asy
   const counter = (await aClient(urlOf(a))).counter(aKeyAt(a));
   await counter.increment();
   const elsewhere = vi.spyOn(to.gateway, 'accept');
-  const release = await new Promise<() => void>((resolve) =>
-    drop(a, from, () => {
-      resolve(holdMessages(to.parts.driver));
-      from.node.store.counter(counter.key).increment();
-      accept.mock.calls[0]![0].terminate();
-    }),
-  );
+  const release = await dropUnconfirmed(a, from, to, () => {
+    accept.mock.calls[0]![0].terminate();
+  });
   const value = counter.value();
   await vi.waitUntil(() => accept.mock.calls.length + elsewhere.mock.calls.length > 1);
   const early = elsewhere.mock.calls.length;
