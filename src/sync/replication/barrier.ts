@@ -82,6 +82,13 @@ export class Barrier {
     });
   }
 
+  /** Whether a member has answered, and `vv` covers its answer. */
+  hasWritesOf(node: string, vv: VersionVector): boolean {
+    return this.#queries.some(
+      ({ member, answer }) => member.node === node && answer !== undefined && vv.covers(answer),
+    );
+  }
+
   /** Regions with a member that may have writes beyond `vv`, sorted. */
   missing(vv: VersionVector): string[] {
     const open = this.#queries.filter(({ answer }) => answer === undefined || !vv.covers(answer));

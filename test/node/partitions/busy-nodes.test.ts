@@ -54,11 +54,11 @@ test('a client reads its own write at a copy that receives it late', async () =>
   const [forwarder, partition] = [new Forwarder(partitions), partitions.of('k')];
   const release = holdMessages(partitions.local(partition)!.parts.driver);
   b.storeOf('k').counter('k').increment();
-  forwarder.noteWrite(partition, 'b');
+  forwarder.noteUse(partition, 'b');
   const send = vi.spyOn(partitions.requests, 'send');
   const answer = forwarder.send(partition, { method: 'GET', path: '/v1/counters/k' });
   await vi.waitUntil(() => send.mock.calls.length > 1);
   release();
-  expect(send.mock.calls[1]?.[1].headers).toEqual({ 'cache-control': 'no-cache' });
+  expect(send.mock.calls[1]?.[1].headers).toEqual({ 'cache-control': 'no-cache', 'merganser-sources': 'b' });
   expect(await json(await answer)).toBe(1);
 });

@@ -65,11 +65,11 @@ test('a live query stops reading an event that is too large to merge', async () 
 test('a copy that was not reached does not count as up to date', async () => {
   const partitions = partitionsOf(await aHolder('a'));
   const forwarder = new Forwarder(partitions);
-  forwarder.noteWrite(0, 'b');
+  forwarder.noteUse(0, 'b');
   const refused = new NodeUnreachable('a', 'refused', false);
   const send = vi.spyOn(partitions.requests, 'send').mockRejectedValueOnce(refused).mockRejectedValueOnce(refused);
   (await forwarder.send(0, { method: 'GET', path: '/v1/keys' })).resume();
-  expect(send.mock.calls.at(-2)?.[1].headers).toEqual({ 'cache-control': 'no-cache' });
+  expect(send.mock.calls.at(-2)?.[1].headers).toEqual({ 'cache-control': 'no-cache', 'merganser-sources': '' });
 });
 
 test('logs, blobs and backing stores work through any node', async () => {

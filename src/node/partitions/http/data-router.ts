@@ -99,7 +99,7 @@ export class DataRouter {
     const redirect = (): void =>
       this.#run(response, body, async ({ message }) => relay(await forwarder.send(destination, message), response));
     if (copy === undefined || !forwarder.isUpToDate(destination, self)) return redirect();
-    if (body !== undefined) forwarder.noteWrite(destination, self);
+    forwarder.noteUse(destination, self);
     copy.handlers.data(response.req, response, undefined, { body, redirect });
   }
 

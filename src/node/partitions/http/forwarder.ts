@@ -4,39 +4,35 @@
  * Only the node that the client has called chooses copies, so stale maps cause no loops. A write is sent again only if
  * it was certainly not executed: no connection was open, or the other node has refused it before any copy executed it.
  *
- * A client must read its own writes, also after a move. So before the node turns to another copy than the one that took
- * its last write, that copy fetches the latest writes of the others.
+ * A client must not go back behind its writes and reads, also after a move. So before the node turns to another copy,
+ * that copy fetches the latest writes of those that the node has used (catch-up.ts). No timeout skips this: the request
+ * goes to the previous copy, or fails. Only a copy that no longer runs is not awaited.
  */
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
+import type { MapNode } from '../../../sync/partitions/partition-map.js';
 import { isBackingUrl } from '../../http/data/backing.js';
-import { FRESH_MS } from '../../http/data/requests.js';
 import { NodeUnreachable, type RequestToNode } from '../node-requests.js';
 import type { Partitions } from '../partitions.js';
-import { COPY_HEADER, isRead, UNREACHABLE_HEADER } from './call.js';
+import { COPY_HEADER, isRead } from './call.js';
+import { requestCatchUp } from './catch-up.js';
 
 /** How long a request waits for a copy that serves after its first attempts have failed, and the pause between attempts. */
 const MOVE_MS = 2000;
 const RETRY_MS = 20;
 /** How long a copy may take to answer. Longer than the wait of a durable write. */
 const ANSWER_MS = 60_000;
-/** The longest wait for the latest writes if other regions take part, because they must not delay clients. */
-const CATCH_UP_MS = 250;
-/** How many fresh reads may time out within a region. Together they outlast the link to a frozen node. */
-const CATCH_UP_READS = 4;
-/** Only the wait of this read matters, not its result. */
-const FRESH_READ = { path: '/v1/keys/-', headers: { 'cache-control': 'no-cache' } };
-
-/** The node whose copy has all writes that were routed here, once `pending` is over. Undefined if no copy has. */
-interface UpToDate {
-  node: string | undefined;
-  pending?: Promise<unknown> | undefined;
-}
+/** How many attempts to catch up may time out. Together they outlast the link to a frozen node. */
+const CATCH_UP_ATTEMPTS = 4;
 
 export class Forwarder {
   readonly partitions: Partitions;
-  readonly #upToDate = new Map<number, UpToDate>();
+  /** By partition: the nodes whose copies together have all that clients have seen, with the number of their last use. */
+  readonly #used = new Map<number, Map<string, number>>();
+  /** The running catch-ups, by partition and node. */
+  readonly #catchUps = new Map<string, Promise<MerganserError | undefined>>();
+  #uses = 0;
 
   constructor(partitions: Partitions) {
     this.partitions = partitions;
@@ -52,7 +48,8 @@ export class Forwarder {
       for (const node of partitions.local(partition) === undefined ? others : [partitions.self, ...others]) {
         const outcome = await this.#attempt(node, partition, message);
         if (!(outcome instanceof MerganserError)) return outcome;
-        failure = outcome;
+        // A copy that lags explains more than one that refuses.
+        if (failure === undefined || failure instanceof NodeUnreachable) failure = outcome;
       }
       // No move is under way if all holders are down.
       if (partitions.moves !== undefined && !partitions.map.holders(partition).some(({ isUp }) => isUp))
@@ -64,20 +61,22 @@ export class Forwarder {
     throw failure ?? partitions.unavailable(partition);
   }
 
-  /** Whether the copy at `node` has all writes that this node has routed. */
+  /** Whether the copy at `node` has all that the clients of this node have written and read. */
   isUpToDate(partition: number, node: string): boolean {
-    const known = this.#upToDate.get(partition);
-    return known === undefined || (known.node === node && known.pending === undefined);
+    const used = this.#used.get(partition);
+    return used === undefined || (used.size === 1 && used.has(node));
   }
 
-  noteWrite(partition: number, node: string): void {
-    const known = this.#upToDate.get(partition);
-    if (known?.node !== node) this.#upToDate.set(partition, { node: known === undefined ? node : undefined });
+  noteUse(partition: number, node: string): void {
+    let used = this.#used.get(partition);
+    if (used === undefined) this.#used.set(partition, (used = new Map<string, number>()));
+    used.set(node, ++this.#uses);
   }
 
   /** Returns an error if the request may be sent again, and throws it otherwise. */
   async #attempt(node: string, partition: number, message: RequestToNode): Promise<IncomingMessage | MerganserError> {
-    if (!this.isUpToDate(partition, node)) await this.#catchUp(partition, node);
+    const lag = this.isUpToDate(partition, node) ? undefined : await this.#catchUp(partition, node);
+    if (lag !== undefined) return lag;
     try {
       const timeoutMs = isBackingUrl(message.path) ? undefined : ANSWER_MS;
       const answer = await this.partitions.requests.send(node, { timeoutMs, ...message, partition });
@@ -90,11 +89,13 @@ export class Forwarder {
           !isFromNode,
         );
       }
-      if (!isRead(message)) this.noteWrite(partition, node);
+      this.noteUse(partition, node);
       return answer;
     } catch (error) {
       if (!(error instanceof NodeUnreachable)) throw error;
       if (!error.wasSent || isRead(message)) return error;
+      // The next copy must know the write, or its repetition would count twice.
+      this.noteUse(partition, node);
       throw new MerganserError(
         'TIMEOUT',
         `the write may be done, but ${error.message}; repeat it only with its Idempotency-Key`,
@@ -102,28 +103,52 @@ export class Forwarder {
     }
   }
 
-  async #catchUp(partition: number, node: string): Promise<void> {
-    if (this.#upToDate.get(partition)?.node !== node) {
-      const known: UpToDate = { node };
-      known.pending = this.#readFresh(partition, node)
-        .catch((error: unknown) => error instanceof NodeUnreachable && error.wasSent)
-        .then((wasReached) => Object.assign(known, { node: wasReached ? node : undefined, pending: undefined }));
-      this.#upToDate.set(partition, known);
-    }
-    await this.#upToDate.get(partition)?.pending;
+  /** Returns an error unless the copy at `node` has caught up. Concurrent requests share the work. */
+  async #catchUp(partition: number, node: string): Promise<MerganserError | undefined> {
+    const label = `${partition} ${node}`;
+    // A running catch-up may have begun before the client's last write.
+    const failure = await this.#catchUps.get(label);
+    if (failure !== undefined || this.isUpToDate(partition, node)) return failure;
+    if (!this.#catchUps.has(label))
+      this.#catchUps.set(
+        label,
+        this.#fetchWrites(partition, node).finally(() => this.#catchUps.delete(label)),
+      );
+    return this.#catchUps.get(label);
   }
 
-  /** Lets the copy at `node` fetch the writes of the others. Returns false if that node has no copy. */
-  async #readFresh(partition: number, node: string): Promise<boolean> {
-    const { map, options, requests } = this.partitions;
-    const isNear = map.servers(partition).every(({ region }) => region === options.region);
-    const read = { ...FRESH_READ, partition, timeoutMs: isNear ? ANSWER_MS : CATCH_UP_MS };
-    for (let reads = 1; ; reads++) {
-      const began = performance.now();
-      const { headers } = (await requests.send(node, read)).resume();
-      // A quick answer with this header only means that a copy is down.
-      const hasTimedOut = headers[UNREACHABLE_HEADER] !== undefined && performance.now() - began > FRESH_MS / 2;
-      if (!hasTimedOut || reads === CATCH_UP_READS) return headers[COPY_HEADER] !== undefined;
+  async #fetchWrites(partition: number, node: string): Promise<MerganserError | undefined> {
+    const used = this.#used.get(partition) as Map<string, number>;
+    const before = new Map(used);
+    const sources = (): MapNode[] =>
+      [...before.keys()].flatMap((one) => this.#sourcesFor(partition, one)).filter((one) => one.node !== node);
+    try {
+      for (let attempts = 1; ; attempts++) {
+        const { received, hasTimedOut } = await requestCatchUp(this.partitions.requests, node, partition, sources());
+        const lacking = sources().find((one) => !received.includes(one.node));
+        if (lacking === undefined) break;
+        if (hasTimedOut && attempts < CATCH_UP_ATTEMPTS) continue;
+        const cause = `${node} has not received the last writes to partition ${partition} from ${lacking.node}`;
+        return new MerganserError(
+          'PARTITION_UNAVAILABLE',
+          `${cause}: repeat the request, and check their link with merganser status`,
+        );
+      }
+    } catch (error) {
+      if (error instanceof NodeUnreachable) return error;
+      throw error;
     }
+    for (const [one, use] of before) if (used.get(one) === use) used.delete(one);
+    this.noteUse(partition, node);
+    return undefined;
+  }
+
+  /** The running copies that have the writes of the one at `node`: itself, or those that may have succeeded it. */
+  #sourcesFor(partition: number, node: string): readonly MapNode[] {
+    const { map } = this.partitions;
+    const staying = map.keepers(partition).filter((one) => one.node === node);
+    if (staying.length > 0) return staying;
+    const region = map.nodes.get(node)?.region ?? map.settings.region;
+    return map.servers(partition).filter((one) => one.region === region);
   }
 }
