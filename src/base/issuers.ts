@@ -48,7 +48,7 @@ export function lastDotOf(issuers: Issuers, incarnation: number): number | undef
  * already contains every issuer of `b`.
  */
 export function mergeIssuers(a: Issuers, b: Issuers): Issuers {
-  if (a === b || b.every((issuer) => a.some((known) => isSameIssuer(known, issuer)))) return a;
+  if (a === b || areSameIssuers(a, b) || b.every((issuer) => a.some((known) => isSameIssuer(known, issuer)))) return a;
   // A list that was truncated to MAX_ISSUERS has dropped its oldest issuers. Do not restore them from the other list.
   const oldest = Math.max(oldestKnown(a), oldestKnown(b));
   const newestFirst = [...a, ...b]
@@ -87,6 +87,10 @@ export function firstDivergedDot(issuers: Issuers, lastDot: number, other: Issue
 /** The first incarnation of a list that has dropped earlier ones; 0 for a complete list. */
 function oldestKnown([first]: Issuers): number {
   return first === undefined || first.since === 0 ? 0 : first.incarnation;
+}
+
+export function areSameIssuers(a: Issuers, b: Issuers): boolean {
+  return a.length === b.length && a.every((issuer, i) => isSameIssuer(issuer, b[i] as Issuer));
 }
 
 function isSameIssuer(a: Issuer, b: Issuer): boolean {

@@ -44,7 +44,7 @@ import { keepAlive, realTimers } from './timers.js';
 import type { Meet } from './this-thread.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
-const LAST_WRITES_MS = 2_000;
+export const LAST_WRITES_MS = 2_000;
 /** The timeout for transferring data of which this node has the only copy. It extends `stopMs`, unless that is 0. */
 export const ONLY_COPY_MS = 600_000;
 /** The disk gets at least this long for any progress in closing its files, even if `stopMs` is lower. */
@@ -213,7 +213,7 @@ export class NodeExit {
     // counters, and passes on only its share of the rights with which new counters begin.
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
-    engine.fenceForExit(error);
+    engine.fenceForExit(error, () => this.#parts.partitions?.publishLastWrite());
     this.#flushChanges();
     await waits.waitForPeers(LAST_WRITES_MS);
   }
@@ -305,6 +305,9 @@ export class NodeExit {
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
       this.#requireServingPeer();
+      if (meet !== undefined) await meet(0);
+      // This pauses the clients, so it begins only when all threads are ready for it.
+      await this.#parts.partitions?.confirmDrain(timeoutMs);
       if (meet !== undefined) await meet(0);
     } catch (error) {
       this.#draining = undefined;

@@ -62,7 +62,8 @@ export class NodeRole implements Role {
       buckets: this.#storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: () => this.#parts.isBootstrapped,
       // Diverged writes in a cluster store would force a node to restart without its copies, which may be the only ones.
-      mayReuseActor: () => partitions === 1,
+      // So it continues no actor after a crash, which can leave writes at an unknown node.
+      isReusable: (actor) => this.#parts.partitions?.isReusable(actor) ?? true,
       ...(partitions > 1 && CLUSTER_STORE),
     };
   }

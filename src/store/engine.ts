@@ -609,10 +609,12 @@ export class Engine extends Store {
   }
 
   /** Gives up all documents that this node has requested for `take`, and then refuses every write for good. */
-  fenceForExit(error: MerganserError): void {
+  fenceForExit(error: MerganserError, lastWrite?: () => void): void {
     this.returnRequestedDocuments();
     // `resign` covers the documents that are still in flight to this node, which could not return them after the fence.
     if (!this.isFenced) catalogOf(this.#access).homes.resign();
+    this.replica.finishReplacements();
+    if (!this.isFenced) lastWrite?.();
     this.fence(error);
   }
 

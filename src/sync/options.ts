@@ -59,6 +59,8 @@ export interface ReplicatorOptions {
   readonly isAlone?: () => boolean;
   /** False while a node that is no known member may have writes of an earlier run (replication/actor-reuse.ts). */
   readonly mayReuseActor?: () => boolean;
+  /** Selects the earlier actors of this node that it may continue. */
+  readonly isReusable?: (actor: number) => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
   readonly hasSecret?: boolean;
   /** Whether the links also carry the channels of partitions (partitions/channels.ts). */
@@ -158,6 +160,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   isFirst: () => true,
   isAlone: () => false,
   mayReuseActor: () => true,
+  isReusable: () => true,
   hasSecret: false,
   hasChannels: false,
   memory: UNLIMITED_MEMORY,

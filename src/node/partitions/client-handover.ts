@@ -5,6 +5,7 @@
  * Invariant: no timeout sends a client away. Either every copy that could get the client has confirmed all writes, or
  * the handover is abandoned, and the clients continue here.
  */
+import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Gateway } from '../clients/gateway.js';
 import { LONG_WRITES_MS } from '../clients/long-writes.js';
 import type { NodeParts } from '../node-parts.js';
@@ -47,13 +48,19 @@ export function awaitMovedShares({ endpoints, waits }: NodeParts): Promise<void>
   return waits.waitUntil(() => !(endpoints.gateway as Gateway).sessions.hasMovingShares, SHARES_MS);
 }
 
-/** Whether the copies that could get the clients confirm all present writes in time. */
-async function confirmWrites({ driver, engine, internalErrors, replicator, waits }: NodeParts): Promise<boolean> {
-  const { members, own } = replicator.membership;
+/** Sends the present writes to the other copies, and asks them to confirm. Returns what they must confirm. */
+export function sendWrites({ driver, engine, internalErrors }: NodeParts): VersionVector {
   internalErrors.run(() => driver.step());
   // Members answer a barrier on arrival. An acknowledgement would wait for the next round of their copies.
   driver.endBarrier(driver.beginBarrier());
-  const written = engine.replica.vv.clone();
+  return engine.replica.vv.clone();
+}
+
+/** Whether the copies that could get the clients confirm all present writes in time. */
+async function confirmWrites(parts: NodeParts): Promise<boolean> {
+  const { replicator, waits } = parts;
+  const { members, own } = replicator.membership;
+  const written = sendWrites(parts);
   // A copy that goes down during the wait still counts, because clients may reach it.
   const running = new Set<string>();
   const isConfirmed = (): boolean => {

@@ -6,17 +6,28 @@
  *   drain, or stop without   other nodes take the partitions that no other node serves. The rest stays assigned to this
  *   a working disk           node, which is expected back
  *   stop with a disk         nothing moves
+ *
+ * A drain or stop then pauses the clients until the next copies have the last writes. If these do not confirm them in
+ * time, a drain fails and serves again. A stop continues, with a warning if its disk has them, or else with LOST_WRITES.
  */
 import { MerganserError } from '../../base/error.js';
 import { isDownFor } from '../../sync/membership/member.js';
-import { ONLY_COPY_MS } from '../node-exit.js';
+import { LONG_WRITES_MS } from '../clients/long-writes.js';
+import { LAST_WRITES_MS, ONLY_COPY_MS } from '../node-exit.js';
+import { sendWrites } from './client-handover.js';
+import type { Copy } from './copy.js';
 import type { Partitions } from './partitions.js';
+
+/** The longest pause of clients, unless the writes would be lost. It outlasts the link to a frozen node. */
+const PAUSE_MS = 8_000;
 
 export class PartitionExit {
   /** What the node waits for. */
   reason: string | undefined;
   readonly #partitions: Partitions;
   readonly #progress: () => number;
+  /** The copies whose clients wait for the end of a drain or stop. */
+  readonly #paused: Copy[] = [];
   #isClosing = false;
 
   /** @param progress returns the completed share of the moves in the region */
@@ -62,8 +73,22 @@ export class PartitionExit {
       throw new MerganserError('TIMEOUT', `${this.#partitions.self} continues to serve, because ${describeRest(left)}`);
   }
 
+  async confirmDrain(timeoutMs: number): Promise<void> {
+    const results = await Promise.all(
+      this.#servingCopies().map((copy) => this.#confirmLastWrites(copy, Math.min(timeoutMs, PAUSE_MS))),
+    );
+    if (!results.includes(false)) return;
+    const remedy = 'check the other nodes with merganser status, and repeat the command';
+    throw new MerganserError(
+      'TIMEOUT',
+      `${this.#partitions.self} continues to serve, because ${describeUnconfirmed(results)}: ${remedy}`,
+    );
+  }
+
   stay(isDrained: boolean): void {
-    if (!this.#isClosing) this.#partitions.announce(isDrained ? 'stopping' : undefined);
+    if (this.#isClosing) return;
+    if (!isDrained) for (const { gateway } of this.#paused.splice(0)) gateway.resumeExecuting();
+    this.#partitions.announce(isDrained ? 'stopping' : undefined);
   }
 
   async close(): Promise<Error | undefined> {
@@ -78,12 +103,72 @@ export class PartitionExit {
     // `close` may be called inside a transaction, which must end first.
     await Promise.resolve();
     const left = hasDisk || host.engine.isFenced ? 0 : await this.#rescue();
+    await this.#redirectForStop(hasDisk);
     const failure = await partitions.closeCopies();
     // An operator who stops all nodes of a cluster without disks means to discard its data.
     if (left === 0 || this.#others().every(({ isStopping }) => isStopping)) return failure;
-    const message = `no other node has taken ${describeCount(left)} that only ${partitions.self} served`;
+    const remedy = 'see merganser partitions, restore lost ones from a backup, and run merganser drain before a stop';
+    const message = `no other node has taken ${describeCount(left)} that only ${partitions.self} served: ${remedy}`;
     partitions.options.log.error({ code: 'PARTITION_UNAVAILABLE' }, message);
     return new MerganserError('PARTITION_UNAVAILABLE', message);
+  }
+
+  async #redirectForStop(hasDisk: boolean): Promise<void> {
+    const { options, self } = this.#partitions;
+    const timeoutMs = Math.max(LAST_WRITES_MS, hasDisk ? Math.min(options.stopMs, PAUSE_MS) : options.stopMs);
+    const redirect = async (copy: Copy): Promise<boolean> => {
+      const isConfirmed = await this.#confirmLastWrites(copy, timeoutMs);
+      // These clients need not wait for the other partitions. The copy may be closing, because it is dropped.
+      if (isConfirmed) await copy.node.exit.redirectClients().catch(() => undefined);
+      return isConfirmed;
+    };
+    const results = await Promise.all(
+      this.#servingCopies()
+        .filter((copy) => this.#successorsOf(copy).length > 0)
+        .map(redirect),
+    );
+    if (!hasDisk || !results.includes(false)) return;
+    const effect = `clients may miss them while ${self} is down: start it again with the same --data`;
+    options.log.warn({ code: 'TIMEOUT' }, `${describeUnconfirmed(results)}, so ${effect}`);
+  }
+
+  #servingCopies(): Copy[] {
+    return [...this.#partitions.held.values()].flatMap(({ servingCopy }) => servingCopy ?? []);
+  }
+
+  /** The nodes to which the clients of a copy will turn. */
+  #successorsOf({ partition }: Copy): string[] {
+    const { host, map, options, self } = this.#partitions;
+    const keepers = map.keepers(partition).filter(({ node }) => node !== self && !host.isSibling(node));
+    const near = keepers.filter(({ region }) => region === options.region);
+    return (near.length > 0 ? near : keepers).map(({ node }) => node);
+  }
+
+  /** Pauses the clients of a copy. Resolves with whether it has successors, and all of them have its writes. */
+  async #confirmLastWrites(copy: Copy, timeoutMs: number): Promise<boolean> {
+    const { endpoints, replicator, waits } = copy.parts;
+    // A drop pauses and resumes the clients by itself (client-handover.ts).
+    if (this.#partitions.held.get(copy.partition)?.state !== 'dropping') {
+      this.#paused.push(copy);
+      copy.gateway.isHandingOver = true;
+      copy.gateway.stopExecuting();
+    }
+    let successors = this.#successorsOf(copy);
+    try {
+      await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
+      const written = sendWrites(copy.parts);
+      const hasWrites = (node: string): boolean =>
+        replicator.membership.members.get(node)?.acknowledged.covers(written) === true;
+      await waits.waitUntil(() => {
+        const present = this.#successorsOf(copy);
+        if (present.length > 0) successors = present;
+        return present.every(hasWrites);
+      }, timeoutMs);
+      return successors.length > 0 && successors.every(hasWrites) && !endpoints.isWriting;
+    } catch {
+      // The copy was closed. A drop does that only after its own confirmation.
+      return this.#partitions.held.get(copy.partition)?.state === 'dropping';
+    }
   }
 
   /** Waits until other nodes serve all partitions of this one, or none can be expected to. Returns the number left. */
@@ -146,6 +231,11 @@ export class PartitionExit {
     this.reason = undefined;
     return left;
   }
+}
+
+function describeUnconfirmed(results: readonly boolean[]): string {
+  const count = results.filter((isConfirmed) => !isConfirmed).length;
+  return `the next copies have not confirmed the last writes to ${describeCount(count)}`;
 }
 
 function describeRest(count: number, remedy = 'see merganser partitions'): string {

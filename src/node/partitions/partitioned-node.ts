@@ -130,6 +130,10 @@ export class PartitionedNode implements PartitionsPort {
     return this.#exit.drain(timeoutMs);
   }
 
+  confirmDrain(timeoutMs: number): Promise<void> {
+    return this.#exit.confirmDrain(timeoutMs);
+  }
+
   checkLeave(force: boolean): void {
     this.#exit.checkLeave(force);
   }
@@ -144,6 +148,14 @@ export class PartitionedNode implements PartitionsPort {
 
   async redirectClients(): Promise<void> {
     await Promise.all(this.partitions.copies().map(({ node }) => node.exit.redirectClients()));
+  }
+
+  publishLastWrite(): void {
+    this.partitions.reports.publishLastWrite();
+  }
+
+  isReusable(actor: number): boolean {
+    return this.partitions.reports.hasLastWriteOf(actor);
   }
 
   close(): Promise<Error | undefined> {

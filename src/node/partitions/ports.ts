@@ -71,6 +71,8 @@ export interface PartitionsPort {
   problems(): string[];
   /** Hands over the partitions that only this node serves. Errors: TIMEOUT. */
   drain(timeoutMs: number): Promise<void>;
+  /** Pauses the clients, until `redirectClients` or `stay`. Errors: TIMEOUT if the next copies lack their writes. */
+  confirmDrain(timeoutMs: number): Promise<void>;
   /** Errors: BAD_ARGUMENT if there is no other server, or if moves are paused and `force` is false. */
   checkLeave(force: boolean): void;
   /** Hands over all partitions. Errors: TIMEOUT, SHUTTING_DOWN. */
@@ -79,6 +81,10 @@ export interface PartitionsPort {
   stay(isDrained: boolean): void;
   /** Sends the clients of all copies to other nodes, once these have their writes. */
   redirectClients(): Promise<void>;
+  /** Makes the last write of this run to the cluster store. */
+  publishLastWrite(): void;
+  /** Whether the node may continue an earlier actor of its own in the cluster store. */
+  isReusable(actor: number): boolean;
   /** Closes all copies once their data is safe. Returns an error if writes may be lost. */
   close(): Promise<Error | undefined>;
 }

@@ -29,6 +29,8 @@ export interface NodeReport {
 export interface DatedReport extends NodeReport {
   /** When the report was written. Copies that the node opens later have a higher incarnation than this. */
   readonly at: number;
+  /** The dot of this report, if it is the last write of its run. */
+  readonly lastDot?: number;
 }
 
 export class Reports {
@@ -67,6 +69,21 @@ export class Reports {
     const value = encodeReport(report);
     if (stored !== undefined && JSON.stringify(encodeReport(stored)) === JSON.stringify(value)) return;
     this.#write(NODE_PREFIX + node, { ...value, at: nextIncarnation(report.incarnation) });
+  }
+
+  /** Marks this node's report as the last write of its run. The caller must fence the store at once. */
+  publishLastWrite(): void {
+    const { node, incarnation } = this.#store.replica;
+    const report = this.of(node);
+    if (report?.incarnation !== incarnation) return;
+    this.#write(NODE_PREFIX + node, { ...encodeReport(report), at: report.at, lastDot: this.#store.dot + 1 });
+  }
+
+  /** Whether the last run that wrote as this actor has stopped in order, and all its writes are here. */
+  hasLastWriteOf(actor: number): boolean {
+    const { actors, vv } = this.#store.replica;
+    const report = this.of(actors.get(actor).node);
+    return report?.incarnation === actors.newestIssuer(actor).incarnation && report.lastDot === vv.get(actor);
   }
 
   /** Removes the report of a node that has left or was evicted. */
@@ -117,7 +134,7 @@ function encodeReport({ incarnation, machine, weight, states, ending }: NodeRepo
 
 function parseReport(value: unknown, count: number): DatedReport | undefined {
   if (!isPlainObject(value)) return undefined;
-  const { incarnation, at, machine, weight, states, ending } = value;
+  const { incarnation, at, machine, weight, states, ending, lastDot } = value;
   if (typeof incarnation !== 'number' || typeof at !== 'number' || typeof machine !== 'string') return undefined;
   if (typeof weight !== 'number' || !Number.isFinite(weight) || weight <= 0) return undefined;
   if (typeof states !== 'string' || states.length !== count) return undefined;
@@ -128,5 +145,6 @@ function parseReport(value: unknown, count: number): DatedReport | undefined {
     weight,
     states: states.split('').map((letter) => COPY_STATES.find((state) => state.startsWith(letter))),
     ending: ENDINGS.find((one) => one === ending),
+    ...(typeof lastDot === 'number' && { lastDot }),
   };
 }

@@ -7,7 +7,7 @@
  *     and comparisons per second as it would with `largeAbove` links. A lost link is detected as early as usual
  *   - a WANT names the few writers to send, instead of the many to omit (wire/message.ts)
  *   - a new link carries the member table only if the hashes in the handshake differ (membership/gossip.ts)
- *   - a member gets more time for its first link, before this node suspects it
+ *   - a member gets more time for its first link, before this node suspects it, or gives up reusing an actor
  *
  * These rules affect only costs and delays, so nodes need not agree on whether their cluster is large.
  */
@@ -48,7 +48,12 @@ export class ClusterSize {
    * members, and each suspicion and its refutation would cross all links of the cluster.
    */
   awaitsFirstLink({ wasConnected, silentSince = 0 }: Member, now: number): boolean {
-    return this.isLarge && !wasConnected && now - silentSince < FIRST_LINK_MS_PER_MEMBER * this.#table.size;
+    return this.isLarge && !wasConnected && now - silentSince < this.firstLinkMs;
+  }
+
+  /** The additional time that a starting node gets for opening all its links. */
+  get firstLinkMs(): number {
+    return this.isLarge ? FIRST_LINK_MS_PER_MEMBER * this.#table.size : 0;
   }
 
   /** @param peers the admitted links. The rows of the table are no measure, because one peer can invent hundreds */

@@ -44,6 +44,7 @@ export interface ActorReuseOptions {
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
   readonly mayReuseActor: () => boolean;
+  readonly isReusable: (actor: number) => boolean;
 }
 
 /** The longest time that a node waits for the reuse of an actor before it serves clients, in units of `downAfterMs`. */
@@ -79,7 +80,7 @@ export class ActorReuse {
     const mayAllAnswer = members.length > 0 && members.every((member) => this.#mayAnswerSoon(member, now));
     if (!mayAllAnswer || !this.#knowsAllWriters) return false;
     this.#waitingSince ??= now;
-    return now - this.#waitingSince < MAX_WAIT_FACTOR * this.#options.downAfterMs;
+    return now - this.#waitingSince < MAX_WAIT_FACTOR * this.#options.downAfterMs + this.#membership.size.firstLinkMs;
   }
 
   /** Performs steps 2 and 3 of the header, as far as the answers of the members allow. */
@@ -123,7 +124,8 @@ export class ActorReuse {
   #mayAnswerSoon(member: Member, now: number): boolean {
     if (isLinked(member)) return true;
     const { down, suspectedAt, contactAt } = member;
-    return !down && suspectedAt === undefined && now - contactAt < this.#options.downAfterMs / 2;
+    if (down || suspectedAt !== undefined) return false;
+    return now - contactAt < this.#options.downAfterMs / 2 || this.#membership.size.awaitsFirstLink(member, now);
   }
 
   /**
@@ -150,7 +152,7 @@ export class ActorReuse {
       const isEarlier = actors.get(actor).node === node && actors.newestIssuer(actor).incarnation < actors.incarnation;
       const dots = vv.get(actor);
       // A faulty peer may have claimed a dot near MAX_DOT. Such an actor would have too few dots left for this process.
-      if (isEarlier && dots > 0 && dots < MAX_DOT / 2) found.push(actor);
+      if (isEarlier && dots > 0 && dots < MAX_DOT / 2 && this.#options.isReusable(actor)) found.push(actor);
     }
     return found.sort((a, b) => vv.get(b) - vv.get(a));
   }

@@ -23,7 +23,7 @@
  */
 import { type Actor, INITIAL_ACTOR } from '../../base/actor.js';
 import { MerganserError } from '../../base/error.js';
-import { issuerOf, type Issuer, type Issuers, firstDivergedDot } from '../../base/issuers.js';
+import { areSameIssuers, issuerOf, type Issuer, type Issuers, firstDivergedDot } from '../../base/issuers.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
@@ -67,6 +67,7 @@ export function checkClaim({ actors, node, vv }: ReplicaView, peer: string, { ac
   const knownIssuers = actors.issuers(actorNumber);
   // The usual case: neither side knows of a reuse of this actor.
   if (knownIssuers.length === 1 && issuers.length === 1) return;
+  if (areSameIssuers(knownIssuers, issuers)) return;
   const divergedAtPeer = firstDivergedDot(issuers, n, knownIssuers);
   if (divergedAtPeer !== undefined) throw new DivergedWrites(peer, actor, divergedAtPeer);
   const divergedHere = firstDivergedDot(knownIssuers, vv.get(actorNumber), issuers);

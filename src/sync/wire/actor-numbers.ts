@@ -29,7 +29,7 @@ import type { Actor, ActorTable } from '../../base/actor.js';
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_ACTORS, MAX_DOT } from '../../base/limits.js';
-import { type Issuer, type Issuers, MAX_ISSUERS } from '../../base/issuers.js';
+import { areSameIssuers, type Issuer, type Issuers, MAX_ISSUERS } from '../../base/issuers.js';
 import { readName } from '../../base/name.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import {
@@ -128,6 +128,8 @@ export class ActorNumbers {
     if (this.#checkedVersion === actors.version) return;
     this.#checkedVersion = actors.version;
     this.#byLocal.forEach((defined, local) => {
+      // Writes diverge only if the lists differ.
+      if (defined.issuers === actors.issuers(local)) return;
       if (this.#mayDiverge(defined)) checkClaim(this.#replica, this.peer, claimOf(defined, peerVector.get(local)));
     });
   }
@@ -179,6 +181,8 @@ export class ActorNumbers {
     // A new issuer may reveal that this node itself has diverged writes.
     checkClaim(this.#replica, this.peer, claimOf(defined, 0));
     this.#replica.actors.addIssuers(defined.local as number, defined.issuers);
+    const known = this.#replica.actors.issuers(defined.local as number);
+    if (areSameIssuers(known, defined.issuers)) defined.issuers = known;
   }
 }
 

@@ -156,11 +156,11 @@ describe('a node with partitions', () => {
     const restarted = await aHolder('b', a, { copies: 2 });
     const actorAt = (node: MerganserNode): number | undefined =>
       partitionsOf(node).local(partitionsOf(node).of('key'))?.parts.engine.replica.self;
-    expect(partitionsOf(restarted).host.engine.replica.self).toBe(INITIAL_ACTOR);
     expect(actorAt(restarted)).not.toBe(INITIAL_ACTOR);
     await (await aHolder('c', a, { copies: 2, weight: 0.01 })).close();
     await restarted.close();
-    expect(actorAt(await aHolder('b', a, { copies: 2 }))).toBe(INITIAL_ACTOR);
+    const last = await aHolder('b', a, { copies: 2 });
+    expect([actorAt(last), partitionsOf(last).host.engine.replica.self]).toEqual([INITIAL_ACTOR, INITIAL_ACTOR]);
   });
 
   it('opens a copy again, with its writes, if the other copies have evicted it by mistake', async () => {
