@@ -1,12 +1,13 @@
 /** The gauges and presences of Redis clients and embedded programs outlast moves, and end with their owners. */
 import { expect, it, vi } from 'vitest';
+import { MAX_KEY_BYTES } from '../../../src/base/limits.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 
-const [CALLS, AGENTS] = ['{k}calls', '{k}agents'];
+const [CALLS, AGENTS] = ['{k}calls'.padEnd(MAX_KEY_BYTES, '.'), '{k}agents'];
 const FEW = { partitions: 2 };
 /** Such a node takes all partitions from one with the usual weight. */
 const HEAVY = { ...FEW, weight: 1000 };
