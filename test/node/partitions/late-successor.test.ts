@@ -25,7 +25,10 @@ async function aPair(copies: number, ofA: NodeOptions = {}) {
 /** Makes a write at `from` that does not reach `to` until the returned function is called. */
 function writeUnseen(from: Copy, to: Copy): () => void {
   let release: (() => void) | undefined = holdMessages(to.parts.driver);
-  const releaseOnce = (): void => void (release = void release?.());
+  const releaseOnce = (): void => {
+    release?.();
+    release = undefined;
+  };
   atTheEnd(releaseOnce);
   from.node.store.counter('k').increment();
   return releaseOnce;
