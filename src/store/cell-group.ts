@@ -6,12 +6,12 @@
  * early. The system provides its pages only when they are first written, so only the used records count as memory.
  */
 import { RECORD_WORDS, RECORDS_BITS } from '../crdt/slot-layout.js';
-import { TablePool } from './indexes/table-pool.js';
+import { EntryPool } from './entry-pool.js';
 
 const SEGMENT_BYTES = (RECORD_WORDS * 4) << RECORDS_BITS;
 
 export class CellGroup {
-  readonly indexTables: TablePool = new TablePool();
+  readonly feedEntries: EntryPool = new EntryPool();
   /** Whether the tables allocate a whole segment early. */
   readonly allocatesAhead: boolean;
 

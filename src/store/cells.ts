@@ -167,10 +167,7 @@ export class Cells {
     this.#setWord(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
     return true;
   };
-  readonly #index = new KeyIndex({
-    prefetch: (cells, from, to) => this.#prefetchListed(cells, from, to),
-    hashOf: (cell) => this.hashOf(cell),
-  });
+  readonly #index: KeyIndex;
   /**
    * JavaScript has no prefetch instruction, so prefetching reads the memory. The result is stored here only to keep the
    * compiler from removing those reads.
@@ -180,7 +177,13 @@ export class Cells {
   /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer, group?: CellGroup) {
     this.#allocatesAhead = group?.allocatesAhead === true;
-    this.#index.pool = group?.indexTables;
+    this.#index = new KeyIndex(
+      {
+        prefetch: (cells, from, to) => this.#prefetchListed(cells, from, to),
+        hashOf: (cell) => this.hashOf(cell),
+      },
+      /* splitsInPlace */ group !== undefined,
+    );
     this.#bufferClass = memory;
     this.room = maxCells;
     this.#addSegment(FIRST_CELLS);

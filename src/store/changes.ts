@@ -23,6 +23,7 @@
  * old entry.
  */
 import { assert } from '../base/assert.js';
+import type { EntryPool } from './entry-pool.js';
 
 /** A cell points to its entry with an *entry number*: `Segment.index << OFFSET_BITS | offset in the segment`. */
 const OFFSET_BITS = 16;
@@ -61,6 +62,7 @@ export interface FeedEntries {
 
 export class Changes {
   #feedEntries: FeedEntries;
+  readonly #pool: EntryPool | undefined;
   /** The segments by `index`. Index 0 is unused, so that no entry has the number 0. */
   #segmentByIndex: (Segment | undefined)[] = [undefined];
   /** Indexes of `#segmentByIndex` that merges have freed. */
@@ -85,7 +87,9 @@ export class Changes {
   /** Like `onMove`, but not called for removals. key-watches.ts sets it while any key is watched. */
   onChange: ((cell: number) => void) | undefined;
 
-  constructor(feedEntries: FeedEntries) {
+  /** @param pool shared by the feeds of a node's copies of partitions */
+  constructor(feedEntries: FeedEntries, pool?: EntryPool) {
+    this.#pool = pool;
     this.#feedEntries = feedEntries;
     this.#open = this.#appendSegment();
   }
@@ -200,8 +204,12 @@ export class Changes {
       this.seal();
       return;
     }
-    const longer = new Int32Array(Math.min(open.used * GROWTH, SEGMENT_ENTRIES));
+    // Arrays from a pool are cheap, so they only double. Each copy of a partition would otherwise waste most of each.
+    const longer =
+      this.#pool?.take(Math.max(2 * open.used, REUSED_ENTRIES)) ??
+      new Int32Array(Math.min(open.used * GROWTH, SEGMENT_ENTRIES));
     longer.set(open.entries);
+    this.#pool?.release(open.entries);
     open.entries = longer;
   }
 
@@ -231,7 +239,10 @@ export class Changes {
     this.#segmentByIndex[segment.index] = undefined;
     segment.used = segment.live = 0;
     if (segment.entries.length <= REUSED_ENTRIES && this.#spares.length < MERGED_AT_ONCE) this.#spares.push(segment);
-    else this.#freeIndexes.push(segment.index);
+    else {
+      this.#freeIndexes.push(segment.index);
+      this.#pool?.release(segment.entries);
+    }
   }
 
   /** Merges the newest sealed segments while they have similar sizes, and then at most one sparse pair of old ones. */
@@ -289,6 +300,7 @@ export class Changes {
     for (const segment of older) used = collectCells(segment, entries, used);
     collectCells(newest, entries, used);
     if (isInPlace) oldest.entries = newest.entries;
+    else this.#pool?.release(newest.entries);
     for (const segment of older) this.#release(segment);
     for (let i = 0; i < live; i++) this.#feedEntries.setFeedEntry(entries[i] as number, entryNumber(newest.index, i));
     newest.entries = entries;

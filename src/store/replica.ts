@@ -250,7 +250,7 @@ export class Replica {
     this.actors = options.actors ?? new ActorTable();
     this.cells = new Cells(options.maxCells, options.recordMemory, options.cellGroup);
     this.slots = new Slots(this.actors, this.cells.records);
-    this.changes = new Changes(this.cells);
+    this.changes = new Changes(this.cells, options.cellGroup?.feedEntries);
     this.orderTrees = new OrderTrees(this.cells);
     this.keyOrder = new KeyOrder(this.cells, this.orderTrees);
     this.reservedKeyOrder = new KeyOrder(this.cells, this.orderTrees, RESERVED_KEYS);

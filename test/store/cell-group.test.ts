@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { CellGroup } from '../../src/store/cell-group.js';
 import { Cells, NO_PARENT } from '../../src/store/cells.js';
-import { TablePool } from '../../src/store/indexes/table-pool.js';
+import { EntryPool } from '../../src/store/entry-pool.js';
 
 const cellsOf = (group: CellGroup): Cells => new Cells(undefined, undefined, group);
 const add = (cells: Cells, key: string): number => cells.create(1, cells.encode(key, NO_PARENT), NO_PARENT, 0);
@@ -23,18 +23,17 @@ it('a group with little memory allocates nothing ahead', () => {
   expect(cells.records.words[0]!.byteLength).toBeLessThan(513 * 64);
 });
 
-it('indexes that exchange their tables find their own keys', () => {
+it('indexes that split their tables in place find their own keys', () => {
   const group = new CellGroup(3, 0);
   const all = [cellsOf(group), cellsOf(group), cellsOf(group)];
   const created = Array.from({ length: 30_000 }, (_, i) => add(all[i % 3]!, `key ${i}`));
   expect(created.filter((cell, i) => all[i % 3]!.findKey(1, `key ${i}`) !== cell)).toEqual([]);
 });
 
-it('the pool empties a table for its next use, and keeps a limited number', () => {
-  const pool = new TablePool();
-  const tables = new Set(Array.from({ length: 600 }, () => pool.take(1000).fill(7)));
+it('the pool keeps a limited number of arrays', () => {
+  const pool = new EntryPool();
+  const tables = new Set(Array.from({ length: 600 }, () => pool.take(1024)));
   for (const table of tables) pool.release(table);
-  const reused = Array.from({ length: 600 }, () => pool.take(990)).filter((table) => tables.has(table));
+  const reused = Array.from({ length: 600 }, () => pool.take(1024)).filter((table) => tables.has(table));
   expect(reused.length).toBe(512);
-  expect(reused.some((table) => table.includes(7))).toBe(false);
 });

@@ -18,14 +18,16 @@
  * exceed SPLIT_SIZE, it is split instead. Example: the table for the places 0 to 255 grows from 512 to 768 entries, and
  * is then split into one table for the places 0 to 127 and one for 128 to 255.
  *
+ * The indexes of a node's copies of partitions grow at the same pace, and their outgrown tables would take more memory
+ * than those in use. So they *split in place*: a full table keeps its size, and hands half of its places to a new one.
+ *
  * The hash covers a cell's name but not its data type. Cells with the same name are therefore in the same probe
  * sequence, so a lookup also detects a name that is used by two types.
  *
- * Cost: about 6 bytes per key (4 bytes per entry, at a load factor of 0.53 to 0.8).
+ * Cost: about 6 bytes per key (4 bytes per entry, at a load factor of 0.53 to 0.8); 7 while tables split in place.
  * Sources: extendible hashing (Fagin et al. 1979); multiply-shift range reduction (Lemire 2019).
  */
 import { mix } from '../../base/hash.js';
-import type { TablePool } from './table-pool.js';
 
 const PLACE_BITS = 10;
 const PLACES = 1 << PLACE_BITS;
@@ -103,6 +105,8 @@ export interface HashRange {
 
 /** When a table grows, the keys of this many entries are prefetched together. */
 const KEYS_PER_PREFETCH = 32;
+/** Holds the entries of a table while it is split in place. Every table with several places fits. */
+const splitEntries = new Int32Array(2 * SPLIT_SIZE);
 
 export class KeyIndex {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
@@ -116,16 +120,18 @@ export class KeyIndex {
   /** The total capacity, in entries, that the keys announced by `reserve` will need; 0 without a reservation. */
   #reservedCapacity = 0;
   /** Memory of the tables. */
-  bytes: number = FIRST_TABLES * FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
+  bytes = 0;
   readonly #keys: Keys;
-  /** Set if the index exchanges its tables with others. */
-  pool: TablePool | undefined;
+  readonly #splitsInPlace: boolean;
 
-  constructor(keys: Keys) {
+  constructor(keys: Keys, splitsInPlace = false) {
+    this.#splitsInPlace = splitsInPlace;
     this.#keys = keys;
     // Use plain loops, because `Array.from` is slow and every index of a collection constructs a `KeyIndex`.
     for (let i = 0; i < FIRST_TABLES; i++) {
-      const table = new Int32Array(FIRST_SIZE);
+      // Tables that keep their sizes need different ones, or all would be half empty at the same time.
+      const table = new Int32Array(splitsInPlace ? Math.round(SPLIT_SIZE * 2 ** (i / FIRST_TABLES)) : FIRST_SIZE);
+      this.bytes += table.byteLength;
       for (let place = 0; place < FIRST_SPAN; place++) this.#directory.push(table);
     }
   }
@@ -262,6 +268,7 @@ export class KeyIndex {
     // Capacities are computed per place, so that they apply to any span. A reservation sets the minimum.
     const reservedPerPlace = this.#reservedCapacity / PLACES;
     const oldPerPlace = old.length / oldSpan;
+    if (this.#splitsInPlace && oldSpan > 1 && reservedPerPlace <= oldPerPlace) return this.#splitInPlace(first);
     // Halve the places per new table until a table fits into SPLIT_SIZE. If the span stays the same, nothing is split.
     let span = oldSpan;
     while (span > 1 && span * Math.max(reservedPerPlace, oldPerPlace * GROWTH) > SPLIT_SIZE) span /= 2;
@@ -271,14 +278,28 @@ export class KeyIndex {
       // do not all become full at the same time.
       const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / PLACES);
       const size = Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth));
-      const table = this.pool?.take(size) ?? new Int32Array(size);
+      const table = new Int32Array(size);
       for (let i = place; i < place + span; i++) this.#directory[i] = table;
       this.#spans.fill(span, place, place + span);
       this.#entryCounts[place] = 0;
       this.bytes += table.byteLength;
     }
     this.#rehash(old);
-    this.pool?.release(old);
+  }
+
+  #splitInPlace(first: number): void {
+    const table = this.#directory[first] as Int32Array;
+    const span = (this.#spans[first] as number) / 2;
+    const second = first + span;
+    this.#directory.fill(new Int32Array(table.length), second, second + span);
+    this.#spans.fill(span, first, second + span);
+    this.#entryCounts[first] = this.#entryCounts[second] = 0;
+    this.bytes += table.byteLength;
+    // Either half has room for all entries, so no further split can overwrite `entries` meanwhile.
+    const entries = splitEntries.subarray(0, table.length);
+    entries.set(table);
+    table.fill(FREE_ENTRY);
+    this.#rehash(entries);
   }
 
   /** Rehashes the entries of a replaced table. If one of the new tables becomes full, `insert` grows it again. */
