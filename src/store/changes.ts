@@ -40,6 +40,12 @@ const REUSED_ENTRIES = FIRST_ENTRIES * GROWTH;
  */
 const MERGED_AT_ONCE = 16;
 const FEW_ENTRIES = 128;
+/** With a pool, smaller segments are also merged once they have this many entries together, which frees their arrays. */
+const POOLED_ENTRIES = 2048;
+
+/** The copy of a partition often has so few cells that their numbers fit into 16 bits. Its merged segments use that. */
+type Entries = Int32Array | Uint16Array;
+const MAX_SHORT_CELL = 0xffff;
 
 interface Segment {
   /** Increases from segment to segment. */
@@ -47,7 +53,7 @@ interface Segment {
   /** Index in `#segmentByIndex`, and part of each entry number. Unlike a position, it is reused after a merge. */
   readonly index: number;
   /** Cell numbers; 0 for an entry whose cell has moved. */
-  entries: Int32Array;
+  entries: Entries;
   /** Number of entries written so far, including those that have become 0. */
   used: number;
   /** Number of entries whose cell has not moved. */
@@ -56,6 +62,8 @@ interface Segment {
 
 /** Stores the entry number of each cell; 0 for a cell that is not in the feed. Implemented by `Cells`. */
 export interface FeedEntries {
+  /** All cell numbers are below this one. */
+  readonly end?: number;
   feedEntry(cell: number): number;
   setFeedEntry(cell: number, entry: number): void;
 }
@@ -271,6 +279,7 @@ export class Changes {
       live += older.live;
       largest = Math.max(largest, older.live);
       if (count === 2 && live <= FEW_ENTRIES) return count;
+      if (this.#pool !== undefined && largest < POOLED_ENTRIES && live >= POOLED_ENTRIES) return count;
     }
     return count >= MERGED_AT_ONCE ? count : 0;
   }
@@ -295,7 +304,7 @@ export class Changes {
     const oldest = older[0] as Segment;
     // The oldest array can take the result, because its own cells come first, and only move towards its start.
     const isInPlace = live <= oldest.entries.length && oldest.entries.length <= REUSED_ENTRIES;
-    const entries = isInPlace ? oldest.entries : new Int32Array(Math.max(live, REUSED_ENTRIES));
+    const entries = isInPlace ? oldest.entries : this.#arrayForMerged(live);
     let used = 0;
     for (const segment of older) used = collectCells(segment, entries, used);
     collectCells(newest, entries, used);
@@ -307,10 +316,17 @@ export class Changes {
     newest.used = live;
     newest.live = live;
   }
+
+  #arrayForMerged(live: number): Entries {
+    // Small arrays are reused for new cells, whose numbers can be higher.
+    if (live <= REUSED_ENTRIES) return this.#pool?.take(REUSED_ENTRIES) ?? new Int32Array(REUSED_ENTRIES);
+    const { end = Number.POSITIVE_INFINITY } = this.#feedEntries;
+    return this.#pool !== undefined && end <= MAX_SHORT_CELL ? new Uint16Array(live) : new Int32Array(live);
+  }
 }
 
 /** Copies the cells of a segment to `cells`, from the index `start` on. Returns the index after the last one. */
-function collectCells({ entries, used }: Segment, cells: Int32Array, start: number): number {
+function collectCells({ entries, used }: Segment, cells: Entries, start: number): number {
   let end = start;
   for (let i = 0; i < used; i++) {
     const cell = entries[i] as number;

@@ -21,8 +21,9 @@ export class EntryPool {
     return entries;
   }
 
-  /** The caller must no longer use the array. */
-  release(entries: Int32Array): void {
+  /** The caller must no longer use the array. Only arrays that can hold every cell number are kept. */
+  release(entries: Int32Array | Uint16Array): void {
+    if (entries instanceof Uint16Array) return;
     const unused = this.#unused.get(entries.length);
     if (unused === undefined || this.#bytes + entries.byteLength > MAX_BYTES) return;
     unused.push(entries);

@@ -22,11 +22,13 @@ export const PARENT_BYTES = 4;
 const BUFFER_BYTES: number = Math.max(MAX_KEY_BYTES, MAX_ELEMENT_BYTES) * 3 + PARENT_BYTES;
 /** The length that `encode` returns for names that are too long or contain lone surrogates. It exceeds every limit. */
 const NO_NAME: number = BUFFER_BYTES + 1;
+/** Most names are short, so a buffer begins with room for this many bytes. */
+const FIRST_BYTES = 256;
 
 export class NameBuffer {
-  readonly bytes: Uint8Array = new Uint8Array(BUFFER_BYTES);
+  bytes: Uint8Array = new Uint8Array(PARENT_BYTES + FIRST_BYTES);
   /** The memory of `bytes`, viewed as 32-bit words. */
-  readonly words: Int32Array = new Int32Array(this.bytes.buffer);
+  words: Int32Array = new Int32Array(this.bytes.buffer);
   /** The hash of the name that was encoded last. */
   hash = 0;
 
@@ -36,8 +38,11 @@ export class NameBuffer {
    */
   encode(name: string, parent: number): number {
     const characterCount = name.length;
-    // Elements may be longer than keys, so this is the limit of all names.
-    if (characterCount > MAX_ELEMENT_BYTES) return NO_NAME;
+    if (characterCount > FIRST_BYTES) {
+      // Elements may be longer than keys, so this is the limit of all names.
+      if (characterCount > MAX_ELEMENT_BYTES) return NO_NAME;
+      this.#enlarge();
+    }
     const words = this.words;
     let length = characterCount;
     let wordIndex = 0;
@@ -83,6 +88,7 @@ export class NameBuffer {
    * @param length the length in bytes, including PARENT_BYTES
    */
   encodeWords(nameWords: readonly number[], length: number, parent: number): number {
+    if (length > FIRST_BYTES) this.#enlarge();
     const words = this.words;
     words[0] = parent;
     let hash = hashWord(beginHash(length, parent), parent);
@@ -102,9 +108,12 @@ export class NameBuffer {
 
   /** Encodes a name that is part of a message, from `start` to `end`. Returns its length in bytes. */
   encodePart(message: Uint8Array, start: number, end: number, parent: number): number {
-    const words = this.words;
     const length = end - start + (parent === 0 ? 0 : PARENT_BYTES);
-    assert(length <= this.bytes.length, 'a key is checked before it is looked up');
+    if (length > FIRST_BYTES) {
+      assert(length <= BUFFER_BYTES, 'a key is checked before it is looked up');
+      this.#enlarge();
+    }
+    const words = this.words;
     let hash = beginHash(length, parent);
     let wordIndex = 0;
     if (parent !== 0) {
@@ -118,6 +127,12 @@ export class NameBuffer {
     }
     this.hash = finishHash(hash);
     return length;
+  }
+
+  #enlarge(): void {
+    if (this.bytes.length === BUFFER_BYTES) return;
+    this.bytes = new Uint8Array(BUFFER_BYTES);
+    this.words = new Int32Array(this.bytes.buffer);
   }
 }
 

@@ -20,7 +20,7 @@ interface CachedName {
 
 export class FieldNames {
   readonly #cells: Cells;
-  readonly #cache: (CachedName | undefined)[] = Array.from({ length: CACHE_SIZE }, () => undefined);
+  #cache: (CachedName | undefined)[] | undefined;
 
   constructor(cells: Cells) {
     this.#cells = cells;
@@ -38,6 +38,7 @@ export class FieldNames {
     for (let i = 1; i <= wordCount; i++) hash = Math.imul(hash ^ cells.keyWord(cell, i), 0x5bd1e995);
     // The top 8 bits select one of the 256 entries.
     const index = hash >>> 24;
+    this.#cache ??= Array.from({ length: CACHE_SIZE }, () => undefined);
     const cached = this.#cache[index];
     if (cached !== undefined && cached.length === length && this.#hasWords(cell, cached.words)) return cached.name;
     const name = cells.name(cell);

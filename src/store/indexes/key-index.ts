@@ -20,6 +20,7 @@
  *
  * The indexes of a node's copies of partitions grow at the same pace, and their outgrown tables would take more memory
  * than those in use. So they *split in place*: a full table keeps its size, and hands half of its places to a new one.
+ * Their directories begin with one place for each table, and double when needed. A place then has fewer than 10 bits.
  *
  * The hash covers a cell's name but not its data type. Cells with the same name are therefore in the same probe
  * sequence, so a lookup also detects a name that is used by two types.
@@ -38,22 +39,22 @@ const FINGERPRINT_BITS = 6;
 const CELL_BITS = 32 - FINGERPRINT_BITS;
 const CELL_MASK = (1 << CELL_BITS) - 1;
 /**
- * The initial tables: their number, the places that share each table (its *span*), and the entries per table. They hold
- * about 1,600 keys before the first one must grow.
+ * The initial tables: their number, and the entries per table. They hold about 1,600 keys before the first one must
+ * grow.
  */
 const FIRST_TABLES = 4;
-const FIRST_SPAN = PLACES / FIRST_TABLES;
 const FIRST_SIZE = 512;
 /** A table is split instead of growing beyond this many entries, unless it has only one place. */
 const SPLIT_SIZE = 1024;
 const GROWTH = 1.5;
 const MAX_LOAD = 0.8;
+/** A split in place halves the load, so this limit gives about the same average number of probes. */
+const MAX_LOAD_IN_PLACE = 0.85;
 /** Headroom for a table that is sized by an estimate, because keys are not spread evenly over the tables. */
 const HEADROOM = 1.1;
 export const FREE_ENTRY = 0;
 /** The number of possible hash values. */
 export const HASHES: number = 2 ** 32;
-const HASHES_PER_PLACE = 1 << POSITION_BITS;
 
 /** Completes a hash after the last word. */
 export { mix as finishHash };
@@ -112,11 +113,13 @@ export class KeyIndex {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
   /** The directory: the table of each place. */
-  readonly #directory: Int32Array[] = [];
+  #directory: Int32Array[] = [];
+  /** The number of bits of a hash below those of its place. */
+  #shift = POSITION_BITS;
   /** By place, the number of adjacent places that share its table: a power of two. */
-  readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
+  #spans: Uint16Array;
   /** The number of occupied entries in each table, indexed by the table's first place. */
-  readonly #entryCounts = new Int32Array(PLACES);
+  #entryCounts: Int32Array;
   /** The total capacity, in entries, that the keys announced by `reserve` will need; 0 without a reservation. */
   #reservedCapacity = 0;
   /** Memory of the tables. */
@@ -127,12 +130,17 @@ export class KeyIndex {
   constructor(keys: Keys, splitsInPlace = false) {
     this.#splitsInPlace = splitsInPlace;
     this.#keys = keys;
+    const places = splitsInPlace ? FIRST_TABLES : PLACES;
+    const span = places / FIRST_TABLES;
+    this.#shift = Math.clz32(places - 1);
+    this.#spans = new Uint16Array(places).fill(span);
+    this.#entryCounts = new Int32Array(places);
     // Use plain loops, because `Array.from` is slow and every index of a collection constructs a `KeyIndex`.
     for (let i = 0; i < FIRST_TABLES; i++) {
       // Tables that keep their sizes need different ones, or all would be half empty at the same time.
       const table = new Int32Array(splitsInPlace ? Math.round(SPLIT_SIZE * 2 ** (i / FIRST_TABLES)) : FIRST_SIZE);
       this.bytes += table.byteLength;
-      for (let place = 0; place < FIRST_SPAN; place++) this.#directory.push(table);
+      for (let place = 0; place < span; place++) this.#directory.push(table);
     }
   }
 
@@ -141,7 +149,7 @@ export class KeyIndex {
    * compare the key of each entry that `matches` the fingerprint.
    */
   table(hash: number): Int32Array {
-    return this.#directory[hash >>> POSITION_BITS] as Int32Array;
+    return this.#directory[hash >>> this.#shift] as Int32Array;
   }
 
   /**
@@ -188,10 +196,11 @@ export class KeyIndex {
   range(from: number, count: number): HashRange {
     const entries = this.table(from);
     const first = this.#firstPlace(from);
-    const hashesOfTable = (this.#spans[first] as number) * HASHES_PER_PLACE;
+    const hashesPerPlace = 1 << this.#shift;
+    const hashesOfTable = (this.#spans[first] as number) * hashesPerPlace;
     // Estimate from the table's density how many hash values contain `count` cells.
     const width = Math.ceil((hashesOfTable * count) / Math.max(1, this.#entryCounts[first] as number));
-    const end = Math.min(from + width, first * HASHES_PER_PLACE + hashesOfTable);
+    const end = Math.min(from + width, first * hashesPerPlace + hashesOfTable);
     // Within one place, higher hashes start at higher positions, so scanning a slice of the table is enough. But each
     // place uses the whole table, so a range over several places needs a full scan.
     const isInOnePlace = from >>> POSITION_BITS === (end - 1) >>> POSITION_BITS;
@@ -216,8 +225,9 @@ export class KeyIndex {
     const first = this.#firstPlace(hash);
     const table = this.table(hash);
     const used = (this.#entryCounts[first] as number) + 1;
-    if (used > table.length * MAX_LOAD) {
-      this.#grow(first);
+    if (used > table.length * MAX_LOAD && !this.#mayPostponeSplit(table, used)) {
+      if (this.#needsMorePlaces(first)) this.#doubleDirectory();
+      else this.#grow(first);
       // Start again, because the hash now belongs to a new table.
       return this.insert(hash, cell);
     }
@@ -256,9 +266,34 @@ export class KeyIndex {
 
   /** The first of the places that share the table for a hash. */
   #firstPlace(hash: number): number {
-    const place = hash >>> POSITION_BITS;
+    const place = hash >>> this.#shift;
     // Round down to a multiple of the span, which is a power of two.
     return place & -(this.#spans[place] as number);
+  }
+
+  #mayPostponeSplit({ length }: Int32Array, used: number): boolean {
+    return this.#splitsInPlace && length <= splitEntries.length && used <= length * MAX_LOAD_IN_PLACE;
+  }
+
+  /** Whether the directory is too small to split the table that begins at a place. */
+  #needsMorePlaces(first: number): boolean {
+    const places = this.#directory.length;
+    return places < PLACES && (this.#spans[first] === 1 || this.#reservedCapacity > places * SPLIT_SIZE);
+  }
+
+  #doubleDirectory(): void {
+    const directory: Int32Array[] = [];
+    const spans = new Uint16Array(2 * this.#spans.length);
+    const entryCounts = new Int32Array(spans.length);
+    for (let place = 0; place < spans.length; place++) {
+      directory.push(this.#directory[place >>> 1] as Int32Array);
+      spans[place] = 2 * (this.#spans[place >>> 1] as number);
+      entryCounts[place] = this.#entryCounts[place >>> 1] as number;
+    }
+    this.#directory = directory;
+    this.#spans = spans;
+    this.#entryCounts = entryCounts;
+    this.#shift--;
   }
 
   /** Replaces the table that begins at a place by a larger one, or by several. */
@@ -266,7 +301,7 @@ export class KeyIndex {
     const old = this.#directory[first] as Int32Array;
     const oldSpan = this.#spans[first] as number;
     // Capacities are computed per place, so that they apply to any span. A reservation sets the minimum.
-    const reservedPerPlace = this.#reservedCapacity / PLACES;
+    const reservedPerPlace = this.#reservedCapacity / this.#directory.length;
     const oldPerPlace = old.length / oldSpan;
     if (this.#splitsInPlace && oldSpan > 1 && reservedPerPlace <= oldPerPlace) return this.#splitInPlace(first);
     // Halve the places per new table until a table fits into SPLIT_SIZE. If the span stays the same, nothing is split.
@@ -276,7 +311,7 @@ export class KeyIndex {
     for (let place = first; place < first + oldSpan; place += span) {
       // After a split, vary the growth factor from 1.1 at the first place to 1.65 at the last, so that the new tables
       // do not all become full at the same time.
-      const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / PLACES);
+      const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / this.#directory.length);
       const size = Math.ceil(span * Math.max(reservedPerPlace, oldPerPlace * growth));
       const table = new Int32Array(size);
       for (let i = place; i < place + span; i++) this.#directory[i] = table;
