@@ -208,7 +208,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     const writes = store.replica.vv.dots.reduce((sum, dot) => sum + dot, 0);
     this.#quietTicks = writes === this.#polledWrites ? this.#quietTicks + 1 : 0;
     this.#polledWrites = writes;
-    return this.#quietTicks > TICKS_BEFORE_REST && !replicator.hasGhostBacklog && needsIdleSteps?.() !== true;
+    const isQuiet = this.#quietTicks > TICKS_BEFORE_REST || this.#mayIgnoreWrites;
+    return isQuiet && !replicator.hasGhostBacklog && needsIdleSteps?.() !== true;
   }
 
   runSlice(): void {

@@ -2,6 +2,7 @@
  * The options of the replicator, and their defaults. The *ports* are the interfaces through which the replicator, which
  * does no I/O, asks the node about its memory and its disk.
  */
+import { MAX_CHECKPOINTS } from './replication/feed-checkpoints.js';
 import { registeredTags } from '../crdt/registry.js';
 import { DEFAULT_MAX_SKEW_MS, MAX_MEMBERS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
 import type { IncarnationId } from './membership/member-table.js';
@@ -112,6 +113,8 @@ export interface ReplicatorOptions {
   readonly sliceCells?: number;
   /** Limits the cells in each chunk of a bulk transfer further. */
   readonly chunkCells?: number;
+  /** The number of checkpoints of the changes feed (replication/feed-checkpoints.ts). */
+  readonly feedCheckpoints?: number;
   /**
    * How many *light* cells count as one for `sliceCells`. A cell is light if its state is small and its key need not be
    * sent. With the defaults, a frame of 8,000 known counters is still encoded in one step.
@@ -183,6 +186,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   maxInFlightBytes: 16 << 20,
   fragmentBytes: FRAGMENT_BYTES,
   sliceCells: 2000,
+  feedCheckpoints: MAX_CHECKPOINTS,
   chunkCells: Number.POSITIVE_INFINITY,
   lightCells: 4,
   keepMs: 60_000,

@@ -88,7 +88,7 @@ export class Replicator {
   /**
    * Maps version vectors to positions in the *changes feed*, which lists the cells in the order of their last change.
    */
-  readonly #checkpoints = new FeedCheckpoints();
+  readonly #checkpoints: FeedCheckpoints;
   /** Measures the replication lag of each peer. */
   readonly #progress: Progress;
   /** Determines whether the member table names every node that has ever written. */
@@ -108,6 +108,7 @@ export class Replicator {
     this.#store = store;
     this.#options = settings;
     this.#links = links;
+    this.#checkpoints = new FeedCheckpoints(settings.feedCheckpoints);
 
     // Members.
     const membership = new Membership(store, settings, links);

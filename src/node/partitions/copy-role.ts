@@ -14,6 +14,8 @@ import type { CopyHost } from './ports.js';
 const COPY_TIMES = { scrubMs: 600_000, silenceMs: 60_000, lateAfterMs: 3_000, parkMs: 9_000, gossipMs: 2_000 };
 /** A node that receives a partition also serves clients, which wait while it decodes a chunk. */
 const COPY_CHUNK_CELLS = 500;
+/** A copy has only a part of its node's changes, so a scan that begins too early costs little. */
+const COPY_FEED_CHECKPOINTS = 24;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
 const RESTING_MEMORY_SHARE = 0.6;
 /** The journals of copies are compacted earlier, or a node with little data would start by reading gigabytes. */
@@ -72,6 +74,7 @@ export class CopyRole implements Role {
       mayReuseActor,
       isKnownAlive,
       chunkCells: COPY_CHUNK_CELLS,
+      feedCheckpoints: COPY_FEED_CHECKPOINTS,
       ...COPY_TIMES,
     };
   }

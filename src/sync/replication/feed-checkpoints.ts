@@ -13,7 +13,7 @@
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { indexToThin } from './timeline.js';
 
-const MAX_CHECKPOINTS = 64;
+export const MAX_CHECKPOINTS = 64;
 
 export class FeedCheckpoints {
   /** The position in the feed and the vector of each checkpoint, oldest first. */
@@ -21,6 +21,11 @@ export class FeedCheckpoints {
   readonly #vectors: VersionVector[] = [];
   /** The vector of the checkpoint that was removed last. It is reused, or it would be garbage in the old generation. */
   #spare: VersionVector | undefined;
+  readonly #limit: number;
+
+  constructor(limit: number = MAX_CHECKPOINTS) {
+    this.#limit = limit;
+  }
 
   /** Records that the feed up to `position` contains no changes beyond `vv`. */
   note(position: number, vv: VersionVector): void {
@@ -28,7 +33,7 @@ export class FeedCheckpoints {
     this.#spare?.dots.fill(0);
     this.#spare?.join(vv);
     this.#vectors.push(this.#spare ?? vv.clone());
-    if (this.#positions.push(position) <= MAX_CHECKPOINTS) return;
+    if (this.#positions.push(position) <= this.#limit) return;
     const index = indexToThin(this.#positions, position);
     this.#positions.splice(index, 1);
     this.#spare = this.#vectors.splice(index, 1)[0];

@@ -74,7 +74,7 @@ export class FrameApplier {
   readonly #claims: FrameClaims;
   readonly #isSendingSmallerTransfer: IsSendingSmallerTransfer;
   /** Holds the decoded states of a small frame until they are merged. Reused for each frame. */
-  readonly #scratchSlots: Slots;
+  #scratchSlots: Slots | undefined;
   /** Collects the results during one call of `apply`. */
   #outcomes: Outcome[] = [];
   /** True if `selectJoint` last found no frames. This skips the search until another frame is parked or merged. */
@@ -100,7 +100,6 @@ export class FrameApplier {
     this.#replica = replica;
     this.#maxCellsPerStep = maxCellsPerStep;
     this.#isSendingSmallerTransfer = isSendingSmallerTransfer;
-    this.#scratchSlots = new Slots(replica.actors);
   }
 
   /** Must be called when a frame was added to a queue. */
@@ -148,7 +147,7 @@ export class FrameApplier {
     if (verdict === DISCARDED) return true;
     // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#scratchSlots`.
     const isLarge = this.#isLarge(frame);
-    const slots = isLarge ? new Slots(this.#replica.actors) : this.#scratchSlots;
+    const slots = isLarge ? new Slots(this.#replica.actors) : (this.#scratchSlots ??= new Slots(this.#replica.actors));
     const decoded = this.#decode(link, stream, frame, slots, now);
     if (decoded === DISCARDED) return true;
     stream.unpark(1);
@@ -297,7 +296,7 @@ export class FrameApplier {
     } catch (error) {
       this.#outcomes.push({ kind: 'invalid', link, error: asMerganserError(error) });
       stream.discard();
-      this.#scratchSlots.clear();
+      this.#scratchSlots?.clear();
       return DISCARDED;
     }
   }
