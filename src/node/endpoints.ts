@@ -142,9 +142,9 @@ export class Endpoints implements Transport {
     const { Gateway } = await import('./clients/gateway.js');
     const { DataRequests } = await import('./http/data/requests.js');
     const { waits, waitForCopies, fresh, backup, restore, exportKeys, importKeys, digest } = source;
-    const { objects, connectionMemory } = this.#host;
+    const { objects, connectionMemory, readOrder } = this.#host;
     const gateway = new Gateway(this.#gatewayOptions(waits));
-    const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
+    const data = new DataRequests({ gateway, connectionMemory, objects, readOrder, waitForCopies, fresh });
     this.#gateway = gateway;
     this.#httpData = data;
     this.handlers = {

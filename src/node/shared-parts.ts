@@ -8,6 +8,7 @@ import type { SessionQuota } from './clients/session-quota.js';
 import { TurnQueue } from './clients/turn-queue.js';
 import { PARTITIONED_SHARE_MS } from './config.js';
 import { History } from './history.js';
+import type { ReadOrder } from './http/data/recent-reads.js';
 import { InternalErrors } from './internal-errors.js';
 import { connectionBudget, connectionLimit, transferBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
@@ -26,6 +27,8 @@ export interface SharedParts {
   readonly turns: TurnQueue;
   readonly tally: ClientTally;
   readonly quotas: Set<SessionQuota>;
+  /** Limits the cached HTTP reads. */
+  readonly readOrder: ReadOrder;
 }
 
 interface Sources {
@@ -56,5 +59,6 @@ export function makeSharedParts(
     turns: new TurnQueue(partitions > 1 ? PARTITIONED_SHARE_MS : undefined),
     tally: new ClientTally(),
     quotas: new Set(),
+    readOrder: new Map(),
   };
 }

@@ -3,6 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_TARGETS } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/index.js';
 import { Targets } from '../../../src/node/clients/target.js';
+import { RecentReads } from '../../../src/node/http/data/recent-reads.js';
 import { NodeParts } from '../../../src/node/node-parts.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 
@@ -41,4 +42,19 @@ it('a serving copy creates no object storage', async () => {
       .copies()
       .some(({ parts }) => objects.mock.contexts.includes(parts)),
   ).toBe(false);
+});
+
+it('the copies of a node share the limit for cached HTTP reads, but not the entries', async () => {
+  const node = await aHolder('a');
+  const at = vi.spyOn(RecentReads.prototype, 'at');
+  onTestFinished(() => at.mockRestore());
+  for (const key of 'abcd') await (await fetch(`${node.url}/v1/counters/${key}`)).text();
+  const [one, other] = new Set(at.mock.contexts as RecentReads[]);
+  const url = '/v1/counters/first';
+  const first = one!.at(url);
+  expect(other!.at(url)).not.toBe(first);
+  for (let i = 2; i < 1000; i++) other!.at(url + i);
+  expect(one!.at(url)).toBe(first);
+  other!.at('/v1/counters/last');
+  expect(one!.at(url)).not.toBe(first);
 });

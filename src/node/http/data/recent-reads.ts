@@ -4,7 +4,8 @@
  * changes with every write (store/collections/documents.ts). This skips building the JSON and the entity tag, which is
  * most of the work of a read.
  *
- * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered.
+ * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered. A node shares this limit with its
+ * copies of partitions. Each has its own entries, because a stamp is valid in only one store.
  */
 import { MerganserError } from '../../../base/error.js';
 import type { HeaderList } from '../whole-answer.js';
@@ -32,8 +33,16 @@ const MAX_READS = 1000;
 /** The limit for the URL and the answer of one entry together. */
 const MAX_CHARACTERS = 4096;
 
+/** The entries of all caches of a node, oldest first, each with the map that contains it. */
+export type ReadOrder = Map<UrlRead, Map<string, UrlRead>>;
+
 export class RecentReads {
   readonly #reads = new Map<string, UrlRead>();
+  readonly #order: ReadOrder;
+
+  constructor(order: ReadOrder) {
+    this.#order = order;
+  }
 
   /**
    * Returns the cached entry for a URL. On a miss, parses the URL and caches it, evicting the oldest entry if the cache
@@ -48,12 +57,19 @@ export class RecentReads {
     const isLive = takeSwitch(address.parameters, 'watch');
     const read: UrlRead = { url, command: translateRead(address), isLive, answer: undefined };
     if (url.length > MAX_CHARACTERS) return read;
-    if (this.#reads.size >= MAX_READS) {
-      const [oldest] = this.#reads.keys();
-      this.#reads.delete(oldest as string);
+    for (const [oldest, reads] of this.#order) {
+      if (this.#order.size < MAX_READS) break;
+      reads.delete(oldest.url);
+      this.#order.delete(oldest);
     }
+    this.#order.set(read, this.#reads);
     this.#reads.set(url, read);
     return read;
+  }
+
+  clear(): void {
+    for (const read of this.#reads.values()) this.#order.delete(read);
+    this.#reads.clear();
   }
 }
 

@@ -36,7 +36,7 @@ import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
 import { LongBodies, SHORT_BODY_BYTES } from './long-bodies.js';
 import { RecentBlobs } from './recent-blobs.js';
-import { RecentReads, type UrlRead } from './recent-reads.js';
+import { type ReadOrder, RecentReads, type UrlRead } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
 import { answerBlob, isBlobUrl } from './blobs.js';
 import { readBody } from './request-body.js';
@@ -50,6 +50,7 @@ export interface DataHost {
   readonly gateway: Gateway;
   readonly connectionMemory: ConnectionMemory;
   readonly objects: ObjectStore;
+  readonly readOrder: ReadOrder;
   /** Resolves once `copies` other regions, or the disk, have this node's last write. Errors: TIMEOUT, SHUTTING_DOWN. */
   waitForCopies(copies: number | 'disk', options: WaitOptions): Promise<void>;
   /** Resolves once this node has all writes that reachable nodes have acknowledged. Errors: SHUTTING_DOWN. */
@@ -91,7 +92,7 @@ export class DataRequests {
   /** Caches the answers for small blobs, by URL. */
   readonly #recentBlobs = new RecentBlobs();
   /** Caches parsed reads, by URL. */
-  readonly #recentReads = new RecentReads();
+  readonly #recentReads: RecentReads;
   /** Limits how many writes with long bodies run at once, because parsing takes several times their size. */
   readonly #longBodies: LongBodies;
   readonly #values: ValueAnswers;
@@ -99,6 +100,7 @@ export class DataRequests {
 
   constructor(host: DataHost) {
     this.#host = host;
+    this.#recentReads = new RecentReads(host.readOrder);
     this.#longWrites = new WeakRef(host.gateway.longWrites);
     this.#longBodies = new LongBodies(host.connectionMemory);
     this.#values = new ValueAnswers(host.gateway.store, host.connectionMemory);
@@ -113,6 +115,7 @@ export class DataRequests {
   /** Ends all event streams, because the node stops. */
   stop(): void {
     this.#streams.stop();
+    this.#recentReads.clear();
   }
 
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
