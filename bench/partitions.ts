@@ -1,6 +1,6 @@
 /**
  * Measures what partitions cost, with server processes. `--row=NAME` runs one part: operations, memory, idle, balance,
- * join or forwarding. `--keys=N` replaces the million keys, and scales the number of operations.
+ * join, neighbour or forwarding. `--keys=N` replaces the million keys, and scales the number of operations.
  */
 import { Agent, get } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -215,7 +215,10 @@ async function writeUntil(write: Operation, end: Promise<unknown>): Promise<numb
   return latencies;
 }
 
-async function joinUnderLoad(): Promise<Figure[]> {
+/** Runs `event` while a client writes to three nodes. Returns its duration, and the p99 meanwhile beside before. */
+async function underLoad(
+  event: (seed: RegionProcess) => Promise<unknown>,
+): Promise<{ seconds: number; p99: Omit<Figure, 'name'> }> {
   const [a] = await startThree();
   await fill(a);
   const db = await sdkOf(a);
@@ -223,20 +226,31 @@ async function joinUnderLoad(): Promise<Figure[]> {
   await writeUntil(write, pause(2000));
   const before = quantile(await writeUntil(write, pause(5000)), 0.99);
   const began = performance.now();
-  const joined = startNode('d', PARTITIONS, a)
-    .then((d) => waitUntilBalanced(d, 4))
-    .then(() => (performance.now() - began) / 1000);
-  const during = quantile(await writeUntil(write, joined), 0.99);
+  const ended = event(a).then(() => (performance.now() - began) / 1000);
+  const during = quantile(await writeUntil(write, ended), 0.99);
   const note = `${during.toFixed(1)} and ${before.toFixed(1)} ms`;
+  return { seconds: await ended, p99: { value: during / before, unit: '×', note } };
+}
+
+async function joinUnderLoad(): Promise<Figure[]> {
+  const { seconds, p99 } = await underLoad(async (seed) =>
+    waitUntilBalanced(await startNode('d', PARTITIONS, seed), 4),
+  );
   return [
     {
       name: `a fourth node joins: ${KEYS} keys, ${WRITES_PER_SECOND} writes/s`,
-      value: await joined,
+      value: seconds,
       unit: 's',
       atMost: 10,
     },
-    { name: 'p99 of the writes meanwhile, beside before', value: during / before, unit: '×', atMost: 3, note },
+    { name: 'p99 of the writes meanwhile, beside before', ...p99, atMost: 3 },
   ];
+}
+
+/** The control for `join`: the fourth node starts, but joins nobody. It shows what sharing the machine costs. */
+async function neighbour(): Promise<Figure[]> {
+  const { p99 } = await underLoad(() => Promise.all([startNode('d', 1), pause(5000)]));
+  return [{ name: 'p99 while an unrelated node starts, beside before', ...p99 }];
 }
 
 async function forwarding(): Promise<Figure[]> {
@@ -244,16 +258,22 @@ async function forwarding(): Promise<Figure[]> {
   const { serving } = (await statusOf(a)).partitions!.nodes.find(({ node }) => node === 'a')!.partitions;
   const key = HOT_KEYS.find((one) => serving.includes(partitionOfKey(one, PARTITIONS)))!;
   await (await fetch(`${a.url}/v1/counters/${key}`, { method: 'POST', body: '{"increment":1}' })).text();
-  const routes = [a, b].map((node) => ({ read: httpOf(node), times: [] as number[] }));
-  for (let i = 0; i < 3000; i++) for (const { read, times } of routes) times.push(await repeat(() => read(key), 1, 1));
-  const [direct, forwarded] = routes.map(({ times }) => median(times)) as [number, number];
-  const note = `${forwarded.toFixed(2)} and ${direct.toFixed(2)} ms`;
-  return [
-    { name: 'HTTP: a forwarded call beyond a direct one', value: forwarded - direct, unit: 'ms', atMost: 1, note },
-  ];
+  const reads = [a, b].map(httpOf).map((read) => () => read(key));
+  const writes = [await sdkOf(a), await sdkOf(b)].map((db) => () => db.counter(key).increment());
+  return [await addedDelay('HTTP', reads), await addedDelay('SDK', writes)];
 }
 
-const ROWS = { operations, memory, idle, balance, join: joinUnderLoad, forwarding };
+/** @param calls a direct call, and a forwarded one */
+async function addedDelay(protocol: string, calls: Operation[]): Promise<Figure> {
+  const routes = calls.map((call) => ({ call, times: [] as number[] }));
+  for (let i = 0; i < 3000; i++) for (const { call, times } of routes) times.push(await repeat(call, 1, 1));
+  const [direct, forwarded] = routes.map(({ times }) => median(times)) as [number, number];
+  const note = `${forwarded.toFixed(2)} and ${direct.toFixed(2)} ms`;
+  const name = `${protocol}: a forwarded call beyond a direct one`;
+  return { name, value: forwarded - direct, unit: 'ms', atMost: 1, note };
+}
+
+const ROWS = { operations, memory, idle, balance, join: joinUnderLoad, neighbour, forwarding };
 
 async function run(): Promise<Figure[]> {
   const chosen = process.argv.find((word) => word.startsWith('--row='))?.slice('--row='.length);
