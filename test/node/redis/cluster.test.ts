@@ -1,5 +1,5 @@
 /** A node with partitions is a node of a Redis Cluster. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/index.js';
@@ -36,6 +36,15 @@ async function beforeMove() {
     return settled([a, b]);
   };
   return { a, b, key, move, client: await clientOf(a) };
+}
+
+async function twoCopiesAtThreeNodes() {
+  withoutFailureDetection();
+  const [a, b] = await aRegion(['a', 'b', 'c'], { copies: 2 });
+  const key = KEYS.find((one) => !partitionsOf(a).map.placement[partitionsOf(a).of(one)]!.includes('c'))!;
+  const partition = partitionsOf(a).of(key);
+  const [master, next] = partitionsOf(a).map.placement[partition]![0] === 'a' ? [a, b] : [b, a];
+  return { key, master, next };
 }
 
 function withoutKeptShares(node: MerganserNode): void {
@@ -137,11 +146,7 @@ describe('a node with partitions', () => {
   });
 
   it('executes commands only at the master, even if the next master learns late of its role', async () => {
-    withoutFailureDetection();
-    const [a, b] = await aRegion(['a', 'b', 'c'], { copies: 2 });
-    const key = KEYS.find((one) => !partitionsOf(a).map.placement[partitionsOf(a).of(one)]!.includes('c'))!;
-    const partition = partitionsOf(a).of(key);
-    const [master, next] = partitionsOf(a).map.placement[partition]![0] === 'a' ? [a, b] : [b, a];
+    const { key, master, next } = await twoCopiesAtThreeNodes();
     const [atMaster, atNext] = [await clientOf(master), await clientOf(next)];
     expect(await atMaster.call('INCR', key)).toBe(1);
     await next.fresh();
@@ -158,6 +163,29 @@ describe('a node with partitions', () => {
     expect(await Promise.race([...replies, pings])).toEqual(['PONG', 'PONG']);
     steps.mockRestore();
     expect(await Promise.all(replies)).toEqual([moved(key, next), 2]);
+  });
+
+  it('stands in for a missing master only until a node takes the role', async () => {
+    const { key, master, next } = await twoCopiesAtThreeNodes();
+    const early = await clientOf(master);
+    const interrupted = early.call('BLPOP', `{${key}}list`, '0');
+    const observer = await clientOf(master);
+    await expect.poll(() => observer.call('INFO')).toContain('blocked_clients:1');
+    const steps = vi.spyOn(partitionsOf(next), 'step').mockReturnValue();
+    partitionsOf(master).announce('stopping');
+    await interrupted;
+    const now = performance.now.bind(performance);
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 3000);
+    onTestFinished(() => clock.mockRestore());
+    const late = await clientOf(master);
+    const popped = (await clientOf(master)).call('BLPOP', `{${key}}list`, '0');
+    await expect.poll(() => observer.call('INFO')).toContain('blocked_clients:1');
+    steps.mockRestore();
+    const atNext = await clientOf(next);
+    await expect.poll(() => atNext.call('GET', key)).toBeNull();
+    await master.fresh();
+    await atNext.call('RPUSH', `{${key}}list`, 'job');
+    expect([await popped, await late.call('INCR', key)]).toEqual([moved(key, next), moved(key, next)]);
   });
 
   it('shares messages, notifications and functions with the other nodes', async () => {

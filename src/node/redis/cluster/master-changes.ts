@@ -40,7 +40,7 @@ export class MasterChanges {
   readonly #claims = new Set<number>();
   readonly #changing = new WeakSet<Keyspace>();
   readonly #removed = new WeakSet<Keyspace>();
-  readonly #standIns = new WeakSet<Keyspace>();
+  readonly #standIns = new Map<number, Keyspace>();
   /** The servers of each partition when the map last showed this node as its master. */
   readonly #formerServers = new Map<number, readonly MapNode[]>();
   /** Since when clients wait for another node to claim a partition. */
@@ -49,6 +49,10 @@ export class MasterChanges {
   constructor(partitions: Partitions, clients: Clients) {
     this.#partitions = partitions;
     this.#clients = clients;
+    // A claim does not change the map, so `update` would miss it.
+    partitions.host.engine.watchReserved('presence', CLAIMS, () => {
+      for (const partition of partitions.map.partitions) this.#noteOtherMaster(partition);
+    });
   }
 
   /** Takes or gives up the role, if the map asks for that. */
@@ -56,7 +60,7 @@ export class MasterChanges {
     const { self, host, map } = this.#partitions;
     const master = this.#masterOf(partition);
     if (master === self) this.#formerServers.set(partition, map.servers(partition));
-    this.#noteOtherMaster(partition, keyspace);
+    this.#noteOtherMaster(partition);
     if (this.#changing.has(keyspace) || this.#removed.has(keyspace) || master === undefined) return;
     if ((master === self) === this.#claims.has(partition)) return;
     keyspace.isPaused = true;
@@ -77,6 +81,7 @@ export class MasterChanges {
   /** Withdraws the claim of a copy that has ended, and so has passed on its writes. */
   remove(partition: number, keyspace: Keyspace): void {
     this.#removed.add(keyspace);
+    this.#standIns.delete(partition);
     if (keyspace.isMaster) this.#withdraw(partition, keyspace);
     this.publish();
   }
@@ -98,10 +103,9 @@ export class MasterChanges {
 
   /** Returns whether a copy that is not the master may execute a command. */
   tryToStandIn(partition: number, keyspace: Keyspace): boolean {
-    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) this.#standIns.add(keyspace);
-    // A stand-in must end its watches before it redirects, and cannot do so inside a command.
-    else if (this.#standIns.has(keyspace)) queueMicrotask(() => this.#noteOtherMaster(partition, keyspace));
-    return this.#standIns.has(keyspace);
+    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) this.#standIns.set(partition, keyspace);
+    // A stand-in serves until `#noteOtherMaster` has ended its watches.
+    return this.#standIns.has(partition);
   }
 
   get #servesOnlyAtMasters(): boolean {
@@ -110,11 +114,13 @@ export class MasterChanges {
   }
 
   /** If another node claims the partition, ends the wait for that, and the watches and blocked commands of a stand-in. */
-  #noteOtherMaster(partition: number, keyspace: Keyspace): void {
-    if (!this.#standIns.has(keyspace) && !this.#vacantSince.has(partition)) return;
+  #noteOtherMaster(partition: number): void {
+    const standIn = this.#standIns.get(partition);
+    if (standIn === undefined && !this.#vacantSince.has(partition)) return;
     if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) return;
     this.#vacantSince.delete(partition);
-    if (this.#standIns.delete(keyspace)) this.#redirect(partition, keyspace);
+    this.#standIns.delete(partition);
+    if (standIn !== undefined) this.#redirect(partition, standIn);
   }
 
   #withdraw(partition: number, keyspace: Keyspace): void {
@@ -166,7 +172,7 @@ export class MasterChanges {
       keyspace.lastRedirectedClient = 0;
       keyspace.isMaster = true;
       this.#claims.add(partition);
-      this.#standIns.delete(keyspace);
+      this.#standIns.delete(partition);
       this.#vacantSince.delete(partition);
       return true;
     };
