@@ -86,6 +86,24 @@ describe('a node with partitions', () => {
     expect([await client.call('DBSIZE'), partitionsOf(node).host.engine.size]).toEqual([3, 0]);
   });
 
+  it('lets a command explain its invalid number of keys', async () => {
+    const node = await aHolder('a');
+    const replies = await send(
+      await clientOf(node),
+      'EVAL return -1',
+      'SINTERCARD 2 a',
+      'ZUNIONSTORE a 0 b',
+      'LMPOP 3 a LEFT',
+    );
+    expect(replies.map((reply) => (reply as Error).message)).toEqual([
+      "ERR Number of keys can't be negative",
+      "ERR Number of keys can't be greater than number of args",
+      'ERR numkeys should be greater than 0',
+      'ERR syntax error',
+    ]);
+    expect(partitionsOf(node).host.engine.size).toBe(0);
+  });
+
   it('stores a binary key in the partition in which other clients look for it', async () => {
     const node = await aHolder('a');
     const client = await clientOf(node);

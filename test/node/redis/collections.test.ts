@@ -113,6 +113,13 @@ it('BLPOP waits for an element, also from the SDK, and ends after its time', asy
   expect(await client.call('BLMOVE', 'jobs', 'done', 'LEFT', 'RIGHT', '0.01')).toBeNull();
 });
 
+it('a command that asks for no items still refuses a key of another type', async () => {
+  const { client } = await aNodeWithClient();
+  await client.call('SET', 'text', 'a');
+  for (const name of ['LPOP', 'RPOP', 'SPOP', 'ZPOPMIN', 'ZPOPMAX', 'SRANDMEMBER', 'HRANDFIELD', 'ZRANDMEMBER'])
+    expect.soft(`${name}: ${String(await client.call(name, 'text', '0'))}`).toContain('WRONGTYPE');
+});
+
 it('commands for lists refuse what Redis refuses', async () => {
   const { client } = await aNodeWithClient();
   await client.call('RPUSH', 'l', 'a', 'b');

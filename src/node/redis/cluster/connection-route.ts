@@ -232,12 +232,17 @@ function hashSlotAt(request: Request, i: number): number {
   return hashSlotOfBytes(request.bytes, request.start(i), request.end(i));
 }
 
-/** Errors: ERR for an invalid number of keys. */
 function keyPositionsOf({ keys }: Command, request: Request): number[] {
-  // A script may have no keys. Other commands refuse that number by themselves.
-  if (keys === undefined || (keys.countAt !== undefined && keys.first === 0 && request.word(keys.countAt) === '0'))
-    return [];
-  return keyPositionsIn(request, keys);
+  if (keys === undefined) return [];
+  // A script may have no keys.
+  if (keys.countAt !== undefined && keys.first === 0 && request.word(keys.countAt) === '0') return [];
+  try {
+    return keyPositionsIn(request, keys);
+  } catch (error) {
+    // The command explains an invalid NUMKEYS by itself. Before that, it uses at most its target.
+    if (error instanceof RedisError) return keys.first > 0 ? [keys.first] : [];
+    throw error;
+  }
 }
 
 function crossSlot(first: string, second: string): RedisError {

@@ -55,7 +55,8 @@ function* popUpTo(
   begin: (count: number) => void,
 ): Steps<boolean> {
   const { reply } = context;
-  if (length === 0) return false;
+  // `size` comes first, because it refuses a key of another type.
+  if (sorted.size() === 0 || length === 0) return false;
   // Retry if other clients have removed or changed all of the chosen members during a pause.
   while (sorted.size() > 0) {
     const hasPopped = yield* popInParts(reply, {
