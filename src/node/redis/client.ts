@@ -193,6 +193,11 @@ export class Client {
     return true;
   }
 
+  /** Recognizes the client at the next master. Anybody can choose a name, so the access token counts too. */
+  get identity(): string {
+    return `${this.name} ${this.permissions.owner}`;
+  }
+
   hasSharesAt(gateway: Gateway): boolean {
     return (this.#shares.get(gateway)?.size ?? 0) > 0;
   }

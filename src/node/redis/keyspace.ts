@@ -21,7 +21,7 @@ export class Keyspace {
   lastRedirectedClient = 0;
   /** Whether a Redis client has used this copy of a partition. */
   wasUsed = false;
-  /** Ends a member that a client with this name has announced at a previous master. */
+  /** Ends a member that a client with this identity has announced at a previous master. */
   supersedeMember: ((key: string, member: string, client: string) => void) | undefined;
 
   constructor(gateway: Gateway, keyEvents: KeyEvents) {

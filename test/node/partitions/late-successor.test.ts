@@ -104,3 +104,15 @@ it('HTTP does not wait for a region that it has not used', async () => {
   expect(await forwarder.send(partition, READ).then(json)).toBe(1);
   expect(forwarder.isUpToDate(partition, 'b')).toBe(true);
 });
+
+it('HTTP fails over from a node that is down, although the other copies have no link', async () => {
+  const { a, b } = await aPair(2);
+  const [{ partition }, forwarder] = [copyAt(b), new Forwarder(partitionsOf(b))];
+  for (const node of [a, b]) vi.spyOn(partitionsOf(node).peers, 'update').mockReturnValue();
+  for (const { parts, transport } of [a, b].map(copyAt)) {
+    transport.closeAll();
+    for (const { linkId } of parts.replicator.membership.members.others()) parts.driver.closed(linkId as number);
+  }
+  forwarder.noteUse(partition, 'down');
+  expect(await forwarder.send(partition, READ).then(json)).toBe(0);
+});

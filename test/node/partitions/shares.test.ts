@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { MAX_KEY_BYTES } from '../../../src/base/limits.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
+import { aToken, SECRET } from '../access/credentials.js';
 import { urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
@@ -100,4 +101,35 @@ it.each([1, 2])('can be changed by their Redis client at the next master, with %
   await expect.poll(() => shownAt(b)).toBe('2 bea:busy cat:free');
   await second.call('MG.PRESENCE.LEAVE', AGENTS, 'bea');
   await expect.poll(() => shownAt(b)).toBe('2 cat:free');
+});
+
+it('cannot be ended with another access token', async () => {
+  const a = await aHolder('a', undefined, { ...FEW, secret: SECRET });
+  const [own, other] = await Promise.all(['own', 'other'].map((name) => aToken(a, name, ['read:*', 'write:*'])));
+  await aRedisClient(a, `AUTH ${own}`, `MG.PRESENCE.JOIN ${AGENTS} ann free`);
+  const b = await aHolder('b', a, { ...HEAVY, secret: SECRET });
+  await settled([a, b]);
+  await aRedisClient(b, `AUTH ${other}`, `MG.PRESENCE.LEAVE ${AGENTS} ann`);
+  expect(shownAt(b)).toBe('0 ann:free');
+  await aRedisClient(b, `AUTH ${own}`, `MG.PRESENCE.LEAVE ${AGENTS} ann`);
+  expect(shownAt(b)).toBe('0');
+});
+
+it('are kept although the key of another share has a new type', async () => {
+  const a = await aHolder('a', undefined, FEW);
+  await aRedisClient(a, `MG.PRESENCE.JOIN ${AGENTS} ann free`);
+  await aRedisClient(a, 'MG.PRESENCE.JOIN {k}other bea', 'DEL {k}other', 'SET {k}other 1');
+  const b = await aHolder('b', a, HEAVY);
+  await settled([a, b]);
+  expect(shownAt(b)).toBe('0 ann:free');
+});
+
+it('do not return after the deletion of their presence', async () => {
+  const a = await aProgram();
+  const b = await aHolder('b', a, HEAVY);
+  await settled([a, b]);
+  await aRedisClient(b, `DEL ${AGENTS}`);
+  expect(shownAt(b)).toBe('4');
+  await b.leave();
+  expect(shownAt(a)).toBe('4');
 });

@@ -122,10 +122,13 @@ export class Forwarder {
     const before = new Map(used);
     const sources = (): MapNode[] =>
       [...before.keys()].flatMap((one) => this.#sourcesFor(partition, one)).filter((one) => one.node !== node);
+    const { region } = this.partitions.map.nodes.get(node) ?? this.partitions.options;
+    // Two successors without a link must not wait for each other, or neither would serve.
+    const isNeeded = (one: MapNode): boolean => before.has(one.node) || one.region !== region;
     try {
       for (let attempts = 1; ; attempts++) {
         const { received, hasTimedOut } = await requestCatchUp(this.partitions.requests, node, partition, sources());
-        const lacking = sources().find((one) => !received.includes(one.node));
+        const lacking = sources().find((one) => !received.includes(one.node) && (hasTimedOut || isNeeded(one)));
         if (lacking === undefined) break;
         if (hasTimedOut && attempts < CATCH_UP_ATTEMPTS) continue;
         const cause = `${node} has not received the last writes to partition ${partition} from ${lacking.node}`;

@@ -62,15 +62,18 @@ export class KeptShares {
   }
 
   /** Replaces the shares of Redis connections by records. Errors: those of a write; the connections must then end. */
-  keepForClients(clients: readonly { readonly client: { readonly name: string }; readonly shares: Shares }[]): void {
+  keepForClients(
+    clients: readonly { readonly client: { readonly identity: string }; readonly shares: Shares }[],
+  ): void {
     // All connections share one record per gauge, because each read of the gauge visits the notes of all records.
     const gauges = new Map<string, [number, number][]>();
     for (const { client, shares } of clients) {
       const owner = this.#context.owners.add(client);
       for (const { key, share } of shares.all()) {
         if (share instanceof PresenceShare) {
-          for (const [member, meta] of share.entries())
-            this.#keep({ key, amounts: [[owner, 1]], member, meta, client: client.name });
+          // The key may have another type by now.
+          for (const [member, meta] of this.#attempt(() => [...share.entries()]) ?? [])
+            this.#keep({ key, amounts: [[owner, 1]], member, meta, client: client.identity });
         } else if (share instanceof GaugeShare) {
           if (!gauges.has(key)) gauges.set(key, []);
           gauges.get(key)?.push([owner, share.amount]);
@@ -95,7 +98,7 @@ export class KeptShares {
     }
   }
 
-  /** Ends one record of a member, because a Redis client with the same name has joined or left as that member. */
+  /** Ends one record of a member, because a Redis client with the same identity has joined or left as that member. */
   supersede(key: string, member: string, client: string): void {
     this.catchUp();
     const [name] = this.#byMember.get(labelOf({ key, member, client })) ?? [];
@@ -158,7 +161,7 @@ export class KeptShares {
     const record = register.get();
     if (!isShareRecord(record)) return this.#remove(name);
     const standIn = this.#standIns.get(name) ?? this.#add(name, new StandIn(this.#store, name, record));
-    const states = record.amounts.map(([owner]) => owners.stateOf(record, owner));
+    const states = record.amounts.map(([owner]) => (standIn.wasDeleted ? 'ended' : owners.stateOf(record, owner)));
     standIn.show(this.#showsFor(record.node) ? sumOf(record.amounts.filter((_, i) => states[i] === 'alive')) : 0);
     if (record.session !== undefined && owners.isHere(record) && states[0] === 'alive') standIn.giveToProgram();
     else if (states.some((state) => state !== 'ended')) return;

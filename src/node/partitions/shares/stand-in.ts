@@ -13,7 +13,7 @@ export interface ShareContent {
   readonly amounts: readonly (readonly [owner: number, amount: number])[];
   readonly member?: string;
   readonly meta?: unknown;
-  /** The name of the Redis client that has announced the member. */
+  /** The identity of the Redis client that has announced the member. */
   readonly client?: string;
   /** Set if the owner is the embedding program: the session of the member, or '' for a gauge. */
   readonly session?: string;
@@ -62,6 +62,11 @@ export class StandIn {
     else this.#store.presence(key).join(member, meta, session);
     (this.#gauge ?? this.#presence)?.end();
     this.#shown = 0;
+  }
+
+  /** Whether a deletion of the presence has removed the member. */
+  get wasDeleted(): boolean {
+    return this.#presence?.entries().next().done === true && this.isOnlyHere;
   }
 
   /** Whether the share would vanish with this copy. */

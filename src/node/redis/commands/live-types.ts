@@ -117,7 +117,7 @@ function changeMember(
     (share) => {
       const wasOwn = share.has(member);
       change(share, member);
-      if (!wasOwn) keyspace.supersedeMember?.(key, member, client.name);
+      if (!wasOwn) keyspace.supersedeMember?.(key, member, client.identity);
     },
   );
   return presence.count();
