@@ -326,7 +326,8 @@ export class KeyIndex {
     const table = this.#directory[first] as Int32Array;
     const span = (this.#spans[first] as number) / 2;
     const second = first + span;
-    this.#directory.fill(new Int32Array(table.length), second, second + span);
+    const added = new Int32Array(table.length);
+    for (let place = second; place < second + span; place++) this.#directory[place] = added;
     this.#spans.fill(span, first, second + span);
     this.#entryCounts[first] = this.#entryCounts[second] = 0;
     this.bytes += table.byteLength;
