@@ -38,7 +38,7 @@ export interface Plan {
 const USABLE_SHARE = 0.6;
 const PROCESS_BYTES = 100e6;
 /** The measured cost of a copy, and a reserve for the unused part of its last segment (store/cell-group.ts). */
-const COPY_BYTES = 0.5e6 + 1e6;
+const COPY_BYTES = 0.3e6 + 1e6;
 /** A cautious assumption for the writes per second that a node executes or merges, besides serving reads. */
 const NODE_WRITES = 50_000;
 /** Heartbeats per second, in one direction of a link. */
