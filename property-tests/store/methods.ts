@@ -520,7 +520,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'presence',
     open: (store, key) => store.presence(key).newShare(),
     fill: (store, key) => store.presence(key).join('element'),
-    methods: { join: [ELEMENT, META], leave: [ELEMENT], has: [ANYTHING], end: [] },
+    methods: { join: [ELEMENT, META], leave: [ELEMENT], has: [ANYTHING], entries: [], end: [] },
   },
   doc: {
     type: 'doc',
