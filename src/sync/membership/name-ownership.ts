@@ -28,9 +28,9 @@
  *           dead, and the new one is admitted.
  *
  * If the earlier process still runs, because two nodes have the same name by mistake, the new one is refused with
- * DUPLICATE_NODE. That happens at the first message that `us-1` receives from the earlier process after half of
- * `heartbeatMs`. If they have no link, the earlier process refutes the suspicion through other members, and the refusal
- * follows after `downAfterMs`.
+ * DUPLICATE_NODE. That happens once `us-1` has received two messages from the earlier process, at least half of
+ * `heartbeatMs` apart. If they have no link, the earlier process refutes the suspicion through other members, and the
+ * refusal follows after `downAfterMs`.
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS, MAX_START_AHEAD_MS } from '../../base/limits.js';
@@ -50,7 +50,7 @@ import {
   type MemberRow,
   type MemberTable,
 } from './member-table.js';
-import { isLinked, type Member } from './member.js';
+import type { Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
@@ -79,12 +79,19 @@ interface Parts {
   readonly evictions: Evictions;
 }
 
+/** A peer's request for the name that the process with `key` has. */
+interface NameRequest {
+  readonly key: string;
+  readonly at: number;
+  /** The first sign of life of that process after the request. */
+  firstSignAt?: number;
+}
+
 export class NameOwnership {
   readonly #options: NameOwnershipOptions;
   readonly #links: Links;
   readonly #parts: Parts;
-  /** For each link, when its peer first requested the name that the process with `key` has. */
-  readonly #requestedAt = new WeakMap<Link, { readonly key: string; readonly at: number }>();
+  readonly #requests = new WeakMap<Link, NameRequest>();
 
   constructor(options: NameOwnershipOptions, links: Links, parts: Parts) {
     this.#options = options;
@@ -234,11 +241,12 @@ export class NameOwnership {
     if (members.isPresumedDead(member, now, this.#refutationMs)) return 'admit';
     members.probe(member, now);
     // If another process has taken the name during the wait, begin again: it may have died since its handshake.
-    const earlier = this.#requestedAt.get(link);
-    const requestedAt = earlier?.key === known.key ? earlier.at : now;
-    this.#requestedAt.set(link, { key: known.key, at: requestedAt });
+    const earlier = this.#requests.get(link);
+    const request = earlier?.key === known.key ? earlier : { key: known.key, at: now };
+    this.#requests.set(link, request);
+    if (member.aliveAt > request.at) request.firstSignAt ??= member.aliveAt;
     // A known process that is stopping or leaving will free its name soon, so the peer waits instead of being refused.
-    if (isEnding(known) || !this.#hasShownLife(member, requestedAt, now)) return 'wait';
+    if (isEnding(known) || !this.#hasShownLife(member, request, now)) return 'wait';
     const { node, region, addresses } = known;
     const where = addresses.length === 0 ? '' : ` at ${addresses.join(', ')}`;
     throw new MerganserError(
@@ -248,14 +256,15 @@ export class NameOwnership {
   }
 
   /**
-   * Whether the member's process certainly still ran at `requestedAt`. A sign of life that arrives just after that time
-   * proves nothing: it may have been sent just before the process ended.
+   * Whether the member's process still ran at the time of the request. One burst of messages proves nothing: the
+   * process may have sent them before it ended, and the network may have delayed them for seconds.
    */
-  #hasShownLife(member: Member, requestedAt: number, now: number): boolean {
+  #hasShownLife({ aliveAt, receivedAt }: Member, { at, firstSignAt }: NameRequest, now: number): boolean {
+    if (firstSignAt === undefined) return false;
     const { downAfterMs, heartbeatMs } = this.#options;
-    const hasAnsweredOverLink = isLinked(member) && member.aliveAt - requestedAt >= heartbeatMs / 2;
-    const hasRefutedThroughOthers = now - requestedAt >= downAfterMs && member.aliveAt > requestedAt;
-    return hasAnsweredOverLink || hasRefutedThroughOthers;
+    const keepsSending = receivedAt - firstSignAt >= heartbeatMs / 2;
+    const hasRefutedThroughOthers = now - at >= downAfterMs && aliveAt > receivedAt;
+    return keepsSending || hasRefutedThroughOthers;
   }
 }
 

@@ -355,6 +355,24 @@ describe('a second process of a node', () => {
     expect(row(b, 'a')?.incarnation).toBe(3);
   });
 
+  it.each([800, 3200])('is not refused if the last messages of a dead process arrive after %i ms', (ms) => {
+    const { lab, a, b } = pair();
+    lab.hold(a, b, true);
+    a.store.increment('calls');
+    lab.run(50);
+    // It loses its power, so its link stays open.
+    lab.stall(a, 60_000);
+    const again = lab.start('a', { incarnation: 2, joining: true, isEarly: true });
+    lab.link(again, b);
+    lab.run(ms);
+    lab.hold(a, b, false);
+    lab.run(8000);
+    expect(again.replicator.membership.ownIncarnation.duplicate).toBeUndefined();
+    lab.link(again, b);
+    lab.run(100);
+    expect([row(b, 'a')?.incarnation, again.store.counter('calls').value()]).toEqual([2, 1]);
+  });
+
   it('is refused while the first one runs, and accepts no writes', () => {
     const { lab, a, b } = pair();
     a.store.increment('calls');
