@@ -47,6 +47,7 @@ export interface CopyContext {
   readonly reports: Reports;
   readonly owners: ShareOwners;
   readonly map: () => PartitionMap;
+  readonly hasHandedOver: () => boolean;
   readonly logOf: (partition: number) => NodeLog;
 }
 

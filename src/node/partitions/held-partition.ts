@@ -41,6 +41,7 @@ export class HeldPartition {
   #marking: Promise<void> | undefined;
   /** The time of the first attempt to drop the partition, so that new snapshots cannot delay that for ever. */
   #dropBegan: number | undefined;
+  #isAboutToServe = false;
 
   /**
    * @param isComplete whether the partition is new, or its data folder is complete
@@ -56,6 +57,11 @@ export class HeldPartition {
 
   get problem(): string | undefined {
     return this.failure && `${this.failure.code}: ${this.failure.message}`;
+  }
+
+  /** Whether the copy can have writes of its own, now or in a moment. */
+  get needsHandover(): boolean {
+    return this.state !== 'copying' || this.#isAboutToServe;
   }
 
   /** The copy, if it accepts clients now. */
@@ -136,13 +142,26 @@ export class HeldPartition {
     this.#enter(copy.isComplete ? 'loading' : 'copying');
     await this.#retry(async () => {
       await copy.node.ready();
-      const { dataFolder } = copy.parts;
+      while (this.#context.hasHandedOver()) {
+        await this.#pause();
+        this.#closing.signal.throwIfAborted();
+      }
+      await this.#saveAndServe(copy);
+    });
+  }
+
+  async #saveAndServe(copy: Copy): Promise<void> {
+    const { dataFolder } = copy.parts;
+    this.#isAboutToServe = true;
+    try {
       if ((await dataFolder?.journal.save(/* needsFile */ true)) === false)
         throw new Error(`its disk does not accept the data: ${dataFolder?.status.problem}`);
       await this.#mark(copy);
       copy.isComplete = true;
       this.#enter('serving');
-    });
+    } finally {
+      this.#isAboutToServe = false;
+    }
   }
 
   async #drop(copy: Copy): Promise<void> {

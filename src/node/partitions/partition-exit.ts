@@ -51,8 +51,11 @@ export class PartitionExit {
   async leave(timeoutMs: number, force: boolean): Promise<void> {
     const partitions = this.#partitions;
     partitions.announce('leaving');
-    const countLeft = (): number =>
-      partitions.unopened + [...partitions.held.values()].filter(({ state }) => state !== 'copying').length;
+    const countLeft = (): number => {
+      const count = partitions.unopened + [...partitions.held.values()].filter((held) => held.needsHandover).length;
+      partitions.hasHandedOver = count === 0;
+      return count;
+    };
     const left = await this.#waitWhileProgressing(countLeft, timeoutMs);
     if (left > 0 && !force) throw new MerganserError('TIMEOUT', describeRest(left, this.#remedyForLeave()));
   }

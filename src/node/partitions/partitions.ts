@@ -62,6 +62,8 @@ export class Partitions {
   map: PartitionMap;
   /** What this node has last decided; undefined until it takes part. */
   moves: Moves | undefined;
+  /** Whether a leave has handed over all partitions. No copy may begin to serve then, or its writes would be lost. */
+  hasHandedOver = false;
   readonly #context: CopyContext;
   readonly #weight: number;
   /** The copies in the data folder. They are opened once the node has joined its cluster. */
@@ -110,6 +112,7 @@ export class Partitions {
       reports,
       owners: this.owners,
       map: () => this.map,
+      hasHandedOver: () => this.hasHandedOver,
       cellGroup: new CellGroup(options.partitions, spareRecordBudget(options.maxMemory)),
       logOf: copyLogs(log),
       drivers: new DriverGroup(options.flushMs, () => host.turns.totalMs),
@@ -207,6 +210,7 @@ export class Partitions {
   /** Tells the other nodes that this one will soon not serve; undefined withdraws that. */
   announce(ending: Ending | undefined): void {
     this.#ending = ending;
+    if (ending === undefined) this.hasHandedOver = false;
     this.#updateSoon();
   }
 

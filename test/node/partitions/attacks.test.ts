@@ -39,6 +39,21 @@ describe('a node with partitions', () => {
     expect(await isSaved).toBe(false);
   });
 
+  it('does not serve a partition that arrives after its leave has handed over all others, unless it stays', async () => {
+    const [a] = await aRegion(['a']);
+    const stalled = vi.spyOn(partitionsOf(a).peers, 'isWritable').mockReturnValue(false);
+    const b = await aHolder('b', a, { eager: true });
+    await expect.poll(() => partitionsOf(b).copies()).toHaveLength(PARTITIONS / 2);
+    const { held, host } = partitionsOf(b);
+    await host.partitions!.leave(60_000, /* force */ false);
+    stalled.mockRestore();
+    for (const { node } of partitionsOf(b).copies()) await node.ready();
+    await new Promise((resolve) => setImmediate(resolve));
+    expect([...held.values()].map(({ state }) => state)).toEqual(['copying', 'copying', 'copying']);
+    host.partitions!.stay(/* isDrained */ false);
+    await settled([a, b]);
+  });
+
   it('creates no empty partitions while it cannot reach its seed', async () => {
     const seeds = { join: ['ws://127.0.0.1:1'], joinMs: 50 };
     const [a, b, first] = await Promise.all([
