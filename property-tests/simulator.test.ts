@@ -2,6 +2,7 @@ import { execSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
 import { detectInWorlds } from '../src/testing/mutants/known-bugs.js';
+import { Simulation } from '../src/testing/simulator/simulation.js';
 import { buildOf, releaseOf, PREVIOUS } from '../scripts/previous.js';
 import { replayCommand, type Worlds } from '../scripts/seeds.js';
 import { extent } from './runs.js';
@@ -38,6 +39,20 @@ describe('a simulated cluster', () => {
       runSeed(seed, newStatistics(), { types: ['counter', 'expiry'] }),
     );
     expect(failures.find((failure) => failure !== undefined)).toBeUndefined();
+  }, 600_000);
+
+  it('is compared only after a node that ended during the final silence has restarted', () => {
+    const undisturbed = new Simulation(1, {});
+    undisturbed.run();
+    // The same world, but a process ends in the last step. Each step sweeps the network once.
+    const world = new Simulation(1, {});
+    const sweep = world.network.sweep.bind(world.network);
+    world.network.sweep = () => {
+      sweep();
+      if (world.now === undisturbed.now) world.crash(0);
+    };
+    world.run();
+    expect(world.now).toBeGreaterThan(undisturbed.now);
   }, 600_000);
 
   it('runs a seed the same way each time', () => {

@@ -14,7 +14,7 @@
  *
  *   linking   only in a fault-free mesh: the nodes connect, without writes
  *   writing   `plan.steps` steps with random writes and faults. The *plan* is the world's configuration (plan.ts)
- *   healing   no writes and no faults, until the world is silent. Then the replicas are compared
+ *   healing   no writes and no faults, until all nodes run and are silent. Then the replicas are compared
  *
  * All choices come from one seeded `random`, so adding or reordering a draw changes the world of every seed.
  * `random.chance(n)` is true in n % of the calls.
@@ -144,7 +144,10 @@ export class Simulation implements World {
     // Wait for a silence of more than twice `lateAfterMs`. A node can need that long to notice that a peer lacks a
     // change, and to send it.
     const quietMs = Math.max(QUIET_MS, 2.25 * this.plan.times.lateAfterMs);
-    for (let i = 0; this.#quietSteps * HEALING_STEP_MS < quietMs; i++) {
+    // A process can also end during healing, without a message. Wait for its restart, which begins a new silence.
+    const isSettled = (): boolean =>
+      this.#quietSteps * HEALING_STEP_MS >= quietMs && this.#processes.every(({ alive }) => alive);
+    for (let i = 0; !isSettled(); i++) {
       if (i === HEALING_STEPS)
         this.#fail(
           `P7: messages are still sent after healing: ${this.#processes.map(({ title }) => title).join(', ')}`,
