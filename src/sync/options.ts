@@ -5,7 +5,7 @@
 import { MAX_CHECKPOINTS } from './replication/feed-checkpoints.js';
 import { registeredTags } from '../crdt/registry.js';
 import { DEFAULT_MAX_SKEW_MS, MAX_MEMBERS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
-import type { IncarnationId } from './membership/member-table.js';
+import type { Member } from './membership/member.js';
 import type { Compression } from './wire/compressed-message.js';
 import type { Identity } from './wire/identity.js';
 import type { MemoryReport } from './wire/heartbeat-message.js';
@@ -87,7 +87,7 @@ export interface ReplicatorOptions {
    * Whether a silent member is known to run, and so need not be suspected. The copies of partitions leave that to their
    * node. One broken link would otherwise cause a suspicion and a signed refutation in every partition.
    */
-  readonly isKnownAlive?: (member: IncarnationId) => boolean;
+  readonly isKnownAlive?: (member: Member) => boolean;
   /** Temporary members that are down for this long are evicted. */
   readonly temporaryMs?: number;
   /** Once the member table has over twice this many departed or evicted nodes, it is trimmed to this many. */

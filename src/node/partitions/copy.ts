@@ -10,8 +10,10 @@
 import type { CellGroup } from '../../store/cell-group.js';
 import { KeyScope } from '../../store/key-scope.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
-import { hasLeftOrWasEvicted, type IncarnationId } from '../../sync/membership/member-table.js';
+import { isLinked, type Member } from '../../sync/membership/member.js';
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
+import { receivedThrough } from '../../sync/replication/progress.js';
 import type { Gateway } from '../clients/gateway.js';
 import type { DriverGroup } from '../driver-group.js';
 import type { StoreHandlers } from '../endpoints.js';
@@ -32,6 +34,9 @@ import type { CopyHost } from './ports.js';
 import type { Reports } from './reports.js';
 import { KeptShares, watchShareRecords } from './shares/kept-shares.js';
 import type { ShareOwners } from './shares/share-owners.js';
+
+/** Covers the time until a node reports a new copy, and the error in the estimated time of its heartbeats. */
+const REPORT_MARGIN_MS = 5_000;
 
 /** What all copies of a node have in common. */
 export interface CopyContext {
@@ -152,21 +157,32 @@ export class Copy {
     const { host } = this.#context;
     const { driver, replicator } = this.parts;
     for (const member of replicator.membership.members.others()) {
-      if (!member.down) continue;
+      // A late row of an ended copy refutes a suspicion, and the copies that have evicted it raise no new one.
+      const isUnobserved = !isLinked(member) && member.silentSince === undefined && member.suspectedAt === undefined;
+      if (!member.down && !isUnobserved) continue;
       const row = host.replicator.membership.table.get(member.node);
       const hasNodeEnded = row === undefined ? host.replicator.membership.own.complete : hasLeftOrWasEvicted(row);
-      if (hasNodeEnded || this.#isReportedGone(member))
-        driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
+      if (!hasNodeEnded && !this.#isReportedGone(member)) continue;
+      if (member.down) driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
+      else driver.changeMembership(({ members }, now) => members.probe(member, now));
     }
   }
 
   /** Whether the node of another copy has reported, after that copy began, that it has none. */
-  #isReportedGone({ node, incarnation }: IncarnationId): boolean {
-    const report = this.#context.reports.of(node);
-    return report !== undefined && report.at > incarnation && report.states[this.partition] === undefined;
+  #isReportedGone({ node, incarnation, aliveAt }: Member): boolean {
+    const { host, reports } = this.#context;
+    const report = reports.of(node);
+    if (report === undefined || report.states[this.partition] !== undefined) return false;
+    if (report.at > incarnation) return true;
+    // After a restart with a clock that was set back, a report seems older than the copy. It counts if heartbeats show
+    // that it was still current well after the copy's last sign of life.
+    const itsNode = host.replicator.membership.members.get(node);
+    if (itsNode?.incarnation !== report.incarnation) return false;
+    const currentAt = receivedThrough(host.engine.replica, itsNode)?.at;
+    return currentAt !== undefined && currentAt - aliveAt > REPORT_MARGIN_MS;
   }
 
-  #isKnownAlive(other: IncarnationId): boolean {
+  #isKnownAlive(other: Member): boolean {
     const itsNode = this.#context.host.replicator.membership.members.get(other.node);
     return itsNode?.down === false && itsNode.incarnation < other.incarnation && !this.#isReportedGone(other);
   }

@@ -6,7 +6,7 @@ import type { Objects } from '../../objects/objects.js';
 import type { CellGroup } from '../../store/cell-group.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { Store } from '../../store/store.js';
-import type { IncarnationId } from '../../sync/membership/member-table.js';
+import type { Member } from '../../sync/membership/member.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { DriverGroup } from '../driver-group.js';
 import type { CollectionBacking } from '../collection-backing.js';
@@ -113,7 +113,7 @@ export interface CopyHost {
   /** Whether the copy's member table names all copies of the partition (sync/membership/completeness.ts). */
   knowsAllCopies(this: void): boolean;
   /** Whether the node of another copy is up, and still has that copy. */
-  isKnownAlive(this: void, copy: IncarnationId): boolean;
+  isKnownAlive(this: void, copy: Member): boolean;
   /** Whether no unknown copy can have writes of an earlier run of this one. Such a copy would be refused for ever. */
   mayReuseActor(this: void): boolean;
 }
