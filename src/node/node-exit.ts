@@ -38,7 +38,7 @@ import { describeLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
-import { awaitMovedShares, prepareHandover, SHARES_MS } from './partitions/client-handover.js';
+import { awaitMovedShares, awaitShares, prepareHandover } from './partitions/client-handover.js';
 import { DRAINED } from './status.js';
 import { keepAlive, realTimers } from './timers.js';
 import type { Meet } from './this-thread.js';
@@ -388,7 +388,7 @@ export class NodeExit {
     if (!force) this.#failLeaveIfBehind(objects.bucketsWithoutSuccessor);
     const areSharesKept = this.#parts.host?.keepShares();
     this.#endWritesForLeave();
-    if (areSharesKept !== undefined) await waits.waitUntil(areSharesKept, SHARES_MS);
+    if (areSharesKept !== undefined) await awaitShares(this.#parts, areSharesKept);
     let undeliveredSlices = 0;
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');

@@ -15,7 +15,7 @@ const HANDOVER_MS = 3_000;
 /** The wait for other regions, because only this copy can answer a durable write over HTTP, or WAIT. */
 const OTHER_REGIONS_MS = 2_000;
 /** How long the shares of a client stay visible while it sends them to the next copy. */
-export const SHARES_MS = 5_000;
+const SHARES_MS = 5_000;
 
 /**
  * Stops executing requests, and resolves with true once the clients can be disconnected. Resolves with false if the copy
@@ -44,8 +44,18 @@ export async function prepareHandover(parts: NodeParts): Promise<boolean> {
 }
 
 /** Waits until the disconnected clients have restored their gauges and presences, which end with this copy. */
-export function awaitMovedShares({ endpoints, waits }: NodeParts): Promise<void> {
-  return waits.waitUntil(() => !(endpoints.gateway as Gateway).sessions.hasMovingShares, SHARES_MS);
+export function awaitMovedShares(parts: NodeParts): Promise<void> {
+  return awaitShares(parts, () => !(parts.endpoints.gateway as Gateway).sessions.hasMovingShares);
+}
+
+/** Waits until another copy shows the shares of this one, and all linked copies have received that. */
+export async function awaitShares({ engine, replicator, waits }: NodeParts, areMoved: () => boolean): Promise<void> {
+  if (areMoved()) return;
+  await waits.waitUntil(areMoved, SHARES_MS);
+  // A third copy could otherwise learn of the end of this one first, and show no shares for a moment.
+  const shown = engine.replica.vv.clone();
+  const { members } = replicator.membership;
+  await waits.waitUntil(() => !members.membersLacking(shown).some(({ linked }) => linked), SHARES_MS);
 }
 
 /** Sends the present writes to the other copies, and asks them to confirm. Returns what they must confirm. */

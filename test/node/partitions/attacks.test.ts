@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { INITIAL_ACTOR } from '../../../src/base/actor.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
+import { nextTurn } from '../../next-turn.js';
 import { aFolder, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';
 
@@ -48,7 +49,7 @@ describe('a node with partitions', () => {
     await host.partitions!.leave(60_000, /* force */ false);
     stalled.mockRestore();
     for (const { node } of partitionsOf(b).copies()) await node.ready();
-    await new Promise((resolve) => setImmediate(resolve));
+    await nextTurn();
     expect([...held.values()].map(({ state }) => state)).toEqual(['copying', 'copying', 'copying']);
     host.partitions!.stay(/* isDrained */ false);
     await settled([a, b]);
