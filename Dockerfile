@@ -1,4 +1,4 @@
-# A node of Merganser. The settings are environment variables (docs/server.md); the data is in /data.
+# A node of Merganser. The settings are environment variables (docs/reference/server.md); the data is in /data.
 ARG BUILD_IMAGE=node:22-slim
 ARG RUNTIME_IMAGE=node:22-alpine
 

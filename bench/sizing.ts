@@ -9,7 +9,7 @@ import { type Cost, simulateNode } from './large-node.js';
 import { simulateMoves } from './large-placement.js';
 import { measureKeyBytes, simulateTraffic } from './partition-group.js';
 
-/** The largest supported example of docs/sizing.md, with its regions enlarged to 100 nodes. */
+/** The largest supported example of docs/operate/sizing.md, with its regions enlarged to 100 nodes. */
 const LARGEST = workloadOf({ keys: '2800m', regions: '20', writes: '1m', nodeMemory: '64gb' });
 const PLAN = planFor(LARGEST);
 const SHAPE = { ...LARGEST, nodesPerRegion: 100, partitions: PLAN.partitions };

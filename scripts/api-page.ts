@@ -40,9 +40,9 @@ interface Description {
 
 /** The pages that explain what is not a data type. */
 const EXPLAINED: Readonly<Record<string, string>> = {
-  collection: 'collections.html',
-  key: 'http.html#keys',
-  transaction: 'http.html#transactions',
+  collection: 'build/collections.html',
+  key: 'build/http.html#keys',
+  transaction: 'build/http.html#transactions',
 };
 
 /** @param version of the package */
@@ -53,10 +53,10 @@ export function apiPage(version: string): string {
   );
   const sections = tags.map(({ name }) => {
     const own = operations.filter((operation) => operation.tags.includes(name));
-    return `<h2 id="${name}">${name}</h2>\n<p><a href="${EXPLAINED[name] ?? `types/${name}.html`}">Explanation</a></p>\n${own.map(detailsOf).join('')}`;
+    return `<h2 id="${name}">${name}</h2>\n<p><a href="${EXPLAINED[name] ?? `reference/types/${name}.html`}">Explanation</a></p>\n${own.map(detailsOf).join('')}`;
   });
   const content = `<h1>HTTP addresses</h1>
-<p><a href="http.html">HTTP</a> explains the interface with examples. Programs can read this description at <a href="../openapi.json">/openapi.json</a>.</p>
+<p><a href="build/http.html">HTTP</a> explains the interface with examples. Programs can read this description at <a href="../openapi.json">/openapi.json</a>.</p>
 <p>${tags.map(({ name }) => `<a href="#${name}">${name}</a>`).join(' · ')} · <a href="#options">options</a></p>
 ${sections.join('')}<h2 id="options">Options</h2>
 <p>Every address has these as well, for reads or for writes.</p>

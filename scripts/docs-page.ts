@@ -28,8 +28,8 @@ export function pageAround(path: string, title: string, content: string): string
     <nav>
       <a href="${link('')}/">Console</a>
       <a href="${link('docs/index.html')}">Documentation</a>
-      <a href="${link('docs/runbook.html')}">Runbook</a>
-      <a href="${link('docs/errors.html')}">Error codes</a>
+      <a href="${link('docs/operate/runbook.html')}">Runbook</a>
+      <a href="${link('docs/reference/errors.html')}">Error codes</a>
       <a href="${link('docs/api.html')}">HTTP</a>
     </nav>
     <main>

@@ -5,10 +5,10 @@ import { describe, expect, it } from 'vitest';
 import { BREAKS } from '../src/testing/index.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const pages = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...pagesIn('docs'), ...pagesIn('docs/types')];
+const pages = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...pagesIn('docs')];
 
 function pagesIn(folder: string): string[] {
-  return readdirSync(join(root, folder))
+  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => join(folder, name));
 }
@@ -47,7 +47,7 @@ describe('the documentation', () => {
   });
 
   it('names existing files and existing simulator bugs', () => {
-    const [, holes = ''] = read('docs/replication.md').split('## The ten holes');
+    const [, holes = ''] = read('docs/internals/replication.md').split('## The ten holes');
     const rows = [...holes.matchAll(/^\| H\d+ \|.*$/gm)].map(([row]) => row.split('|'));
     expect(rows).toHaveLength(10);
     for (const cells of rows) {

@@ -52,10 +52,12 @@ describe('the README', () => {
 
   it('links the table of tasks to the pages of the types', () => {
     const [, table = ''] = readFileSync(join(root, 'README.md'), 'utf8').split('## Which type do I need?');
-    const pages = [...table.matchAll(/\| \[(\w+)\]\((docs\/types\/\w+\.md)\) \|/g)];
+    const pages = [...table.matchAll(/\| \[(\w+)\]\((docs\/reference\/types\/\w+\.md)\) \|/g)];
     expect(pages.length).toBeGreaterThan(10);
     expect(
-      pages.filter(([, name, page = '']) => page !== `docs/types/${name}.md` || !existsSync(join(root, page))),
+      pages.filter(
+        ([, name, page = '']) => page !== `docs/reference/types/${name}.md` || !existsSync(join(root, page)),
+      ),
     ).toEqual([]);
   });
 });

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { blocksOf, run } from './example-code.js';
 
 describe.each([
-  'docs/tutorial-new-type.md',
-  'docs/testing.md',
-  'docs/backing-stores.md',
-  'docs/logged-in.md',
-  'docs/expiry.md',
+  'docs/build/tutorial-new-type.md',
+  'docs/build/testing.md',
+  'docs/build/backing-stores.md',
+  'docs/build/logged-in.md',
+  'docs/build/expiry.md',
 ])('%s', (page) => {
   it('prints the output that it shows', () => {
     expect(run(blocksOf(page, 'js').join('\n'))).toBe(blocksOf(page, 'text')[0]);

@@ -10,7 +10,7 @@ import { byText } from './truth.js';
 export const BUSIEST = 10;
 /** Quantiles of the waiting time. */
 export const SHARES = [0.5, 0.9, 0.99] as const;
-/** Limits from docs/types/quantiles.md and unique.md. */
+/** Limits from docs/reference/types/quantiles.md and unique.md. */
 const WAIT_ERROR = 0.01;
 const COUNT_STANDARD_ERROR = 0.008;
 

@@ -1,5 +1,5 @@
 /**
- * Runs one seed of the simulator of partitions (docs/chaos.md): starts a cluster, lets clients write during faults,
+ * Runs one seed of the simulator of partitions (docs/internals/chaos.md): starts a cluster, lets clients write during faults,
  * waits until it has settled, and checks its data.
  */
 import type { Copy } from '../../src/node/partitions/copy.js';

@@ -1,6 +1,6 @@
 /**
  * All errors that a user, a peer or the environment can cause: each has a code from this table, with its cause and
- * remedy. A test compares the table with `docs/errors.md`.
+ * remedy. A test compares the table with `docs/reference/errors.md`.
  */
 import { IN_PAGE } from './in-page.js';
 

@@ -80,7 +80,7 @@ export async function restore(
 /** Warns if object storage has content that is neither in the backup nor in an external backing store. */
 function warnOfObjects({ lacksObjectBytes }: BackupSummary): void {
   if (lacksObjectBytes !== true) return;
-  const remedy = 'they need a copy of their own: see "Objects" in docs/backup.md';
+  const remedy = 'they need a copy of their own: see "Objects" in docs/operate/backup.md';
   process.stderr.write(`! the backup lacks the bytes of the objects that are in no backing store; ${remedy}\n`);
 }
 

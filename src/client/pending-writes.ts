@@ -15,7 +15,7 @@
  * `done`. Another node has only the writes that replication has brought to it, so the position can fall:
  *
  *   `done` 5   write 5 is complete, although its answer was lost. Write 2 still needs a confirmation of its durability
- *   `done` 4   write 5 is sent again. If a previous node has executed it too, it can count twice (docs/client.md)
+ *   `done` 4   write 5 is sent again. If a previous node has executed it too, it can count twice (docs/build/client.md)
  *   `done` 1   the node lacks 3 and 4, which are answered and so never sent again. Write 2 is rejected if a
  *              repetition could overwrite them (`#isUnsafeToResend`)
  */

@@ -34,7 +34,7 @@ class KeyDialog {
       'dialog',
       { 'aria-label': key },
       h('h2', {}, key),
-      h('p', {}, h('a', { href: `./docs/types/${type}.html` }, type)),
+      h('p', {}, h('a', { href: `./docs/reference/types/${type}.html` }, type)),
       this.#value,
       ...editsOf(type).map((edit) => this.#formOf(edit)),
       this.#result,

@@ -37,6 +37,6 @@ const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
 export function remedyOf(problem: string): string {
   const [, code] = /^([A-Z]+(?:_[A-Z]+)*): /.exec(problem) ?? [];
   const section = code === undefined ? BY_TEXT.find(([text]) => text.test(problem))?.[1] : BY_CODE[code];
-  if (section !== undefined) return `./docs/runbook.html#${section}`;
-  return code === undefined ? './docs/runbook.html' : `./docs/errors.html#${code}`;
+  if (section !== undefined) return `./docs/operate/runbook.html#${section}`;
+  return code === undefined ? './docs/operate/runbook.html' : `./docs/reference/errors.html#${code}`;
 }

@@ -1,5 +1,5 @@
 /**
- * The package entry `merganser/types`, for writing custom data types; docs/tutorial-new-type.md explains how. A type
+ * The package entry `merganser/types`, for writing custom data types; docs/build/tutorial-new-type.md explains how. A type
  * consists of a `Crdt` and a handle class, which `registerType` registers together. The `Crdt` merges and encodes the
  * state of a key, a linked list (*chain*) of *slots* that each belong to one writer. The handle has the methods that
  * applications call.

@@ -4,7 +4,7 @@ import { ERRORS, isErrorCode, MerganserError } from '../../src/base/error.js';
 
 describe('error codes', () => {
   it('are documented with the same words as in the source', () => {
-    const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/reference/errors.md', import.meta.url), 'utf8');
     const rows = [...page.matchAll(/^\| `(?<code>[A-Z_]+)` \| (?<text>.+) \|$/gm)].map((row) => [
       row.groups?.['code'],
       row.groups?.['text'],

@@ -28,5 +28,5 @@ it('a node shows its HTTP addresses on a page that fits a phone and loads nothin
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(320);
   expect(new Set(requested)).toEqual(new Set([url]));
   await page.getByRole('link', { name: 'Explanation' }).first().click();
-  await page.waitForURL('**/docs/types/counter.html');
+  await page.waitForURL('**/docs/reference/types/counter.html');
 });

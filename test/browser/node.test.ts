@@ -116,7 +116,7 @@ describe('the page of a node with data of its own', () => {
     await expect.poll(() => page.locator('[data-chart] canvas').count()).toBe(3);
     other.child.kill('SIGKILL');
     await page.locator('[data-problem^="peer west-1 in west is down: connect ECONNREFUSED"] a').click();
-    await page.waitForURL('**/docs/runbook.html#a-region-is-down');
+    await page.waitForURL('**/docs/operate/runbook.html#a-region-is-down');
     expect(await page.locator(':target').textContent()).toBe('A region is down');
     await page.locator('nav a').first().click();
     await page.locator('[data-peer=west-1]').waitFor();

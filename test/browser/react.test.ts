@@ -27,7 +27,7 @@ afterAll(async () => {
 
 /** Bundles a page, as an application does, and serves it. Returns its address. */
 async function pageWith(main: string): Promise<{ readonly url: string; close(): void }> {
-  const [example = ''] = blocksOf('docs/react.md', 'tsx');
+  const [example = ''] = blocksOf('docs/build/react.md', 'tsx');
   mkdirSync(join(root, '.cache'), { recursive: true });
   const folder = mkdtempSync(join(root, '.cache', 'react-'));
   writeFileSync(join(folder, 'queue.tsx'), example.replace('ws://127.0.0.1:7400', String(node.url)));
@@ -52,7 +52,7 @@ async function pageWith(main: string): Promise<{ readonly url: string; close(): 
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, close: () => void server.close() };
 }
 
-it('the components of docs/react.md show live data in strict mode', async () => {
+it('the components of docs/build/react.md show live data in strict mode', async () => {
   await db.collection('calls').set('c1', { from: '+361', state: 'queued', at: 2 });
   await db.collection('calls').set('c2', { from: '+362', state: 'queued', at: 1 });
   const page = await pageWith(`

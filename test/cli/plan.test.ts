@@ -10,17 +10,17 @@ import { place } from '../../src/sync/partitions/placement.js';
 import { run } from './run.js';
 
 describe('merganser plan', () => {
-  const page = readFileSync('docs/sizing.md', 'utf8');
+  const page = readFileSync('docs/operate/sizing.md', 'utf8');
   const rows = [...page.matchAll(/^\| (\d+[mb]) \| (\d+) \| (\w+) \| (\w+) \| (.*) \|$/gm)].map((row) => ({
     workload: workloadOf({ keys: row[1]!, regions: row[2]!, writes: row[3]!, nodeMemory: row[4]! }),
     results: row[5],
   }));
 
-  it('prints the example of docs/sizing.md', async () => {
+  it('prints the example of docs/operate/sizing.md', async () => {
     expect(page).toContain(`--regions 3\n${(await run(['plan', '--keys', '500m', '--regions', '3'])).out}\`\`\``);
   });
 
-  it('computes the table of docs/sizing.md', () => {
+  it('computes the table of docs/operate/sizing.md', () => {
     expect(rows).toHaveLength(7);
     for (const { workload, results } of rows) {
       const { nodesPerRegion, partitions, bytesPerNode, nodeBytesPerSecond, exceeded } = planFor(workload);

@@ -254,8 +254,8 @@ function documentation(): string {
   return ['| flag | environment | default | |', '|---|---|---|---|', ...rows].join('\n');
 }
 
-it('docs/server.md lists all settings; `vitest -u` writes the list', async () => {
-  const page = fileURLToPath(new URL('../../docs/server.md', import.meta.url));
+it('docs/reference/server.md lists all settings; `vitest -u` writes the list', async () => {
+  const page = fileURLToPath(new URL('../../docs/reference/server.md', import.meta.url));
   const text = await readFile(page, 'utf8');
   const [before = '', after = ''] = text.split(/\| flag \| environment \|.*?(?=\n\n)/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);

@@ -2,14 +2,19 @@ import { expect, it } from 'vitest';
 import { pageOf, servedPath } from '../../scripts/docs-page.js';
 
 it('links the pages that a node serves, and drops links to other files of the repository', () => {
-  const types = pageOf('docs/types/set.md', '[memory](../runbook.md#memory) [start](../../README.md#first-steps)');
-  expect(types).toContain('<a href="../runbook.html#memory">memory</a> <a href="../index.html#first-steps">start</a>');
-  expect(types).toContain('<a href="../../">Console</a>');
+  const types = pageOf(
+    'docs/reference/types/set.md',
+    '[memory](../../operate/runbook.md#memory) [start](../../../README.md#first-steps)',
+  );
+  expect(types).toContain(
+    '<a href="../../operate/runbook.html#memory">memory</a> <a href="../../index.html#first-steps">start</a>',
+  );
+  expect(types).toContain('<a href="../../../">Console</a>');
   const start = pageOf(
     'README.md',
-    '# Merganser\n\n[errors](docs/errors.md) [design](ARCHITECTURE.md) [web](https://a.b/c.md)',
+    '# Merganser\n\n[errors](docs/reference/errors.md) [design](ARCHITECTURE.md) [web](https://a.b/c.md)',
   );
-  expect(start).toContain('<a href="errors.html">errors</a> design <a href="https://a.b/c.md">web</a>');
+  expect(start).toContain('<a href="reference/errors.html">errors</a> design <a href="https://a.b/c.md">web</a>');
   expect(start).toContain('<title>Merganser · Merganser</title>');
   expect(servedPath('README.md')).toBe('docs/index.html');
 });

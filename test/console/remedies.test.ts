@@ -5,25 +5,26 @@ import { remedyOf } from '../../src/console/remedies.js';
 
 /** Problems as nodes report them, and the pages with their remedies. */
 const PROBLEMS: Readonly<Record<string, string>> = {
-  'peer eu-1 in eu is down': 'runbook.html#a-region-is-down',
+  'peer eu-1 in eu is down': 'operate/runbook.html#a-region-is-down',
   'peer eu-1 in eu is down: connect ECONNREFUSED 10.0.0.2:7400 (ws://10.0.0.2:7400/peer)':
-    'runbook.html#a-region-is-down',
+    'operate/runbook.html#a-region-is-down',
   'peer eu-1 in eu has no link to this node: Opening handshake has timed out (ws://10.0.0.2:7400/peer)':
-    'runbook.html#a-node-does-not-connect',
-  '1 member has been down for 2 days: evict eu-1 if they will not return': 'runbook.html#remove-a-node',
-  'EVICTED: incarnation 7 takes no more writes. Restart the node': 'runbook.html#remove-a-node',
+    'operate/runbook.html#a-node-does-not-connect',
+  '1 member has been down for 2 days: evict eu-1 if they will not return': 'operate/runbook.html#remove-a-node',
+  'EVICTED: incarnation 7 takes no more writes. Restart the node': 'operate/runbook.html#remove-a-node',
   'NOT_AUTHENTICATED: access tokens expire: web on 2027-01-05; rotate them, or revoke unused ones':
-    'runbook.html#an-access-token-expires',
-  'OUT_OF_MEMORY: this node uses 76 % of its JavaScript heap': 'runbook.html#memory',
-  'REPLICAS_DIFFER: peer eu-1 in eu holds different data: counter "k7"': 'runbook.html#replicas-differ',
-  'DISK_FAILED: new writes are in memory only': 'runbook.html#data-on-disk',
-  'CLOCK_SKEW: the clock of this node was set': 'runbook.html#a-node-does-not-connect',
-  'seed ws://eu:7400 is not connected: ECONNREFUSED': 'runbook.html#a-node-does-not-connect',
-  'peer eu-1 in eu has not acknowledged the writes of this node since 10:00:00': 'runbook.html#a-peer-is-far-behind',
-  'the node is still joining its cluster: waiting for eu-1': 'runbook.html#planned-restarts',
-  'peer eu-1 in eu is still joining and lacks data': 'runbook.html#memory',
-  'TYPE_CONFLICT: names in use as several types: "visits" and 2 more': 'errors.html#TYPE_CONFLICT',
-  'this node is alone: no other node has its data': 'runbook.html',
+    'operate/runbook.html#an-access-token-expires',
+  'OUT_OF_MEMORY: this node uses 76 % of its JavaScript heap': 'operate/runbook.html#memory',
+  'REPLICAS_DIFFER: peer eu-1 in eu holds different data: counter "k7"': 'operate/runbook.html#replicas-differ',
+  'DISK_FAILED: new writes are in memory only': 'operate/runbook.html#data-on-disk',
+  'CLOCK_SKEW: the clock of this node was set': 'operate/runbook.html#a-node-does-not-connect',
+  'seed ws://eu:7400 is not connected: ECONNREFUSED': 'operate/runbook.html#a-node-does-not-connect',
+  'peer eu-1 in eu has not acknowledged the writes of this node since 10:00:00':
+    'operate/runbook.html#a-peer-is-far-behind',
+  'the node is still joining its cluster: waiting for eu-1': 'operate/runbook.html#planned-restarts',
+  'peer eu-1 in eu is still joining and lacks data': 'operate/runbook.html#memory',
+  'TYPE_CONFLICT: names in use as several types: "visits" and 2 more': 'reference/errors.html#TYPE_CONFLICT',
+  'this node is alone: no other node has its data': 'operate/runbook.html',
 };
 
 it.each(Object.entries(PROBLEMS))('the console links "%s" to %s, which exists', (problem, page) => {

@@ -140,7 +140,7 @@ it('an upgrade keeps the secret of the cluster', async () => {
 });
 
 it('Helm finds nothing wrong in the chart, with the values of the documentation as well', async () => {
-  const page = await readFile(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+  const page = await readFile(new URL('../../docs/operate/operations.md', import.meta.url), 'utf8');
   const values = join(await mkdtemp(join(tmpdir(), 'merganser-')), 'values.yaml');
   await writeFile(values, /```yaml\n(region: .*?)```/s.exec(page)?.[1] ?? '');
   for (const more of [[], ['--values', values]])

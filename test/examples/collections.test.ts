@@ -1,4 +1,4 @@
-/** Runs the programs in examples/collections, which docs/collections.md recommends. */
+/** Runs the programs in examples/collections, which docs/build/collections.md recommends. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

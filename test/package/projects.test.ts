@@ -139,9 +139,9 @@ describe('the types of the package', () => {
 describe('the documentation in the package', () => {
   it('has the examples that it links', () => {
     const docs = join(project, 'node_modules', 'merganser', 'docs');
-    const pages = readdirSync(docs).filter((name) => name.endsWith('.md'));
+    const pages = readdirSync(docs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md'));
     const text = pages.map((page) => readFileSync(join(docs, page), 'utf8')).join('\n');
-    const linked = text.match(/(?<=\]\()\.\.\/examples\/[^)#]+/g) ?? [];
+    const linked = text.match(/(?<=\]\((?:\.\.\/)+)\.\.\/examples\/[^)#]+/g) ?? [];
     expect(linked.length).toBeGreaterThan(0);
     expect(linked.filter((path) => !existsSync(join(docs, path)))).toEqual([]);
   });

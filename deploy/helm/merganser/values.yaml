@@ -4,7 +4,7 @@ region: local
 # With two or more pods, one can be restarted without an interruption for clients.
 replicas: 2
 
-# With 1, each pod has all data. With more, such as 64, the pods share it (docs/partitions.md); run `merganser leave` in
+# With 1, each pod has all data. With more, such as 64, the pods share it (docs/operate/partitions.md); run `merganser leave` in
 # the last pod before you lower `replicas`. The number is the same in all regions, and cannot be changed later.
 partitions: 1
 # How many pods hold each partition, and the bytes of each object. The same in all regions.
@@ -28,7 +28,7 @@ secret:
 # The name of a Secret with the keys `objects-access-key` and `objects-secret-key`: the credentials for S3.
 objectsSecret: ''
 
-# Any setting of docs/server.md except the secrets, by the name of its flag: `grace: 20s`, `ttl: ['session:=30m']`.
+# Any setting of docs/reference/server.md except the secrets, by the name of its flag: `grace: 20s`, `ttl: ['session:=30m']`.
 settings: {}
 
 persistence:

@@ -1,5 +1,5 @@
 /**
- * Translates the words of a command into a request for data (docs/http.md). The types, their methods and operands come
+ * Translates the words of a command into a request for data (docs/build/http.md). The types, their methods and operands come
  * from the table of types (crdt/schema.ts), so a new type or method needs no change here.
  *
  * Examples:

@@ -1,5 +1,5 @@
 /**
- * The commands that read and write data, as requests to the HTTP interface of a node (docs/http.md). They have the
+ * The commands that read and write data, as requests to the HTTP interface of a node (docs/build/http.md). They have the
  * permissions of the access token in MERGANSER_TOKEN, or those of the secret of the cluster.
  *
  * Each command is an exported function, and `words` are its arguments after the key. A command typically finds the type

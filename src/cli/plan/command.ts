@@ -44,7 +44,7 @@ export function workloadOf(flags: PlanFlags): Workload {
   if (type !== 'register' && type !== 'counter')
     throw new MerganserError(
       'BAD_ARGUMENT',
-      '--type must be register or counter; docs/sizing.md shows how to count other types',
+      '--type must be register or counter; docs/operate/sizing.md shows how to count other types',
     );
   if (type === 'counter' && flags.valueSize !== undefined)
     throw new MerganserError('BAD_ARGUMENT', '--value-size does not apply to counters; omit it');

@@ -1,5 +1,5 @@
 /**
- * Computes the nodes, partitions, memory and traffic that a workload needs (docs/sizing.md). The costs of keys and
+ * Computes the nodes, partitions, memory and traffic that a workload needs (docs/operate/sizing.md). The costs of keys and
  * writes are fitted to measurements of real stores and replicators; test/cli/plan.test.ts repeats these measurements.
  */
 import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONED_NODES, MAX_PARTITIONS } from '../../base/limits.js';

@@ -11,7 +11,7 @@ import { isOtherUser, pathToWrite } from './other-user.js';
 import { SERVER_OPTIONS, type ServerOption } from './server-options.js';
 
 const HEAD = `# Settings of a Merganser node. Environment variables and flags take precedence over this file.
-# "merganser config" shows the values in use; docs/server.md explains them.
+# "merganser config" shows the values in use; docs/reference/server.md explains them.
 `;
 
 /** The texts of settings, by the names of their options. */

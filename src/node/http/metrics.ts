@@ -4,7 +4,7 @@
  * pays nothing.
  *
  * To add a metric, put its value into `NodeStatus` (../status.ts), and add an entry to GAUGES or COUNTERS.
- * Names and units follow https://prometheus.io/docs/practices/naming/. docs/monitoring.md explains them.
+ * Names and units follow https://prometheus.io/docs/practices/naming/. docs/operate/monitoring.md explains them.
  */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { QueueStatus } from '../../objects/status.js';

@@ -1,5 +1,5 @@
 /**
- * The partitions of a node (docs/partitions.md). With partitions, the node's own store is the *cluster store*: every
+ * The partitions of a node (docs/operate/partitions.md). With partitions, the node's own store is the *cluster store*: every
  * node holds it, and it has only what all of them need, such as access tokens. The keys of clients are in the *copies*
  * (copy.ts).
  *

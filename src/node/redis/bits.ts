@@ -2,7 +2,7 @@
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { editableCopy } from './string-edits.js';
 
-/** The `mergeNote` for docs/redis.md: the outcome if two regions write concurrently. */
+/** The `mergeNote` for docs/build/redis.md: the outcome if two regions write concurrently. */
 export const LAST_WINS = 'the last write wins, for the whole string';
 export const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 export const MAX_BITS: number = MAX_VALUE_BYTES * 8;

@@ -1,7 +1,7 @@
 /**
  * Defines the entry that describes one Redis command. Each family of commands is a file in `commands/` with a table of
  * these entries. Everything else follows from the tables: how a request finds its command (command-table.ts), which
- * arguments are keys, which permissions the client needs, the reply to COMMAND, and the table in docs/redis.md.
+ * arguments are keys, which permissions the client needs, the reply to COMMAND, and the table in docs/build/redis.md.
  *
  * Positions of arguments count from the name of the command: in `SET k v`, SET is argument 0 and the key is argument 1.
  *
@@ -197,7 +197,7 @@ export interface Command {
   /** Argument 1 selects one of these. Each subcommand has its own arity and permissions. */
   readonly subcommands?: () => Commands;
   /**
-   * Text for docs/redis.md: what happens if two regions use the command at the same time, or what else differs from
+   * Text for docs/build/redis.md: what happens if two regions use the command at the same time, or what else differs from
    * Redis. In these texts, "both" means the commands of the two regions.
    */
   readonly mergeNote?: string;

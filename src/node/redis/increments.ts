@@ -8,7 +8,7 @@ const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 /** The decimals in a sum of INCRBYFLOAT, as in Redis. */
 const DECIMALS = 17;
 
-/** Text for docs/redis.md (`mergeNote`): the outcome if two regions increment the same number concurrently. */
+/** Text for docs/build/redis.md (`mergeNote`): the outcome if two regions increment the same number concurrently. */
 export const BOTH_COUNT = 'both count; a write that replaces the number wins over increments';
 
 /** The two ways to change a stored number, which is a key or a field of a hash. */

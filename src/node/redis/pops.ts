@@ -28,7 +28,7 @@ const REMOVAL_STEPS = 8;
 /** How elements of a type are popped. `End` names the two ends: left and right, or min and max. */
 export interface Popping<End extends string> {
   readonly type: BuiltIn;
-  /** The text for docs/redis.md about concurrent use in two regions (`Command.mergeNote`). */
+  /** The text for docs/build/redis.md about concurrent use in two regions (`Command.mergeNote`). */
   readonly mergeNote: string;
   /** The two ends, as requests name them. */
   readonly ends: readonly End[];

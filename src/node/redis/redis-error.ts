@@ -1,7 +1,7 @@
 /**
  * Error replies. Each begins with a word in capitals, such as WRONGTYPE, by which Redis clients distinguish errors.
  * Errors of the store begin with the word that Redis uses for the same cause, or else with ERR and their own code
- * (docs/errors.md).
+ * (docs/reference/errors.md).
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 

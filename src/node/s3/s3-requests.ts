@@ -1,5 +1,5 @@
 /**
- * Answers the requests of S3 clients. docs/objects.md describes the interface.
+ * Answers the requests of S3 clients. docs/build/objects.md describes the interface.
  *
  * The access key of a client is the name of an access token, and its secret key is derived from the token
  * (access/tokens.ts). The permissions of the token apply to the names `objects/BUCKET/KEY`.

@@ -4,7 +4,7 @@
  * removed.
  *
  * Each frame raises the contexts of its own cells only. Otherwise the writes that a later frame brings for other cells
- * would appear removed (H4 in docs/replication.md).
+ * would appear removed (H4 in docs/internals/replication.md).
  *
  * Example: the replica is at us:4, and merges a frame with the `top` us:5, eu:1. The cells of this frame then have the
  * context us:5, eu:1, and share one vector for it. All other cells still have us:4.

@@ -124,7 +124,7 @@ export class FrameMerger implements MergeTarget {
    * happens when a node receives the changes of different nodes from different peers
    * (sync/replication/source-selection.ts).
    *
-   * The version vector must not rise between these frames (H4 in docs/replication.md). Example: the first frame has a
+   * The version vector must not rise between these frames (H4 in docs/internals/replication.md). Example: the first frame has a
    * `top` that covers eu:1, but leaves that write to the second frame. Under the raised vector, eu:1 would count as
    * seen and removed. So each cell of a causal type has its own context: the version vector before the step, joined
    * with the `top` of each frame that has contained the cell so far.

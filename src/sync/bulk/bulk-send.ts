@@ -30,7 +30,7 @@
  *
  * This holds at the start, because the feed contains all such cells. Sending a cell changes (a) to (b), and every
  * change of a cell restores (a). At COMMIT no cell is in state (a). The receiver keeps the last version of each cell
- * and uses none before COMMIT (hole H6 in docs/replication.md).
+ * and uses none before COMMIT (hole H6 in docs/internals/replication.md).
  *
  * During any transfer, four things can happen:
  *

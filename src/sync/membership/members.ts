@@ -23,7 +23,7 @@
  * removal may be dropped: once every member has the removal (`seenByAll`).
  *
  *   - Only acknowledgements that a member sent itself, in its current incarnation, count (hole H9 in
- *     docs/replication.md).
+ *     docs/internals/replication.md).
  *   - A member that is down remains a member, so removals that it has not seen are kept.
  *   - Nothing is kept for a node that has left or was evicted. That is safe, because every node that learns of an
  *     eviction first closes its link. Later writes of the evicted process can only arrive through nodes that do not

@@ -3,7 +3,7 @@
  * every restart would add an actor to all version vectors.
  *
  * Continuing is dangerous after a crash: other replicas may have dots (the numbers of writes) that this node lost, and
- * it would issue these dots a second time (hole H7 in docs/replication.md). The next dot is unused only when no replica
+ * it would issue these dots a second time (hole H7 in docs/internals/replication.md). The next dot is unused only when no replica
  * has more dots of the actor than this replica, and no replica can still receive more.
  *
  *   1. The node starts and receives all data like any joining node. It writes nothing yet. It knows all members by

@@ -16,7 +16,7 @@
  *
  * A *barrier* (barrier.ts) requests each member's version vector, together with the hash of its member table. The table
  * records the end, so a hash equal to this node's proves condition 1. Each member must answer for itself: a report
- * about another member does not count (hole H9 in docs/replication.md).
+ * about another member does not count (hole H9 in docs/internals/replication.md).
  */
 import type { Replica } from '../../store/replica.js';
 import type { Member } from '../membership/member.js';

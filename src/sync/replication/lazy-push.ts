@@ -3,7 +3,7 @@
  * (*eager*), or only if they are late (*lazy*).
  *
  * If every node forwarded every change at once, a mesh of eight nodes would send each change over each link about six
- * times (hole H2 in docs/replication.md). So the receiver sends a WANT message, which lists as `lazy` the nodes whose
+ * times (hole H2 in docs/internals/replication.md). So the receiver sends a WANT message, which lists as `lazy` the nodes whose
  * changes it gets from another peer. This node omits those changes from its frames, but names them as a precondition
  * (the frame's *base*), so the receiver delays the frame until it has them. If the receiver does not acknowledge a
  * change within `lateAfterMs`, this node sends it after all. A wrong choice therefore costs time but never loses a

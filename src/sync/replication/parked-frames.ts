@@ -11,7 +11,7 @@
  *
  *   1. It takes all queued frames, and computes the *cover*: the version vector that they reach together. The cover
  *      begins as this replica's vector. For each actor, a frame raises it to the frame's `top`, but only once it has
- *      reached the frame's `base`. So a frame cannot cover its own base (hole H5 in docs/replication.md).
+ *      reached the frame's `base`. So a frame cannot cover its own base (hole H5 in docs/internals/replication.md).
  *   2. It truncates each queue at the first frame whose base is not covered.
  *   3. It repeats both steps until no queue is truncated.
  *

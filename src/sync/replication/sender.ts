@@ -261,7 +261,7 @@ export class Sender {
   /**
    * Selects the cells of the next frame by setting `stream.feedPosition` (the cells from there on) or `stream.full`
    * (all cells). If this node has dropped the tombstones of removals that the peer may lack, the peer can learn of them
-   * only from a full frame (hole H8 in docs/replication.md).
+   * only from a full frame (hole H8 in docs/internals/replication.md).
    * @param wanted the actors whose changes the peer wants from this node
    * @param base the version vector that the peer will have before the frame
    */

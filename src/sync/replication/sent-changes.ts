@@ -56,7 +56,7 @@ export class SentChanges {
 
   /**
    * Whether a replica at `top` has changes of these actors that were not sent. Without this check two replicas would
-   * answer each other with empty frames for ever (hole H10 in docs/replication.md).
+   * answer each other with empty frames for ever (hole H10 in docs/internals/replication.md).
    */
   isMissingAny(isIncluded: ActorFilter, top: VersionVector): boolean {
     return top.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));

@@ -1,5 +1,5 @@
 /**
- * The chaos run with partitions (docs/chaos.md): several processes per region, with data folders. A fault begins soon
+ * The chaos run with partitions (docs/internals/chaos.md): several processes per region, with data folders. A fault begins soon
  * after the previous one has ended, while the partitions still move back.
  */
 import { setTimeout as sleep } from 'node:timers/promises';

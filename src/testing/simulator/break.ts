@@ -6,7 +6,7 @@ import type { Bias } from './plan.js';
 import type { Process } from './process.js';
 
 export interface Break {
-  /** If the bug is one of the ten mistakes of naive replication in docs/replication.md: its number, H1 to H10. */
+  /** If the bug is one of the ten mistakes of naive replication in docs/internals/replication.md: its number, H1 to H10. */
   readonly hole?: `H${number}`;
   /** Description of the bug. */
   readonly bug: string;

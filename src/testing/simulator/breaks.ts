@@ -1,6 +1,6 @@
 /**
  * Known bugs that are reintroduced to prove that the simulator finds them; most are mistakes of naive replication
- * (H1 to H10 in docs/replication.md). Each replaces methods of a simulated process from outside, so the code under test
+ * (H1 to H10 in docs/internals/replication.md). Each replaces methods of a simulated process from outside, so the code under test
  * contains no switches for them. In an entry, `introduce` patches a process, `bias` selects the kind of simulated
  * cluster that exposes the bug, and `from` is the first seed to try.
  *

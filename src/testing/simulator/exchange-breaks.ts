@@ -1,7 +1,7 @@
 /**
  * Known bugs of the replication protocol, which the simulator reintroduces to prove that its checks find them. In an
  * entry, `introduce` patches a process, `bias` selects the kind of simulated cluster that exposes the bug, and `from`
- * is the first seed to try. `hole` numbers the mistake in docs/replication.md. Bugs of merging are in breaks.ts.
+ * is the first seed to try. `hole` numbers the mistake in docs/internals/replication.md. Bugs of merging are in breaks.ts.
  *
  * A *frame* is a batch of changes that brings its receiver from the version vector `base` to `top`. It is *parked* in a
  * queue per peer until the receiver has the writes up to `base`. `selectJoint` returns how many frames of each queue

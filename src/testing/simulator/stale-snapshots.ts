@@ -90,7 +90,7 @@ export class StaleSnapshots {
 }
 
 /**
- * Detects a restore that replication does not support (docs/replication.md). Both of these hold for one counter or
+ * Detects a restore that replication does not support (docs/internals/replication.md). Both of these hold for one counter or
  * other sum:
  *
  * - The restored process has an increment that no other running process has.

@@ -14,14 +14,14 @@ import { COMMAND, type Finished, run } from '../run.js';
 it.each([
   ['an open node', {}],
   ['a node with a secret', { secret: SECRET }],
-])('docs/command-line.md shows commands that print what it says, at %s', async (_, options) => {
+])('docs/start/command-line.md shows commands that print what it says, at %s', async (_, options) => {
   const url = new URL(urlOf(await aNode(options)));
   const merganser = `merganser() { "${process.execPath}" "${COMMAND}" "$@" --at ${url.host}; }\n`;
   const env = { ...process.env, ...('secret' in options && { MERGANSER_SECRET: options.secret }) };
   const outputs: string[] = [];
-  for (const code of blocksOf('docs/command-line.md', 'sh'))
+  for (const code of blocksOf('docs/start/command-line.md', 'sh'))
     outputs.push((await promisify(execFile)('sh', ['-c', merganser + code], { env })).stdout);
-  expect(outputs).toEqual(blocksOf('docs/command-line.md', 'text'));
+  expect(outputs).toEqual(blocksOf('docs/start/command-line.md', 'text'));
 });
 
 it('watch ends when its output is closed', async () => {

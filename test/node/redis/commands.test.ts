@@ -46,8 +46,8 @@ function rowsOf(family: string, commands: Commands): string[] {
   return [`| **${family}** | |`, ...rows];
 }
 
-it('docs/redis.md lists all commands; `vitest -u` writes the list', async () => {
-  const page = fileURLToPath(new URL('../../../docs/redis.md', import.meta.url));
+it('docs/build/redis.md lists all commands; `vitest -u` writes the list', async () => {
+  const page = fileURLToPath(new URL('../../../docs/build/redis.md', import.meta.url));
   const text = await readFile(page, 'utf8');
   const [before = '', after = ''] = text.split(/\| commands \| changes in two regions.*?(?=\n\n)/s);
   const rows = Object.entries(FAMILIES).flatMap(([family, commands]) => rowsOf(family, commands));

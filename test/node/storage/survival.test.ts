@@ -1,5 +1,5 @@
 /**
- * Rows of the table in docs/durability.md that concern killed processes. Other tests prove the rest: losses of power
+ * Rows of the table in docs/operate/durability.md that concern killed processes. Other tests prove the rest: losses of power
  * (property-tests/node/journal.test.ts), failing disks (journal.test.ts), rolling restarts (test/cli) and cuts (test/chaos).
  */
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -76,7 +76,7 @@ export function openApi(version: string): Json {
     info: {
       title: 'Merganser',
       version,
-      description: 'Data over HTTP. Every node explains it at /docs/http.html, and lists it at /docs/api.html.',
+      description: 'Data over HTTP. Every node explains it at /docs/build/http.html, and lists it at /docs/api.html.',
     },
     servers: [{ url: '/' }],
     // The empty alternative makes the token optional, because a node without a secret requires none.
@@ -88,7 +88,7 @@ export function openApi(version: string): Json {
       securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
       responses: {
         Problem: {
-          description: 'An error with a code, which /docs/errors.html explains',
+          description: 'An error with a code, which /docs/reference/errors.html explains',
           content: { 'application/problem+json': { schema: problemSchema() } },
         },
       },

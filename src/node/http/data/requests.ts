@@ -1,5 +1,5 @@
 /**
- * The entry point of the HTTP data API, for programs without an SDK (docs/http.md). This file authenticates each
+ * The entry point of the HTTP data API, for programs without an SDK (docs/build/http.md). This file authenticates each
  * request and schedules it. The execution is in value-answers.ts for reads, event-streams.ts for watches, and
  * write-request.ts for writes.
  *

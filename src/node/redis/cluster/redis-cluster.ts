@@ -1,4 +1,4 @@
-/** Makes a node with partitions a node of a Redis Cluster (docs/redis.md, "With partitions"). */
+/** Makes a node with partitions a node of a Redis Cluster (docs/build/redis.md, "With partitions"). */
 import type { Partitions } from '../../partitions/partitions.js';
 import type { RedisClients } from '../redis-clients.js';
 import { ConnectionRoute } from './connection-route.js';

@@ -3,7 +3,7 @@
  *
  * In the command tables, `arity` and the positions of arguments include the command's name: in CLIENT SETNAME x, the
  * arity is 3 and x is argument 2. `request.word` returns an argument in lower case. `mergeNote` is a remark for
- * docs/redis.md.
+ * docs/build/redis.md.
  */
 import type { Client } from '../client.js';
 import { atLeast, type Commands, type Context, withSubcommands } from '../command.js';

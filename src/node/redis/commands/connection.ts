@@ -7,7 +7,7 @@
  *   allowsAnonymous    allowed before authentication
  *   isForSubscribers   allowed while a RESP2 client has subscriptions
  *   isNeverQueued      runs at once, even after MULTI
- *   mergeNote          text for docs/redis.md, here about a difference from Redis
+ *   mergeNote          text for docs/build/redis.md, here about a difference from Redis
  */
 import { atLeast, type Commands, type Context, withSubcommands } from '../command.js';
 import { RedisError, syntaxError } from '../redis-error.js';

@@ -6,7 +6,7 @@
  * SWAPDB are generators, and other clients may run at each `yield`.
  *
  * In the command table, `effects` are the permissions that the client needs, and `mergeNote` is the text in
- * docs/redis.md about concurrent use in two regions.
+ * docs/build/redis.md about concurrent use in two regions.
  */
 import { databaseOf, DATABASES, markOf } from '../../../base/databases.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';

@@ -13,7 +13,7 @@ const [NO_KEY, NO_EXPIRY] = [-2, -1];
 /** The expiry time of a key that does not expire. */
 const NEVER = Number.POSITIVE_INFINITY;
 /**
- * The `mergeNote` of these commands: the text in docs/redis.md about concurrent use in two regions. The expiry furthest
+ * The `mergeNote` of these commands: the text in docs/build/redis.md about concurrent use in two regions. The expiry furthest
  * in the future wins, and "no expiry" beats any time.
  */
 const LATEST_WINS = 'the latest expiry wins, and none is the latest';

@@ -3,7 +3,7 @@
  * the libraries, which are replicated to all nodes (scripts/functions.ts). FCALL runs a function as EVAL runs a script.
  *
  * `isReady` tells whether scripts can run: Lua is loaded, and no large transfer from another node is being merged.
- * `whenReady` delays a command until then. `mergeNote` is only text for docs/redis.md.
+ * `whenReady` delays a command until then. `mergeNote` is only text for docs/build/redis.md.
  */
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../command.js';
 import { librariesIn, payloadOfLibraries } from '../dump/payload.js';

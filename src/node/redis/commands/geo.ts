@@ -32,7 +32,7 @@ const STORE_NOTE = 'the result of each region is added: members of both remain';
  * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
  *
  *   effects          the permissions that the client needs on the keys
- *   mergeNote        text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   mergeNote        text for docs/build/redis.md: the outcome if two regions run the command concurrently
  *   splitting        how a very long request is split into short requests, and how their replies are combined
  *   holdsTarget      the command locks its target key, so it waits while another client has locked any key
  *   mayWriteAnyKey   the command may write a key that `keys` does not list

@@ -29,7 +29,7 @@ import { checkValues, replyValue, type Text, textInSteps, textOf, storedValueOf 
 import { addFloat, addTo, BOTH_COUNT } from '../increments.js';
 import { checkType } from '../types.js';
 
-/** The default `mergeNote`: the text in docs/redis.md on the outcome if two regions write concurrently. */
+/** The default `mergeNote`: the text in docs/build/redis.md on the outcome if two regions write concurrently. */
 const LAST_WINS = 'fields merge one by one; of each, the last write wins';
 
 export const HASHES: Commands = {

@@ -15,7 +15,7 @@ import { wrongType } from '../redis-error.js';
 import { checkKeyCount } from '../request-limits.js';
 import type { Request } from '../request.js';
 
-/** For docs/redis.md: the outcome if two regions use the command concurrently. */
+/** For docs/build/redis.md: the outcome if two regions use the command concurrently. */
 const UNION = 'elements of both regions count';
 
 export const HYPERLOGLOGS: Commands = {

@@ -37,7 +37,7 @@ import {
   visitUntil,
 } from './list-items.js';
 
-/** Texts for docs/redis.md (`mergeNote`) about two regions that run a command at the same time. */
+/** Texts for docs/build/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
 const REMOVAL = 'removes the elements that have arrived in this region; concurrent insertions survive';
 const POPS = 'both may return the same element';

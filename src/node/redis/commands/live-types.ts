@@ -22,7 +22,7 @@ import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { storedValueOf, textOf } from '../stored-text.js';
 
-/** Values of `mergeNote`: texts for docs/redis.md on the outcome if several regions write concurrently. */
+/** Values of `mergeNote`: texts for docs/build/redis.md on the outcome if several regions write concurrently. */
 const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
 const PRESENCE_NOTE = 'a member is present while any of its connections is';
 const BOUNDED_NOTE = 'the bounds hold for all regions together; each spends its own part';

@@ -14,7 +14,7 @@ import { bytesOfName } from '../names.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
-/** The note in docs/redis.md on how publishing differs from Redis. */
+/** The note in docs/build/redis.md on how publishing differs from Redis. */
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
 
 /** Limits the total length of a client's patterns, because PSUBSCRIBE parses them without a pause. */

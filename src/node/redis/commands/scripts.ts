@@ -15,7 +15,7 @@ import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
 import type { ScriptRun } from '../scripts/scripts.js';
 
-/** A `mergeNote`: the text in docs/redis.md about the use of a command in several regions. */
+/** A `mergeNote`: the text in docs/build/redis.md about the use of a command in several regions. */
 const RUNS_IN_ONE_REGION =
   'the script runs in one region, and its effects merge with changes elsewhere like those of its commands';
 

@@ -2,7 +2,7 @@
  * Commands with which clients and tools examine the server.
  *
  * Each entry is a `Command` (../command.ts). Argument 0 is the name of the command, and `arity` includes it.
- * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/redis.md on
+ * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/build/redis.md on
  * how the command differs from Redis.
  */
 import type { Gateway } from '../../clients/gateway.js';
@@ -216,7 +216,7 @@ const SLOWLOG: Commands = {
   },
 };
 
-/** Stubs that report no samples. A node exposes its latency in other ways (docs/monitoring.md). */
+/** Stubs that report no samples. A node exposes its latency in other ways (docs/operate/monitoring.md). */
 const LATENCY: Commands = {
   latest: { arity: 2, run: ({ reply }) => reply.array(0) },
   history: { arity: 3, run: ({ reply }) => reply.array(0) },

@@ -58,7 +58,7 @@ function sortCommand({ isReadOnly }: { readonly isReadOnly: boolean }): Command 
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
     // The target of STORE is not listed in `keys`, so `mayWriteAnyKey` makes SORT wait while any key is locked.
-    // `mergeNote` is the text for docs/redis.md about concurrent calls in two regions.
+    // `mergeNote` is the text for docs/build/redis.md about concurrent calls in two regions.
     ...(isReadOnly
       ? {}
       : { mayWriteAnyKey: true, mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),

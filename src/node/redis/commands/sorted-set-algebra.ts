@@ -158,7 +158,7 @@ function storingCommand(operation: Operation): Command {
     effects: ['read', 'write', 'delete'],
     // `replaceMembers` locks the target against other Redis writers while it runs `compute`.
     holdsTarget: true,
-    // For docs/redis.md: the outcome if two regions run the command concurrently.
+    // For docs/build/redis.md: the outcome if two regions run the command concurrently.
     mergeNote: 'the result of each region is added: members of both remain',
     run(context, request) {
       function* compute(): Steps<Scored[]> {

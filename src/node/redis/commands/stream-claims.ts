@@ -37,7 +37,7 @@ const DEFAULT_CLAIMED = 100;
  * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
  *
  *   effects        the permissions that the client needs on the keys
- *   mergeNote      text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   mergeNote      text for docs/build/redis.md: the outcome if two regions run the command concurrently
  *   handsOutData   the command writes and also returns stored data, as a pop does
  */
 export const STREAM_CLAIMS: Commands = {

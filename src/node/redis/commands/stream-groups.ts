@@ -8,7 +8,7 @@
  *   arity       the number of arguments, including the command name, which is argument 0
  *   keys        which arguments are keys
  *   effects     the permissions that the client needs for these keys
- *   mergeNote   text for docs/redis.md: the outcome if two regions run the command concurrently
+ *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
  *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
  */

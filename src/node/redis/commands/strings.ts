@@ -7,7 +7,7 @@
  *   runQuickly     a fast path that works on the raw bytes of the request. If it returns false, `run` is called
  *   handsOutData   marks a write that also replies with stored data; transactions need this when memory is short
  *   splitting      how a very long request is cut into short ones, and how their replies are combined
- *   mergeNote      text for docs/redis.md: the outcome if two regions ("both") run the command concurrently
+ *   mergeNote      text for docs/build/redis.md: the outcome if two regions ("both") run the command concurrently
  */
 import { ANY_INTEGER, ANY_STRING } from '../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../base/encoded-primitive.js';

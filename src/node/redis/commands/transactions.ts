@@ -26,7 +26,7 @@ const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transa
 
 /**
  * `isNeverQueued` makes a command run at once even after MULTI. `mayWriteAnyKey` makes it wait while a long command of
- * another client has locked any key. `mergeNote` is text for docs/redis.md on concurrent use in two regions.
+ * another client has locked any key. `mergeNote` is text for docs/build/redis.md on concurrent use in two regions.
  */
 export const TRANSACTIONS: Commands = {
   multi: {

@@ -10,9 +10,9 @@ import type { Method } from '../../../../src/protocol/methods.js';
 import { blocksOf } from '../../../example-code.js';
 import { aCluster, urlOf } from '../../nodes.js';
 
-it('docs/http.md shows commands that print what it says', async () => {
+it('docs/build/http.md shows commands that print what it says', async () => {
   const urls = (await aCluster('us', 'eu', 'ap')).map(urlOf);
-  const examples = blocksOf('docs/http.md', 'sh').map((code) =>
+  const examples = blocksOf('docs/build/http.md', 'sh').map((code) =>
     code.replaceAll(/http:\/\/127.0.0.1:740(\d)/g, (_, region: string) => urls[Number(region)] as string),
   );
   const outputs: string[] = [];
@@ -23,7 +23,7 @@ it('docs/http.md shows commands that print what it says', async () => {
     ]);
     outputs.push(stdout);
   }
-  expect(outputs).toEqual(blocksOf('docs/http.md', 'text'));
+  expect(outputs).toEqual(blocksOf('docs/build/http.md', 'text'));
 });
 
 /** The table of all addresses: a row for the keys of each type, and one for its elements. */
@@ -41,7 +41,7 @@ function documentation(): string {
           .map(([name]) => name);
       const { GET, PUT, DELETE } = verbs;
       const cells = [
-        `[\`${place}\`](types/${type}.md)`,
+        `[\`${place}\`](../reference/types/${type}.md)`,
         ...[[GET], [PUT], [DELETE], others(reads), others(writes)].map(code),
       ];
       return `| ${cells.join(' | ')} |`;
@@ -56,8 +56,8 @@ function documentation(): string {
   );
 }
 
-it('docs/types.md lists all addresses and methods; `vitest -u` writes the list', async () => {
-  const page = fileURLToPath(new URL('../../../../docs/types.md', import.meta.url));
+it('docs/start/types.md lists all addresses and methods; `vitest -u` writes the list', async () => {
+  const page = fileURLToPath(new URL('../../../../docs/start/types.md', import.meta.url));
   const text = await readFile(page, 'utf8');
   const [before = '', after = ''] = text.split(/\| address \| GET \|.*?(?=\n(?!\|))/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
