@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { createNode } from 'merganser';
-import { DelayedLink } from '../src/node/delayed-link.js';
+import { DelayedLink } from '../src/node/runtime/delayed-link.js';
 import { freePort } from '../src/testing/real/free-port.js';
 import type { Benchmark, Figure } from './figure.js';
 import { keyOf } from './keys.js';

@@ -1,6 +1,6 @@
 /**
  * Measures the effect and cost of compressing real messages between regions, frames and chunks of a transfer, with each codec of
- * Node.js 20. The settings of src/node/peers/deflate.ts follow from the results.
+ * Node.js 20. The settings of src/node/cluster/peers/deflate.ts follow from the results.
  */
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';

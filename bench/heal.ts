@@ -10,7 +10,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createNode, type MerganserNode } from '../src/node/index.js';
-import { DelayedLink } from '../src/node/delayed-link.js';
+import { DelayedLink } from '../src/node/runtime/delayed-link.js';
 import { freePort } from '../src/testing/real/free-port.js';
 import type { Benchmark, Figure } from './figure.js';
 import { keyOf, keysOption } from './keys.js';

@@ -5,8 +5,8 @@
  * Time is virtual. The simulation never yields to the event loop, and calls the steps of the driver itself.
  */
 import { createNode } from '../src/node/create-node.js';
-import { IDLE_MS } from '../src/node/driver-group.js';
-import type { NodeParts } from '../src/node/node-parts.js';
+import { IDLE_MS } from '../src/node/cluster/driver-group.js';
+import type { NodeParts } from '../src/node/assembly/node-parts.js';
 import { partitionsOf } from '../src/node/partitions/partitioned-node.js';
 import { PUBLISH_MS_PER_NODE } from '../src/node/partitions/status/partition-admin.js';
 import { LONG_AGO } from '../src/sync/membership/member.js';

@@ -7,8 +7,8 @@
  */
 import { Reader, Writer } from '../src/base/bytes.js';
 import { VersionVector } from '../src/crdt/version-vector.js';
-import type { NodeParts } from '../src/node/node-parts.js';
-import { newIdentity } from '../src/node/peers/identity.js';
+import type { NodeParts } from '../src/node/assembly/node-parts.js';
+import { newIdentity } from '../src/node/cluster/peers/identity.js';
 import { Engine } from '../src/store/engine.js';
 import { type MemberRow, statementOf } from '../src/sync/membership/member-table.js';
 import { readTable, writeTable } from '../src/sync/membership/table-message.js';

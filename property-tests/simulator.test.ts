@@ -1,7 +1,7 @@
 import { execSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
-import { detectInWorlds } from '../src/testing/mutants/known-bugs.js';
+import { detectInWorlds } from './mutants/known-bugs.js';
 import { Simulation } from '../src/testing/simulator/simulation.js';
 import { buildOf, releaseOf, PREVIOUS } from '../scripts/previous.js';
 import { replayCommand, type Worlds } from '../scripts/seeds.js';

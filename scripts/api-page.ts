@@ -2,7 +2,7 @@
  * The page that nodes serve at `/docs/api.html`: every address of the HTTP interface for data, with its parameters and bodies. It
  * shows the same description as `/openapi.json`, without scripts.
  */
-import { openApi } from '../src/node/http/data/openapi.js';
+import { openApi } from '../src/node/frontends/rest/openapi.js';
 import { pageAround } from './docs-page.js';
 
 interface Schema {

@@ -9,8 +9,8 @@ import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { styleText } from 'node:util';
-import { partitionChaos, type PartitionChaosOutcome } from '../src/testing/chaos/partition-run.js';
-import { chaos, type ChaosOutcome } from '../src/testing/chaos/run.js';
+import { partitionChaos, type PartitionChaosOutcome } from './chaos/partition-run.js';
+import { chaos, type ChaosOutcome } from './chaos/run.js';
 import { optionsOf } from './options.js';
 
 const USAGE =

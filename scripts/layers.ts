@@ -30,8 +30,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'sync',
     'client',
     'cli/demo/demo-state.ts',
-    'node/history-report.ts',
-    'node/clients/slow-commands.ts',
+    'node/cluster/history-report.ts',
+    'node/service/slow-commands.ts',
   ],
   testing: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
 };

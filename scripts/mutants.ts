@@ -9,7 +9,7 @@
  */
 import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
-import { type Detection, KNOWN_BUGS } from '../src/testing/mutants/known-bugs.js';
+import { type Detection, KNOWN_BUGS } from '../property-tests/mutants/known-bugs.js';
 
 /** A worker's result for one known bug. */
 interface Result {

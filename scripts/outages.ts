@@ -1,12 +1,12 @@
 /**
- * Kills three regions with data folders at the same moment, again and again (src/testing/real/outage.ts).
+ * Kills three regions with data folders at the same moment, again and again (scripts/chaos/outage.ts).
  *
  * usage: outages [--kills N] [--seed K]     exit status 1 if a write that the disk had confirmed is lost
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { causeOutages } from '../src/testing/real/outage.js';
+import { causeOutages } from './chaos/outage.js';
 import { optionsOf } from './options.js';
 
 const USAGE = 'usage: npm run --silent outages -- [--kills N] [--seed K]';

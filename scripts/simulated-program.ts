@@ -31,12 +31,12 @@ function stub(file: string, name: string, result: string): Edit {
 /** The functions that need the operating system. */
 const STUBS: readonly Edit[] = [
   stub('node/create-node.ts', 'openListener', 'simulated().network.listen(address)'),
-  stub('node/peers/identity.ts', 'newIdentity', 'simulatedIdentity()'),
-  stub('node/peers/eviction-relay.ts', 'deliverEviction', 'false'),
-  stub('node/endpoints.ts', 'fetchEvictions', 'undefined'),
+  stub('node/cluster/peers/identity.ts', 'newIdentity', 'simulatedIdentity()'),
+  stub('node/cluster/peers/eviction-relay.ts', 'deliverEviction', 'false'),
+  stub('node/assembly/endpoints.ts', 'fetchEvictions', 'undefined'),
   stub('node/storage/folder-lock.ts', 'take', '{ release() {} }'),
   stub('node/memory/system-memory.ts', 'systemMemory', '{ processBytes: 1e8, limitBytes: 1e10, availableBytes: 1e10 }'),
-  ['node/incarnation.ts', /(?<!let )\bnewest\b/g, 'simulated().loop.current.newestIncarnation'],
+  ['node/runtime/incarnation.ts', /(?<!let )\bnewest\b/g, 'simulated().loop.current.newestIncarnation'],
 ];
 
 export interface Environment {

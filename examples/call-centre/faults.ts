@@ -9,7 +9,7 @@
  * - At the end, all links are healed and all regions run.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { CutMode } from '../../src/node/delayed-link.js';
+import type { CutMode } from '../../src/node/runtime/delayed-link.js';
 import { waitUntilLinked } from '../../src/testing/real/status.js';
 import type { CallCluster } from './cluster.js';
 import type { CallEvent } from './events.js';

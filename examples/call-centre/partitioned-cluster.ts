@@ -1,6 +1,6 @@
 /** Three regions of several processes each, which divide the keys of their region among them (`--nodes`). */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeStatus } from '../../src/node/status.js';
+import type { NodeStatus } from '../../src/node/cluster/status.js';
 import { freePort } from '../../src/testing/real/free-port.js';
 import { Mesh } from '../../src/testing/real/mesh.js';
 import { RegionProcess } from '../../src/testing/real/region-process.js';

@@ -4,10 +4,10 @@
  * exactly what the clients have counted, and nothing may be left of the ended sessions.
  */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ClientSession, type SessionConnection } from '../../src/node/clients/session.js';
-import { ClientSessions } from '../../src/node/clients/sessions.js';
-import { InternalErrors } from '../../src/node/internal-errors.js';
-import { silentLog } from '../../src/node/log.js';
+import { ClientSession, type SessionConnection } from '../../src/node/service/session.js';
+import { ClientSessions } from '../../src/node/service/sessions.js';
+import { InternalErrors } from '../../src/node/runtime/internal-errors.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { Engine } from '../../src/store/engine.js';
 import { MemberClusterView } from '../../src/sync/replication/cluster-view.js';
 import { Random } from '../../src/testing/random.js';

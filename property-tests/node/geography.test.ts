@@ -1,6 +1,12 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { distance, type Position, positionOf, scoreOf, scoresAround } from '../../src/node/redis/geography.js';
+import {
+  distance,
+  type Position,
+  positionOf,
+  scoreOf,
+  scoresAround,
+} from '../../src/node/frontends/redis/containers/geography.js';
 import { runs } from '../runs.js';
 
 const MAX_LATITUDE = 85.05112878;

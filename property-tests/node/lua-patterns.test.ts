@@ -2,9 +2,9 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Lua as OriginalLua } from 'wasmoon-lua5.1';
-import { Interpreter, sha1 } from '../../src/node/redis/scripts/interpreter.js';
-import { compileLua } from '../../src/node/redis/scripts/lua-module.js';
-import { silentLog } from '../../src/node/log.js';
+import { Interpreter, sha1 } from '../../src/node/frontends/redis/scripts/interpreter.js';
+import { compileLua } from '../../src/node/frontends/redis/scripts/lua-module.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { runs } from '../runs.js';
 
 /** Uses all functions for patterns, and returns their results as a text. */

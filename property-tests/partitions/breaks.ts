@@ -61,7 +61,7 @@ export const PARTITION_BREAKS: Readonly<Record<string, PartitionBreak>> = {
   'unfenced-drop': {
     bug: 'a dropped copy still accepts writes',
     check: 'dropped',
-    edits: [['node/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, ';']],
+    edits: [['node/assembly/node-exit.ts', /engine\.(fenceForExit|refuseReads)\(.*/g, ';']],
   },
   'keep-ended-copies': {
     bug: 'a copy that a crash has taken stays a member of its partition',

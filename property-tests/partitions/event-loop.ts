@@ -14,7 +14,7 @@ export interface Owner {
   pausedUntil: number;
   /** The error of its wall clock. */
   readonly skewMs: number;
-  /** The state of src/node/incarnation.ts, which each process has for itself. */
+  /** The state of src/node/runtime/incarnation.ts, which each process has for itself. */
   newestIncarnation: number;
 }
 

@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import type { WebSocket } from 'ws';
-import type { ListenerHandlers } from '../../src/node/http/listener.js';
+import type { ListenerHandlers } from '../../src/node/assembly/listener.js';
 import type { EventLoop, Owner } from './event-loop.js';
 
 const RESEND_MS = 200;

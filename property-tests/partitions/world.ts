@@ -1,9 +1,9 @@
 /** The simulated cluster of one seed: its settings, its processes, and the ways in which they start and end. */
-import type { NodeLog } from '../../src/node/log.js';
-import type { MerganserNode } from '../../src/node/node.js';
-import type { NodeExit } from '../../src/node/node-exit.js';
-import type { NodeOptions } from '../../src/node/node-options.js';
-import type { NodeParts } from '../../src/node/node-parts.js';
+import type { NodeLog } from '../../src/node/runtime/log.js';
+import type { MerganserNode } from '../../src/node/assembly/node.js';
+import type { NodeExit } from '../../src/node/assembly/node-exit.js';
+import type { NodeOptions } from '../../src/node/assembly/node-options.js';
+import type { NodeParts } from '../../src/node/assembly/node-parts.js';
 import type { Copy } from '../../src/node/partitions/copy.js';
 import type { PartitionedNode } from '../../src/node/partitions/partitioned-node.js';
 import type { Partitions } from '../../src/node/partitions/partitions.js';

@@ -4,7 +4,7 @@
  */
 import { cellDigest } from '../../src/store/digest.js';
 import type { Engine } from '../../src/store/engine.js';
-import { Deflation } from '../../src/node/peers/deflate.js';
+import { Deflation } from '../../src/node/cluster/peers/deflate.js';
 import { testIdentity } from '../../src/testing/identity.js';
 import type { Random } from '../../src/testing/random.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';

@@ -1,6 +1,6 @@
 /**
  * Assertions for bugs in this program. If one fails in a request, the caller receives INTERNAL_ERROR and the node goes
- * on (node/internal-errors.ts). If one fails while a peer's message changes the data, the process ends, because it
+ * on (node/runtime/internal-errors.ts). If one fails while a peer's message changes the data, the process ends, because it
  * would replicate half a change (sync/replicator.ts). Errors caused by a peer, a user or a disk are `MerganserError`,
  * never assertions.
  */

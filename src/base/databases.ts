@@ -1,7 +1,7 @@
 /**
  * Redis clients can select one of 16 numbered databases, each with keys of its own. In the store, the keys of database
  * 0 have their plain names. A key of another database begins with a *mark*: the character U+10FF00 plus the database's
- * number, which no other name contains (node/redis/names.ts). Example: `calls` in database 3 is `\u{10FF03}calls`.
+ * number, which no other name contains (node/frontends/redis/keys/names.ts). Example: `calls` in database 3 is `\u{10FF03}calls`.
  */
 
 export const DATABASES = 16;

@@ -1,7 +1,7 @@
 /**
  * Redis clients use arbitrary bytes as names (of keys, fields and members), but the store uses Unicode strings. A byte
  * that cannot appear in such a string is *escaped*: it becomes the private-use character U+10FE00 plus the byte's
- * value. Example: the byte 0xFF becomes U+10FEFF. node/redis/names.ts does the escaping.
+ * value. Example: the byte 0xFF becomes U+10FEFF. node/frontends/redis/keys/names.ts does the escaping.
  *
  * This file compares escaped names by their original bytes. Sorted sets need that order for their members, because
  * Redis clients select lexicographic ranges of members.

@@ -84,7 +84,7 @@ export const MAX_DOC_DEPTH: number = 500;
 
 // Per message of a client, or answer to it.
 
-/** One message from a client. node/clients/connection.ts: MESSAGE_TOO_LARGE. */
+/** One message from a client. node/frontends/sdk/connection.ts: MESSAGE_TOO_LARGE. */
 export const MAX_CLIENT_MESSAGE_BYTES: number = 4 << 20;
 /**
  * A text or byte array among the operands of a client's operation. Half of a message, so that it fits beside other
@@ -129,29 +129,29 @@ export const MAX_DOCUMENT_CHANGES: number = 5 * MAX_DOCUMENT_FIELDS;
 export const MAX_TRANSACTION_WRITES: number = 1000;
 /**
  * Keys, elements and fields that one transaction may change. A write with an expiry changes two.
- * node/clients/operations.ts: BAD_ARGUMENT.
+ * node/service/operations.ts: BAD_ARGUMENT.
  */
 export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
 /**
  * Values that one write, or the transaction of a client, may add to unique indexes. Each takes a few microseconds.
- * store/collections/unique.ts: BAD_VALUE; node/clients/operations.ts: BAD_ARGUMENT.
+ * store/collections/unique.ts: BAD_VALUE; node/service/operations.ts: BAD_ARGUMENT.
  */
 export const MAX_UNIQUE_LOOKUPS: number = 10_000;
 
 // Per connection, which is one WebSocket.
 
-/** Answers that may wait for other regions or for the disk. node/clients/durability.ts: QUEUE_FULL. */
+/** Answers that may wait for other regions or for the disk. node/cluster/durability.ts: QUEUE_FULL. */
 export const MAX_PENDING_ANSWERS: number = 65_536;
-/** Subscriptions. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS; node/redis/commands/pubsub.ts: ERR. */
+/** Subscriptions. node/frontends/sdk/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS; node/frontends/redis/commands/pubsub.ts: ERR. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
 /**
  * Keys that one Redis command waits for or combines. The node opens all of them in one step.
- * node/redis/request-limits.ts: ERR.
+ * node/frontends/redis/execution/request-limits.ts: ERR.
  */
 export const MAX_OPENED_KEYS: number = 5000;
 /**
  * Keys that the client may refer to by a number instead of the name. When all numbers are taken, the oldest is reused.
- * The node stores the name for each number: about 0.4 MB per connection with short keys. node/clients/target.ts:
+ * The node stores the name for each number: about 0.4 MB per connection with short keys. node/service/target.ts:
  * MALFORMED_MESSAGE for a higher number.
  */
 export const MAX_TARGETS: number = 1024;
@@ -164,11 +164,11 @@ export const MAX_TARGETS: number = 1024;
  */
 export const DEFAULT_MAX_QUEUED: number = 500_000;
 /**
- * Open snapshots. Each keeps the earlier states of all keys that change. node/clients/snapshots.ts closes the oldest
+ * Open snapshots. Each keeps the earlier states of all keys that change. node/service/snapshots.ts closes the oldest
  * snapshot, and its reads then fail with SNAPSHOT_CLOSED.
  */
 export const MAX_CLIENT_SNAPSHOTS: number = 4;
-/** How long a snapshot stays open. A longer report needs an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED. */
+/** How long a snapshot stays open. A longer report needs an export. node/service/snapshots.ts: SNAPSHOT_CLOSED. */
 export const MAX_SNAPSHOT_MS: number = 600_000;
 /**
  * How long nodes keep a session with `exactlyOnce` after its client was lost. Until then, counters keep a separate sum
@@ -181,7 +181,7 @@ export const EXACTLY_ONCE_MS: number = 3_600_000;
 
 /**
  * Sessions with `exactlyOnce` at one node. Each takes some hundred bytes in every region.
- * node/clients/session-quota.ts: TOO_MANY_SESSIONS.
+ * node/service/session-quota.ts: TOO_MANY_SESSIONS.
  */
 export const MAX_EXACTLY_ONCE_SESSIONS: number = 10_000;
 
@@ -217,7 +217,7 @@ export const MAX_PARTITIONED_NODES = 2000;
  * limits for one message and for a newcomer remain those of MAX_MEMBERS.
  */
 export const MAX_PARTITIONED_MEMBERS = 2500;
-/** The partitions of a cluster (node/config.ts). The first node holds all of them. */
+/** The partitions of a cluster (node/runtime/config.ts). The first node holds all of them. */
 export const MAX_PARTITIONS = 1024;
 /**
  * Extra room in the member table for nodes that have left, whose rows cannot be dropped while a member is away.

@@ -1,7 +1,7 @@
 /** Starts the node of a server, with the settings of Node.js that are right only where no application runs beside it. */
-import { permitMoreInlining } from '../node/compiler.js';
-import type { NodeLog } from '../node/log.js';
-import type { MerganserNode } from '../node/node.js';
+import { permitMoreInlining } from '../node/runtime/compiler.js';
+import type { NodeLog } from '../node/runtime/log.js';
+import type { MerganserNode } from '../node/assembly/node.js';
 import { collectSmallHeapLessOften } from './collector.js';
 import type { ServerNode } from './server-node.js';
 

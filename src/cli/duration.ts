@@ -1,6 +1,6 @@
 /** Durations in the arguments and the output of commands. */
 import { MerganserError } from '../base/error.js';
-import { parseTime } from '../node/config.js';
+import { parseTime } from '../node/runtime/config.js';
 
 /** Formats a duration with its two largest units. */
 export function duration(seconds: number): string {

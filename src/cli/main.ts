@@ -20,7 +20,7 @@ import type { PartitionsAction, PartitionsFlags } from './partitions.js';
 import type { PlanFlags } from './plan/command.js';
 import type { RedisFlags } from './redis/copy.js';
 import { SERVER_OPTIONS } from './settings/server-options.js';
-import { RELEASE } from '../node/package-folder.js';
+import { RELEASE } from '../node/runtime/package-folder.js';
 import type { Flags } from './settings/settings.js';
 import type { ReadyFlags } from './ready.js';
 import type { ServiceFlags } from './service.js';

@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
-import type { MemberStatus } from '../node/cluster.js';
-import type { NodeStatus } from '../node/status.js';
+import type { MemberStatus } from '../node/cluster/cluster.js';
+import type { NodeStatus } from '../node/cluster/status.js';
 import { listPartitions, soleCopiesOf } from '../sync/partitions/overview-text.js';
 import { DEFAULT_ADDRESS, post, postTo, readStatus } from './request.js';
 import { confirm } from './confirm.js';

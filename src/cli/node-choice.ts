@@ -8,7 +8,7 @@
 import dns from 'node:dns';
 import { setTimeout as pause } from 'node:timers/promises';
 import { answerLookup, furtherAddresses, type IpAddress, type Lookup, NEXT_ADDRESS_MS } from '../base/name-lookup.js';
-import { sendToNode } from '../node/http/node-request.js';
+import { sendToNode } from '../node/cluster/node-request.js';
 
 /** Host name and port → the IP address of the chosen node; undefined if no node has answered the probe. */
 const chosen = new Map<string, string | undefined>();

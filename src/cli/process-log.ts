@@ -5,7 +5,7 @@
 import { styleText } from 'node:util';
 import { pino } from 'pino';
 import { printableLines } from '../base/printable.js';
-import type { NodeLog } from '../node/log.js';
+import type { NodeLog } from '../node/runtime/log.js';
 import { withoutSecrets } from './without-secrets.js';
 
 /** pino's numeric level → its name and colour. */

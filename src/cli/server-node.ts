@@ -5,11 +5,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
 import { closeFailureOf, createNode, replaceEvicted } from '../node/create-node.js';
-import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/config.js';
-import { readLocalNode } from '../node/http/node-request.js';
-import type { NodeLog } from '../node/log.js';
-import type { MerganserNode } from '../node/node.js';
-import type { NodeEnd, NodeOptions } from '../node/node-options.js';
+import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
+import { readLocalNode } from '../node/cluster/node-request.js';
+import type { NodeLog } from '../node/runtime/log.js';
+import type { MerganserNode } from '../node/assembly/node.js';
+import type { NodeEnd, NodeOptions } from '../node/assembly/node-options.js';
 import { exitProcess } from './exit-process.js';
 import { portOf } from './request.js';
 import type { Settings } from './settings/settings.js';

@@ -13,7 +13,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { PACKAGE_FOLDER } from '../node/package-folder.js';
+import { PACKAGE_FOLDER } from '../node/runtime/package-folder.js';
 import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { captureOutput, runCommand } from './system-command.js';

@@ -5,8 +5,8 @@
 import { readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { backingFolders } from '../node/backing-address.js';
-import { checkName } from '../node/config.js';
+import { backingFolders } from '../node/assembly/backing-address.js';
+import { checkName } from '../node/runtime/config.js';
 import { exists } from './files.js';
 import { settingsFileOf, unitText } from './service-unit.js';
 import { giveToService, prepareFiles, PROGRAM, ROOT_UID, SYSTEM_USER, userNameOf } from './service-user.js';

@@ -8,7 +8,7 @@
  * The server uses `onShutdown`. Other commands use `onStopSignals` and `stopWithNpm`.
  */
 import { isatty } from 'node:tty';
-import type { NodeLog } from '../node/log.js';
+import type { NodeLog } from '../node/runtime/log.js';
 import { exitProcess } from './exit-process.js';
 import { watchNpm } from './npm-process.js';
 

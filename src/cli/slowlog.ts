@@ -1,6 +1,6 @@
 /** `merganser slowlog`: lists the last slow commands of clients. */
 import { quoted } from '../base/printable.js';
-import type { SlowCommand, SlowCommands } from '../node/clients/slow-commands.js';
+import type { SlowCommand, SlowCommands } from '../node/service/slow-commands.js';
 import { DEFAULT_ADDRESS, get } from './request.js';
 import { table } from './table.js';
 

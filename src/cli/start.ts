@@ -1,10 +1,10 @@
 /** `merganser start`: runs a node until the process is stopped (shutdown.ts), and shows its addresses and its state. */
 import { styleText } from 'node:util';
 import { DEFAULT_PORT } from '../base/address.js';
-import type { NodeLog } from '../node/log.js';
-import { DEFAULT_COPIES, urlHost } from '../node/config.js';
-import { hostForOthers, isLoopback } from '../node/reachability.js';
-import type { StorageStatus } from '../node/status.js';
+import type { NodeLog } from '../node/runtime/log.js';
+import { DEFAULT_COPIES, urlHost } from '../node/runtime/config.js';
+import { hostForOthers, isLoopback } from '../node/cluster/reachability.js';
+import type { StorageStatus } from '../node/cluster/status.js';
 import { flagsToShare } from '../sync/partitions/overview-text.js';
 import { portOf } from './request.js';
 import { MEMORY_ONLY } from './status-text.js';

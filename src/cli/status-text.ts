@@ -1,7 +1,7 @@
 /** The text that `merganser status` prints for one node: a summary, the table of its peers, and its problems. */
 import { styleText } from 'node:util';
-import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/status.js';
-import { timeOfDay } from '../node/status-problems.js';
+import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/cluster/status.js';
+import { timeOfDay } from '../node/assembly/status-problems.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import { duration } from './duration.js';
 import { describeRegion } from './partitions-text.js';

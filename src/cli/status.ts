@@ -7,7 +7,7 @@
  */
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
-import type { DetailedStatus, NodeStatus } from '../node/status.js';
+import type { DetailedStatus, NodeStatus } from '../node/cluster/status.js';
 import { DEFAULT_ADDRESS, UNREACHABLE, readStatus } from './request.js';
 import { describeNode } from './status-text.js';
 

@@ -4,7 +4,7 @@
  * still run the old one.
  */
 import { styleText } from 'node:util';
-import { DRAINED, type NodeStatus } from '../node/status.js';
+import { DRAINED, type NodeStatus } from '../node/cluster/status.js';
 import { listPartitions } from '../sync/partitions/overview-text.js';
 import { PROTOCOL } from '../sync/wire/handshake.js';
 import { requestHandover } from './members.js';

@@ -4,7 +4,7 @@
  */
 import { styleText } from 'node:util';
 import { quoted } from '../base/printable.js';
-import type { Verification } from '../node/waits.js';
+import type { Verification } from '../node/cluster/waits.js';
 import { DEFAULT_ADDRESS, post, readStatus } from './request.js';
 import { confirm } from './confirm.js';
 import { table } from './table.js';

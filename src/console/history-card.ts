@@ -5,7 +5,7 @@
  * `h(tag, attributes, ...children)` creates a DOM element. The charts are drawn by the library uPlot.
  */
 import uPlot from 'uplot';
-import type { HistoryReport, NodeHistory } from '../node/history-report.js';
+import type { HistoryReport, NodeHistory } from '../node/cluster/history-report.js';
 import { setAttributes, card, h } from './dom.js';
 import { bytes, lag } from './format.js';
 import { hueOf } from './hue.js';

@@ -18,7 +18,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   TOO_MANY_MEMBERS: 'remove-a-node',
 };
 
-/** Sections of the runbook for problems without a code. The texts come from node/status-problems.ts and its callers. */
+/** Sections of the runbook for problems without a code. The texts come from node/assembly/status-problems.ts and its callers. */
 const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
   [/^peer \S+ in \S+ is down/, 'a-region-is-down'],
   [/^peer \S+ in \S+ has no link to this node/, 'a-node-does-not-connect'],

@@ -1,5 +1,5 @@
 /** The last slow commands of clients, the newest first. The card is hidden until there are any. */
-import type { SlowCommand, SlowCommands } from '../node/clients/slow-commands.js';
+import type { SlowCommand, SlowCommands } from '../node/service/slow-commands.js';
 import { setAttributes, card, h, setText, stackingRow, stackingTable } from './dom.js';
 import { brief, count } from './format.js';
 import { fetchJson, type Status } from './status.js';

@@ -15,18 +15,24 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { NO_OPTIONS } from '../base/known-options.js';
 import { Credentials } from './access/credentials.js';
-import { defaultName, type ListenAddress } from './config.js';
-import { keepTicksFast } from './fast-ticks.js';
-import type { Listener } from './http/listener.js';
+import { defaultName, type ListenAddress } from './runtime/config.js';
+import { keepTicksFast } from './runtime/fast-ticks.js';
+import type { Listener } from './assembly/listener.js';
 import { connectionLimit } from './memory/budgets.js';
-import { MerganserNode } from './node.js';
-import { addressOf, hasFixedPort, type NodeOptions, type ResolvedOptions, resolveOptions } from './node-options.js';
-import { openObjectStorage } from './object-storage.js';
+import { MerganserNode } from './assembly/node.js';
+import {
+  addressOf,
+  hasFixedPort,
+  type NodeOptions,
+  type ResolvedOptions,
+  resolveOptions,
+} from './assembly/node-options.js';
+import { openObjectStorage } from './assembly/object-storage.js';
 import { Folder } from './storage/disk.js';
 import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
-import { keepAlive } from './timers.js';
-import type { JointExit } from './this-thread.js';
+import { keepAlive } from './runtime/timers.js';
+import type { JointExit } from './runtime/this-thread.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -125,7 +131,7 @@ async function openListener(
   options: ResolvedOptions,
   credentials: Credentials,
 ): Promise<Listener> {
-  const { Listener } = await import('./http/listener.js');
+  const { Listener } = await import('./assembly/listener.js');
   if (credentials.secret === undefined) return Listener.open(address, { ...options, credentials });
   const maxConnections = connectionLimit(options.maxMemory, credentials.certificates?.isRequired === true).count;
   // A node with a secret accepts every Host header. Only a node without one needs the defence against DNS rebinding

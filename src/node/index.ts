@@ -1,18 +1,18 @@
 /** The package entry `merganser`: a store in the application's own process, replicated with other regions. */
 export { createNode } from './create-node.js';
-export { MerganserNode } from './node.js';
-export type { LeaveOptions, MemberStatus } from './cluster.js';
-export type { CollectionBacking } from './collection-backing.js';
+export { MerganserNode } from './assembly/node.js';
+export type { LeaveOptions, MemberStatus } from './cluster/cluster.js';
+export type { CollectionBacking } from './assembly/collection-backing.js';
 export {
   DelayedLink,
   type DelayedLinkOptions,
   type DelayedLinkStatus,
   type Heading,
   type LinkState,
-} from './delayed-link.js';
-export type { NodeLog } from './log.js';
+} from './runtime/delayed-link.js';
+export type { NodeLog } from './runtime/log.js';
 export type { BackupEnd, BackupHeader, BackupSummary, RestoreOptions } from './storage/backup-summary.js';
-export type { NodeEnd, NodeOptions } from './node-options.js';
+export type { NodeEnd, NodeOptions } from './assembly/node-options.js';
 export type {
   CachesStatus,
   CertificateStatus,
@@ -26,8 +26,8 @@ export type {
   SeedStatus,
   SnapshotsStatus,
   StorageStatus,
-} from './status.js';
-export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './waits.js';
+} from './cluster/status.js';
+export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './cluster/waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
 export { checkCondition } from '../objects/condition.js';

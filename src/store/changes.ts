@@ -82,7 +82,7 @@ export class Changes {
   #open: Segment;
   #lastPosition = 0;
   /**
-   * Wakes the driver (node/driver.ts), the loop that sends changes to peers and to the disk. Called when the open
+   * Wakes the driver (node/cluster/driver.ts), the loop that sends changes to peers and to the disk. Called when the open
    * segment receives its first entry, and by `requestStep`, which passes true.
    */
   onFirstChange: ((hasWork?: boolean) => void) | undefined;

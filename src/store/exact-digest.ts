@@ -32,7 +32,7 @@ const MAX_LONG_READS = 8;
 const SEGMENT_BITS = 14;
 const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
 
-/** The result, as nodes report it (node/digests.ts). */
+/** The result, as nodes report it (node/cluster/digests.ts). */
 export interface ExactDigest {
   /** 16 hexadecimal digits. */
   readonly digest: string;

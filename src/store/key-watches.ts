@@ -44,7 +44,7 @@ interface Watcher {
 }
 
 export class KeyWatches {
-  /** Number of writes made within `ignore`. node/redis/key-events.ts uses it to emit no events for them. */
+  /** Number of writes made within `ignore`. node/frontends/redis/pubsub/key-events.ts uses it to emit no events for them. */
   ignoredWrites = 0;
   readonly #access: Access;
   /**

@@ -198,7 +198,7 @@ export class Replica {
    */
   readonly replacements: Set<Steps<void>> = new Set();
   /**
-   * Containers add the memory of each element that a read returns, in bytes. node/redis/large-reads.ts resets and reads
+   * Containers add the memory of each element that a read returns, in bytes. node/frontends/redis/execution/large-reads.ts resets and reads
    * this counter, to measure the memory of a command.
    */
   listedBytes = 0;

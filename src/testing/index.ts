@@ -28,4 +28,4 @@ export {
   type TransportMaker,
   type TransportPair,
 } from './contracts/transport.js';
-export type { Transport, TransportEvents } from '../node/peers/transport.js';
+export type { Transport, TransportEvents } from '../node/cluster/peers/transport.js';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
-import type { NodeStatus } from '../../src/node/status.js';
+import type { NodeStatus } from '../../src/node/cluster/status.js';
 import { browser, running, type Running } from './running.js';
 
 let nodes: Running[];

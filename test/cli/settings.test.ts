@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { SERVER_OPTIONS } from '../../src/cli/settings/server-options.js';
 import { type Environment, type Flags, readSettings, variable } from '../../src/cli/settings/settings.js';
-import type { NodeOptions } from '../../src/node/node-options.js';
+import type { NodeOptions } from '../../src/node/assembly/node-options.js';
 import { run } from './run.js';
 
 const nodeOptions = (flags: Flags, environment: Environment = {}): NodeOptions => readSettings(flags, environment).node;

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { silentLog } from '../../src/node/log.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';

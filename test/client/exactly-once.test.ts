@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { EXACTLY_ONCE_MS } from '../../src/base/limits.js';
 import type { Connected, Database } from '../../src/client/index.js';
-import { Driver } from '../../src/node/driver.js';
+import { Driver } from '../../src/node/cluster/driver.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { aClient, aCluster, aNode, holdMessages, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
-import { Driver } from '../../src/node/driver.js';
+import { Driver } from '../../src/node/cluster/driver.js';
 import { engineOf } from '../../src/store/engine.js';
 
 describe("a client's share of a gauge", () => {

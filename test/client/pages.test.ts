@@ -1,7 +1,7 @@
 /** Tests browser pages whose tabs are duplicated, reloaded or connected to another node. `sessionStorage` holds the session name. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
-import { ClientConnection } from '../../src/node/clients/connection.js';
+import { ClientConnection } from '../../src/node/frontends/sdk/connection.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';

@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { aClient, aCluster, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 import { finish } from '../../src/base/steps.js';
-import { Gateway } from '../../src/node/clients/gateway.js';
-import { TurnQueue } from '../../src/node/clients/turn-queue.js';
+import { Gateway } from '../../src/node/frontends/sdk/gateway.js';
+import { TurnQueue } from '../../src/node/runtime/turn-queue.js';
 import { engineOf } from '../../src/store/engine.js';
 
 describe('a write through the client', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CleanupPace } from '../../src/node/cleanup-pace.js';
+import { CleanupPace } from '../../src/node/cluster/cleanup-pace.js';
 import { atTheEnd } from './nodes.js';
 import { TimedLoop } from './timed-loop.js';
 

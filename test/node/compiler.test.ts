@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { expect, it, vi } from 'vitest';
-import { permitMoreInlining } from '../../src/node/compiler.js';
+import { permitMoreInlining } from '../../src/node/runtime/compiler.js';
 import { aClient, aNode, urlOf } from './nodes.js';
 import { RawClient } from './redis/raw-client.js';
 

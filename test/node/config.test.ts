@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { checkName, defaultName, parseListen, peerAddress } from '../../src/node/config.js';
+import { checkName, defaultName, parseListen, peerAddress } from '../../src/node/runtime/config.js';
 
 describe('addresses and names', () => {
   it('accept a host and a port, or a port alone, to listen on', () => {

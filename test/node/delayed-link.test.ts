@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { DelayedLink } from '../../src/node/delayed-link.js';
+import { DelayedLink } from '../../src/node/runtime/delayed-link.js';
 
 /** Longer than any machine needs for a short answer, but short enough to wait for. */
 const ONE_WAY_MS = 30;

@@ -1,12 +1,12 @@
 /** Tests that a node never stops or leaves with the only copy of data, and never waits in vain. */
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { Departure } from '../../src/node/departure.js';
+import { Departure } from '../../src/node/cluster/departure.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
-import { resolveOptions } from '../../src/node/node-options.js';
+import { resolveOptions } from '../../src/node/assembly/node-options.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
-import { Waits } from '../../src/node/waits.js';
+import { Waits } from '../../src/node/cluster/waits.js';
 import { engineOf } from '../../src/store/engine.js';
 import { Rejection } from '../../src/sync/membership/rejection.js';
 import { Sender } from '../../src/sync/replication/sender.js';

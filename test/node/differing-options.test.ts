@@ -1,7 +1,7 @@
 import { readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../src/node/index.js';
-import { silentLog } from '../../src/node/log.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';

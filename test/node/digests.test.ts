@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Digests } from '../../src/node/digests.js';
+import { Digests } from '../../src/node/cluster/digests.js';
 import { Engine } from '../../src/store/engine.js';
 import { DigestRun } from '../../src/store/exact-digest.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { DriverGroup } from '../../src/node/driver-group.js';
+import { DriverGroup } from '../../src/node/cluster/driver-group.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

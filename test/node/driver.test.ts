@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { MerganserError } from '../../src/base/error.js';
-import { Driver } from '../../src/node/driver.js';
-import type { MerganserNode } from '../../src/node/node.js';
+import { Driver } from '../../src/node/cluster/driver.js';
+import type { MerganserNode } from '../../src/node/assembly/node.js';
 import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import { BulkSend } from '../../src/sync/bulk/bulk-send.js';
 import { Replicator } from '../../src/sync/replicator.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { History, type HistorySource } from '../../src/node/history.js';
+import { History, type HistorySource } from '../../src/node/cluster/history.js';
 import { ManualTimers } from './manual-timers.js';
 
 const NOW = 1_800_000_000_000;

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
-import { Target } from '../../src/node/clients/target.js';
+import { Target } from '../../src/node/service/target.js';
 import { AnswerWriter, type NodeMessageHandler, readNodeMessage } from '../../src/protocol/answer.js';
 import { joinBytes } from '../../src/base/byte-array.js';
 import { MAX_ANSWER_BYTES } from '../../src/base/limits.js';

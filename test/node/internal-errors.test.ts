@@ -1,9 +1,9 @@
 /** Tests unexpected exceptions in a client's request: only that client receives an error, and all others are served. */
 import { describe, expect, it, vi } from 'vitest';
 import * as flags from '../../src/crdt/flag.js';
-import { InternalErrors } from '../../src/node/internal-errors.js';
-import { httpApp, type HttpSource } from '../../src/node/http/routes.js';
-import { type NodeLog, silentLog } from '../../src/node/log.js';
+import { InternalErrors } from '../../src/node/runtime/internal-errors.js';
+import { httpApp, type HttpSource } from '../../src/node/frontends/admin/routes.js';
+import { type NodeLog, silentLog } from '../../src/node/runtime/log.js';
 import type { Access } from '../../src/store/access.js';
 import { Handle } from '../../src/store/handles/handle.js';
 import { Op } from '../../src/protocol/methods.js';

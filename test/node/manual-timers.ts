@@ -1,4 +1,4 @@
-import type { Timers } from '../../src/node/timers.js';
+import type { Timers } from '../../src/node/runtime/timers.js';
 
 /** Timers that fire when the test advances the time. */
 export class ManualTimers implements Timers {

@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { ServerNode } from '../../src/cli/server-node.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeEnd } from '../../src/node/index.js';
-import { type NodeLog, silentLog } from '../../src/node/log.js';
-import { advertisedAddresses } from '../../src/node/peers/advertised-addresses.js';
+import { type NodeLog, silentLog } from '../../src/node/runtime/log.js';
+import { advertisedAddresses } from '../../src/node/cluster/peers/advertised-addresses.js';
 import { aNode, atTheEnd, urlOf, withoutOwnWrites } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 

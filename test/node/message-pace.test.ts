@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { MessagePace } from '../../src/node/message-pace.js';
+import { MessagePace } from '../../src/node/runtime/message-pace.js';
 import { Doc } from '../../src/store/handles/doc.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 import { TimedLoop } from './timed-loop.js';

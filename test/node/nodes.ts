@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, vi } from 'vitest';
 import { connect, type ConnectOptions, type Database } from '../../src/client/index.js';
-import type { Driver } from '../../src/node/driver.js';
+import type { Driver } from '../../src/node/cluster/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Rights } from '../../src/store/escrow/rights.js';
 import { DEFAULTS } from '../../src/sync/options.js';

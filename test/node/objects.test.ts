@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { DeleteObjectCommand, GetObjectCommand, ListObjectsV2Command, PutObjectCommand } from '@aws-sdk/client-s3';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createNode } from '../../src/node/create-node.js';
-import { silentLog } from '../../src/node/log.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { aServerWith } from '../cli/run.js';
 import { bytesOf, inChunks, md5, never, plain, readAll, testFolder } from '../objects/an-object-store.js';

@@ -2,8 +2,8 @@
 import { AccessControl } from '../../src/node/access/access-control.js';
 import { Credentials } from '../../src/node/access/credentials.js';
 import { Tokens } from '../../src/node/access/tokens.js';
-import { silentLog } from '../../src/node/log.js';
-import { realTimers } from '../../src/node/timers.js';
+import { silentLog } from '../../src/node/runtime/log.js';
+import { realTimers } from '../../src/node/runtime/timers.js';
 import { Engine } from '../../src/store/engine.js';
 
 export const openAccess: AccessControl = new AccessControl({

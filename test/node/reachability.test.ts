@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { reachabilityProblems, type NetworkSettings } from '../../src/node/reachability.js';
-import { advertisedAddresses } from '../../src/node/peers/advertised-addresses.js';
+import { reachabilityProblems, type NetworkSettings } from '../../src/node/cluster/reachability.js';
+import { advertisedAddresses } from '../../src/node/cluster/peers/advertised-addresses.js';
 import { aNode } from './nodes.js';
 
 const everywhere = { host: '0.0.0.0', port: 7400 };

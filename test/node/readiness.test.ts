@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { describe, expect, it, vi } from 'vitest';
-import { Listener } from '../../src/node/http/listener.js';
-import { Readiness, type ReadinessOptions } from '../../src/node/readiness.js';
-import { describeTransfer } from '../../src/node/transfer-progress.js';
-import type { SeedStatus } from '../../src/node/status.js';
+import { Listener } from '../../src/node/assembly/listener.js';
+import { Readiness, type ReadinessOptions } from '../../src/node/cluster/readiness.js';
+import { describeTransfer } from '../../src/node/cluster/transfer-progress.js';
+import type { SeedStatus } from '../../src/node/cluster/status.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from 'merganser';
 import { newSecret } from '../../src/node/access/secret.js';

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/client/index.js';
 import { createNode } from '../../src/node/index.js';
-import { silentLog } from '../../src/node/log.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { readGreeting } from '../../src/protocol/answer.js';
 import { Wire } from '../client/wire.js';
 import { rawAnswer } from './http/data/http.js';

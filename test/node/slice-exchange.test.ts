@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret, newSecret } from '../../src/node/access/secret.js';
-import { SILENCE_MS, SliceExchange, SLICES_PATH } from '../../src/node/slice-exchange.js';
+import { SILENCE_MS, SliceExchange, SLICES_PATH } from '../../src/node/http/slice-exchange.js';
 import { Copies } from '../../src/objects/copies.js';
 import { seal } from '../../src/objects/slices/slice.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';

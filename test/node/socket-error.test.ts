@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { MAX_PEER_MESSAGE_BYTES } from '../../src/base/limits.js';
 import { CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
-import { silentLog } from '../../src/node/log.js';
+import { silentLog } from '../../src/node/runtime/log.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 
 describe('a message that the socket itself refuses', () => {

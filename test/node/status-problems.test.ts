@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { joinerProblems, memberTableProblems } from '../../src/node/status-problems.js';
+import { joinerProblems, memberTableProblems } from '../../src/node/assembly/status-problems.js';
 import { Lab, pair } from '../sync/lab.js';
 import { row } from '../sync/liar.js';
 

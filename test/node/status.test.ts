@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { NodeStatus } from '../../src/node/status.js';
-import { nodeStatus } from '../../src/node/status-report.js';
+import type { NodeStatus } from '../../src/node/cluster/status.js';
+import { nodeStatus } from '../../src/node/assembly/status-report.js';
 import type { Engine } from '../../src/store/engine.js';
 import { pair } from '../sync/lab.js';
 

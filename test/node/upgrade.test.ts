@@ -3,10 +3,10 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
 import { freePort } from '../../src/testing/real/free-port.js';
-import { Pace } from '../../src/testing/real/pace.js';
+import { Pace } from '../../scripts/chaos/pace.js';
 import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { buildOf, commandOf, PREVIOUS as RELEASE } from '../../scripts/previous.js';
-import { PROGRAM } from '../../src/node/server-process.js';
+import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
 import { aClient, atTheEnd } from './nodes.js';
 

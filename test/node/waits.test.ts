@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { createNode, MerganserError } from '../../src/node/index.js';
-import { Waits } from '../../src/node/waits.js';
+import { Waits } from '../../src/node/cluster/waits.js';
 import { aCluster, aNode, atTheEnd, urlOf, withoutOwnWrites } from './nodes.js';
 
 /** Returns the code with which the wait fails. */

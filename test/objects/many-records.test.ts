@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish } from '../../src/base/steps.js';
 import type { MerganserNode } from '../../src/node/index.js';
-import { type Replication, Waits } from '../../src/node/waits.js';
+import { type Replication, Waits } from '../../src/node/cluster/waits.js';
 import { Records } from '../../src/objects/records.js';
 import { type Engine, engineOf } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { LATER } from '../../src/base/steps.js';
-import { Driver } from '../../src/node/driver.js';
+import { Driver } from '../../src/node/cluster/driver.js';
 import type { BackingStore } from '../../src/objects/backing/backing-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import { ALONE, type Cluster } from '../../src/objects/copies.js';

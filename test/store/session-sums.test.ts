@@ -1,7 +1,7 @@
 /** Tests counters to which client sessions have added with `exactlyOnce`. */
 import { describe, expect, it, vi } from 'vitest';
 import { assign } from '../../src/crdt/register.js';
-import { forgetExpired } from '../../src/node/clients/result-window.js';
+import { forgetExpired } from '../../src/node/service/result-window.js';
 import type { Engine } from '../../src/store/engine.js';
 import { finish } from '../../src/base/steps.js';
 import { code } from '../error-code.js';

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { finish, listAll } from '../../src/base/steps.js';
-import { ClientSnapshots } from '../../src/node/clients/snapshots.js';
-import type { Context } from '../../src/node/redis/command.js';
-import { moveKey } from '../../src/node/redis/copy-key.js';
-import { HeldKeys } from '../../src/node/redis/held-keys.js';
+import { ClientSnapshots } from '../../src/node/service/snapshots.js';
+import type { Context } from '../../src/node/frontends/redis/execution/command.js';
+import { moveKey } from '../../src/node/frontends/redis/keys/copy-key.js';
+import { HeldKeys } from '../../src/node/frontends/redis/execution/held-keys.js';
 import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
 import { writeSnapshotRead } from '../../src/protocol/snapshot-read.js';

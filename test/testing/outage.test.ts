@@ -2,10 +2,10 @@ import { fork } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { causeOutages } from '../../src/testing/real/outage.js';
+import { causeOutages } from '../../scripts/chaos/outage.js';
 
 vi.mock('node:child_process', () => ({ fork: vi.fn() }));
-vi.mock('../../src/testing/real/outage-regions.js', () => ({ REGIONS: ['us'] }));
+vi.mock('../../scripts/chaos/outage-regions.js', () => ({ REGIONS: ['us'] }));
 
 it('the last run reports lost writes, not the kill that follows them', async () => {
   const child = new EventEmitter();

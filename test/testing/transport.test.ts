@@ -1,11 +1,11 @@
 import { describe } from 'vitest';
 import type { WebSocket } from 'ws';
-import { DelayedLink } from '../../src/node/delayed-link.js';
-import { Listener, type ListenerHandlers } from '../../src/node/http/listener.js';
-import { silentLog } from '../../src/node/log.js';
-import { WebSocketTransport } from '../../src/node/peers/websocket-transport.js';
-import { realTimers } from '../../src/node/timers.js';
-import type { TransportEvents } from '../../src/node/peers/transport.js';
+import { DelayedLink } from '../../src/node/runtime/delayed-link.js';
+import { Listener, type ListenerHandlers } from '../../src/node/assembly/listener.js';
+import { silentLog } from '../../src/node/runtime/log.js';
+import { WebSocketTransport } from '../../src/node/cluster/peers/websocket-transport.js';
+import { realTimers } from '../../src/node/runtime/timers.js';
+import type { TransportEvents } from '../../src/node/cluster/peers/transport.js';
 import { transportContract, type TransportMaker, type TransportPair } from '../../src/testing/index.js';
 import { openAccess } from '../node/open-access.js';
 import { type Faulty, itHolds, itIsDetected } from './contract-tests.js';

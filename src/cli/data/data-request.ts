@@ -16,8 +16,8 @@ import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
-import { concernsElement, type Kind, KINDS, namesOf } from '../../node/http/data/operand-kinds.js';
-import { type Resource, RESOURCES } from '../../node/http/data/resources.js';
+import { concernsElement, type Kind, KINDS, namesOf } from '../../node/frontends/rest/operand-kinds.js';
+import { type Resource, RESOURCES } from '../../node/frontends/rest/resources.js';
 import { isBuiltIn } from '../../protocol/key-target.js';
 import { type Method, methodsOf } from '../../protocol/methods.js';
 

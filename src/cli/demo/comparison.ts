@@ -5,8 +5,8 @@
  * vectors show how many writes each region lacks. If no region lacks any, all digests (hashes of the data) must be
  * equal, because regions with the same writes have the same state.
  */
-import { readLocalNode } from '../../node/http/node-request.js';
-import type { DetailedStatus } from '../../node/status.js';
+import { readLocalNode } from '../../node/cluster/node-request.js';
+import type { DetailedStatus } from '../../node/cluster/status.js';
 import type { DemoState } from './demo-state.js';
 
 /** The data of one region, compared with all others. */

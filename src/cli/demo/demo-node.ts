@@ -7,7 +7,7 @@
  * - The process never outlives the demo: it stops when the channel to its parent closes.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { ServerProcess, type ServerProcessOptions } from '../../node/server-process.js';
+import { ServerProcess, type ServerProcessOptions } from '../../node/assembly/server-process.js';
 import { post } from '../request.js';
 
 /** The delay before a restart, long enough for the outage to show on the pages of the other regions. */

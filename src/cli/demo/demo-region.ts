@@ -2,8 +2,8 @@
  * One region of the demo: one node, or with `--nodes` several that divide the partitions among them. The first node
  * serves the page of the region, so it never leaves.
  */
-import type { ServerProcessOptions } from '../../node/server-process.js';
-import type { DetailedStatus } from '../../node/status.js';
+import type { ServerProcessOptions } from '../../node/assembly/server-process.js';
+import type { DetailedStatus } from '../../node/cluster/status.js';
 import { readNode } from './comparison.js';
 import { DemoNode, type RegionReports } from './demo-node.js';
 import { asOneNode } from './heal-report.js';

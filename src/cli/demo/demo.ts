@@ -10,7 +10,7 @@
  *   `Control`   receives commands from the *pages*, the web consoles of the regions
  */
 import { Traffic } from '#call-centre/traffic.js';
-import type { DetailedStatus } from '../../node/status.js';
+import type { DetailedStatus } from '../../node/cluster/status.js';
 import { type Burst, burst } from './burst.js';
 import { compare, type Verdict } from './comparison.js';
 import { Control } from './control.js';

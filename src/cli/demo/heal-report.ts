@@ -14,7 +14,7 @@
  *
  * If a node restarted in the meantime, its counters started at zero and are used as they are.
  */
-import type { DetailedStatus } from '../../node/status.js';
+import type { DetailedStatus } from '../../node/cluster/status.js';
 import type { HealReport, Direction } from './demo-state.js';
 
 /** The status of one region at one moment. `vv` is its version vector. */

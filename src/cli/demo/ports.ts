@@ -1,6 +1,6 @@
 /** Finds ports for the demo's regions: the requested ones, or else the next free ones. */
 import { MerganserError } from '../../base/error.js';
-import { canListen } from '../../node/can-listen.js';
+import { canListen } from '../../node/runtime/can-listen.js';
 
 const MAX_PORT = 65_535;
 

@@ -5,7 +5,7 @@
  * A cut is silent, like an unplugged cable: nothing arrives and neither side is notified. The nodes detect it
  * themselves.
  */
-import { DelayedLink } from '../../node/delayed-link.js';
+import { DelayedLink } from '../../node/runtime/delayed-link.js';
 import { post } from '../request.js';
 import type { RegionReports } from './demo-node.js';
 import { DemoRegion } from './demo-region.js';

@@ -2,7 +2,7 @@
  * Parses the values of the options in server-options.ts. An invalid text causes BAD_CONFIG.
  */
 import { MerganserError } from '../../base/error.js';
-import { checkPrefix, parseBytes, parseTime, peerAddress } from '../../node/config.js';
+import { checkPrefix, parseBytes, parseTime, peerAddress } from '../../node/runtime/config.js';
 
 /**
  * Matches a comma-separated list of key prefixes that each end in `:` or `/`, such as `cache:,answer/`. It does not

@@ -12,7 +12,7 @@
  */
 import type { Command } from 'commander';
 import { MerganserError } from '../../base/error.js';
-import { DEFAULT_HOST, urlHost, WILDCARD_HOSTS } from '../../node/config.js';
+import { DEFAULT_HOST, urlHost, WILDCARD_HOSTS } from '../../node/runtime/config.js';
 import { otherUserIn, refuseOtherUser, refuseSharedFolder, TRUST } from './other-user.js';
 import { DEFAULT_FILE, readOwnedFile } from './settings-file.js';
 import { collectSettings, type Environment, resolveSettings } from './settings.js';

@@ -30,11 +30,11 @@ import {
   DEFAULT_STOP_MS,
   type ListenAddress,
   parseListen,
-} from '../../node/config.js';
+} from '../../node/runtime/config.js';
 import { allowedHost } from '../../node/http/hosts.js';
 import { allowedOrigin } from '../../node/http/origins.js';
-import type { NodeOptions } from '../../node/node-options.js';
-import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
+import type { NodeOptions } from '../../node/assembly/node-options.js';
+import { FSYNC_POLICIES } from '../../node/runtime/fsync-policy.js';
 import {
   addressesIn,
   bytesIn,

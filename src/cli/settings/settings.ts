@@ -11,10 +11,10 @@
  */
 import { existsSync } from 'node:fs';
 import { MerganserError } from '../../base/error.js';
-import { PARTITIONED_FLUSH_MS } from '../../node/config.js';
+import { PARTITIONED_FLUSH_MS } from '../../node/runtime/config.js';
 import { nearestTo } from '../../base/known-options.js';
-import type { ListenAddress } from '../../node/config.js';
-import type { NodeOptions } from '../../node/node-options.js';
+import type { ListenAddress } from '../../node/runtime/config.js';
+import type { NodeOptions } from '../../node/assembly/node-options.js';
 import { withHomeFolder } from './home-folder.js';
 import { SERVER_OPTIONS, type ServerOption, type ServerOptions } from './server-options.js';
 import { DEFAULT_FILE, type FileSetting, readSettingsFile } from './settings-file.js';

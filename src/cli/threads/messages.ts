@@ -1,8 +1,8 @@
 /** The messages between the main thread of a server (supervisor.ts) and the threads of its nodes (worker.ts). */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
-import type { NodeLog } from '../../node/log.js';
-import type { MerganserNode } from '../../node/node.js';
-import type { NodeStatus } from '../../node/status.js';
+import type { NodeLog } from '../../node/runtime/log.js';
+import type { MerganserNode } from '../../node/assembly/node.js';
+import type { NodeStatus } from '../../node/cluster/status.js';
 import type { Settings } from '../settings/settings.js';
 
 export interface ThreadData {

@@ -15,9 +15,9 @@ import {
   peerAddress,
   urlHost,
   WILDCARD_HOSTS,
-} from '../../node/config.js';
+} from '../../node/runtime/config.js';
 import { processLimit } from '../../node/memory/budgets.js';
-import { hostForOthers } from '../../node/reachability.js';
+import { hostForOthers } from '../../node/cluster/reachability.js';
 import type { ListeningOptions, Settings } from '../settings/settings.js';
 
 const THREADS_FOLDER = 'threads';

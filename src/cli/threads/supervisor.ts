@@ -7,10 +7,10 @@
  */
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import type { NodeLog } from '../../node/log.js';
+import type { NodeLog } from '../../node/runtime/log.js';
 import { oldGenerationLimit } from '../../node/memory/heap-limit.js';
 import { totalBytes } from '../../node/memory/system-memory.js';
-import { PACKAGE_FOLDER } from '../../node/package-folder.js';
+import { PACKAGE_FOLDER } from '../../node/runtime/package-folder.js';
 import { endBeforeExit, exitProcess } from '../exit-process.js';
 import type { ListeningOptions, Settings } from '../settings/settings.js';
 import { JointOrders } from './joint-orders.js';

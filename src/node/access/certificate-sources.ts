@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
-import { type ListenAddress, peerAddress } from '../config.js';
-import type { NodeOptions } from '../node-options.js';
-import { hostsOf, isLoopback } from '../reachability.js';
+import { type ListenAddress, peerAddress } from '../runtime/config.js';
+import type { NodeOptions } from '../assembly/node-options.js';
+import { hostsOf, isLoopback } from '../cluster/reachability.js';
 import { issueCertificate } from './authority.js';
 import type { ClusterSecret } from './secret.js';
 

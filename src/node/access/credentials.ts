@@ -9,11 +9,11 @@
 import { constants, unwatchFile, watchFile } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { MerganserError } from '../../base/error.js';
-import { type ListenAddress, urlHost } from '../config.js';
-import type { NodeLog } from '../log.js';
-import type { NodeOptions } from '../node-options.js';
-import { isLoopback } from '../reachability.js';
-import type { CredentialsStatus } from '../status.js';
+import { type ListenAddress, urlHost } from '../runtime/config.js';
+import type { NodeLog } from '../runtime/log.js';
+import type { NodeOptions } from '../assembly/node-options.js';
+import { isLoopback } from '../cluster/reachability.js';
+import type { CredentialsStatus } from '../cluster/status.js';
 import { Certificates } from './certificates.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
 

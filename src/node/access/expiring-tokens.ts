@@ -6,7 +6,7 @@
  * A search for expiring tokens reads all keys, so it runs only at the start and every hour. The status looks up only
  * the tokens that the last search found.
  */
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 import { lifetimeOf, type Tokens, type TokenStatus } from './tokens.js';
 
 const HOUR_MS = 3_600_000;

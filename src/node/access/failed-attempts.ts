@@ -3,7 +3,7 @@
  * Correct credentials are never delayed, so an attacker cannot lock out clients behind the same address. Example: the
  * first three wrong attempts are answered at once, the next ones after 100, 200 and 400 ms.
  */
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 
 const FIRST_DELAY_MS = 100;
 /** The longest delay. It is below the handshake timeout of a dialling node, so that such a node learns the reason. */

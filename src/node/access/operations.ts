@@ -16,7 +16,7 @@ import { effectOf, Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readSnapshotRead } from '../../protocol/snapshot-read.js';
 import { readTransaction } from '../../protocol/transaction.js';
-import { permissionKey } from '../http/objects/permission-key.js';
+import { permissionKey } from './permission-key.js';
 import type { Permissions } from './permissions.js';
 
 const NO_BYTES = new Uint8Array();

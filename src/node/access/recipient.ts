@@ -10,8 +10,8 @@
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { urlHost } from '../config.js';
-import { isLoopback } from '../reachability.js';
+import { urlHost } from '../runtime/config.js';
+import { isLoopback } from '../cluster/reachability.js';
 
 /** One run of a node. The incarnation is a number that differs for each run. */
 export interface Process {

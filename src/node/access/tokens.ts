@@ -21,7 +21,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { checkName } from '../config.js';
+import { checkName } from '../runtime/config.js';
 import { checkRules, Permissions } from './permissions.js';
 import { type ClusterSecret, constantTimeEqual } from './secret.js';
 import {

@@ -1,5 +1,5 @@
 /**
- * Adds one line to the audit log (node/audit.ts) for each administrative request, with the requester, its address and
+ * Adds one line to the audit log (node/runtime/audit.ts) for each administrative request, with the requester, its address and
  * the outcome.
  *
  * Administrative requests are those that change the node or its cluster, and those that copy its data. The lines
@@ -11,8 +11,8 @@ import type { Context, MiddlewareHandler } from 'hono';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isToken } from '../access/tokens.js';
-import { logAction } from '../audit.js';
-import type { NodeLog } from '../log.js';
+import { logAction } from '../runtime/audit.js';
+import type { NodeLog } from '../runtime/log.js';
 
 const ADMIN = '/v1/admin/';
 

@@ -1,7 +1,7 @@
 /**
  * The credentials of an HTTP request decide which endpoints it reaches:
  *
- *   data (data/requests.ts)             everyone with the permission for the key
+ *   data (rest/requests.ts)             everyone with the permission for the key
  *   status, history and metrics         the permission `monitor`
  *   all others                          the permission `admin`
  *   health checks and the console page  everyone, so that an expired token cannot make a supervisor restart the node

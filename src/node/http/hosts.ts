@@ -12,8 +12,8 @@
 import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
-import { type ListenAddress, urlHost, WILDCARD_HOSTS } from '../config.js';
-import { isLoopback } from '../reachability.js';
+import { type ListenAddress, urlHost, WILDCARD_HOSTS } from '../runtime/config.js';
+import { isLoopback } from '../cluster/reachability.js';
 
 export interface HostRules {
   /**

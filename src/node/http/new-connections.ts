@@ -6,7 +6,7 @@
  *   a letter  HTTP, or a Redis client that sends lines of text. Such clients need a port of their own (`redisPort`)
  */
 import type { Socket } from 'node:net';
-import { MEMBER_PROTOCOLS } from '../peers/peer-socket.js';
+import { MEMBER_PROTOCOLS } from '../cluster/peers/peer-socket.js';
 
 /** How long a client may take to send the first byte. */
 const FIRST_BYTE_TIMEOUT_MS = 10_000;

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { MerganserError } from '../../base/error.js';
 import { type AccessControl, bearerOf } from '../access/access-control.js';
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 import { administrativeAction, auditRefusal } from './audit.js';
 import { sendError, sendProblem } from './problem.js';
 import { closeWhenIdle } from './refuse-connection.js';

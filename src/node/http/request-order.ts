@@ -15,7 +15,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
-import { TURN_MS } from '../clients/turn-queue.js';
+import { TURN_MS } from '../runtime/turn-queue.js';
 import { sendHeldAnswers } from './held-answers.js';
 import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from './unfinished-head.js';
 import { unreadBytes } from './unread-body.js';

@@ -1,6 +1,6 @@
 /**
  * Answers the requests with which nodes exchange slices: pieces of objects of up to 4 MB. A slice travels "sealed" with
- * its checksum, and encrypted if the cluster has a secret. node/slice-exchange.ts sends the requests.
+ * its checksum, and encrypted if the cluster has a secret. node/http/slice-exchange.ts sends the requests.
  *
  * While the secret is being rotated, a node has two secrets. Answers are encrypted with one that the sender has too
  * (`sharedFingerprint`).
@@ -15,8 +15,8 @@ import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isAdministratorProof, sharedFingerprint } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
-import { contentOf, KEPT_NAMES, receiptLabel, SILENCE_MS, SLICES_PATH } from '../slice-exchange.js';
-import { endWithPieces } from './node-request.js';
+import { contentOf, KEPT_NAMES, receiptLabel, SILENCE_MS, SLICES_PATH } from './slice-exchange.js';
+import { endWithPieces } from '../cluster/node-request.js';
 import { isOwnPage } from './origins.js';
 import { sendProblem, statusOf } from './problem.js';
 

@@ -18,7 +18,7 @@
  * no budget of their own, because a joining node must receive as much as its peers can hold.
  */
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
-import { clientLimit } from '../open-files.js';
+import { clientLimit } from '../runtime/open-files.js';
 import { heapLimit, oldGenerationLimit } from './heap-limit.js';
 import { systemLimit, systemMemory } from './system-memory.js';
 
@@ -98,7 +98,7 @@ export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
 }
 
-/** The memory for keyspace notifications that wait for their delivery (redis/channels.ts). */
+/** The memory for keyspace notifications that wait for their delivery (redis/pubsub/channels.ts). */
 export function notificationBudget(maxMemory: number): number {
   return Math.min(heapLimit() / 16, processLimit(maxMemory) / 16, 64 << 20);
 }
@@ -111,7 +111,7 @@ export function scriptBudget(maxMemory: number): number {
   return Math.min(oldGenerationLimit() / 4, processLimit(maxMemory) / 8, 128 << 20);
 }
 
-/** The number of sessions with `exactlyOnce` that one access token may have (clients/session-quota.ts). */
+/** The number of sessions with `exactlyOnce` that one access token may have (service/session-quota.ts). */
 export function exactlyOnceLimit(): number {
   return Math.min(MAX_EXACTLY_ONCE_SESSIONS, Math.floor(oldGenerationLimit() / 16 / EXACTLY_ONCE_SESSION_BYTES));
 }

@@ -15,8 +15,8 @@
  */
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
-import type { NodeLog } from '../log.js';
-import { DiskSpillFile } from '../storage/spill-file.js';
+import type { NodeLog } from '../runtime/log.js';
+import { DiskSpillFile } from './spill-file.js';
 import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';

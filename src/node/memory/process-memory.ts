@@ -23,7 +23,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm';
 import { oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
-import { publishNeed, thisThread } from '../this-thread.js';
+import { publishNeed, thisThread } from '../runtime/this-thread.js';
 
 /** Memory use, measured against one limit. */
 export interface MemoryUse {

@@ -11,7 +11,7 @@
  */
 import { SpilledBytes } from '../../crdt/spilled-bytes.js';
 import type { Engine } from '../../store/engine.js';
-import type { DiskSpillFile } from '../storage/spill-file.js';
+import type { DiskSpillFile } from './spill-file.js';
 import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';

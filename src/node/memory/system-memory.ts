@@ -13,7 +13,7 @@
  * Cost: 20 µs.
  */
 import { freemem, platform, totalmem } from 'node:os';
-import { ownPartOf, thisThread } from '../this-thread.js';
+import { ownPartOf, thisThread } from '../runtime/this-thread.js';
 
 export interface SystemMemory {
   /** Memory of this process. */

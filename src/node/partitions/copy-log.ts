@@ -2,7 +2,7 @@
  * The log of a node's copies. All copies notice the same events, such as a peer that is down, and the node logs these
  * itself. So routine lines of copies appear only at the level debug, and a warning or error only for the first copy.
  */
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 
 /** For this long, the same text from further copies is logged at the level debug. */
 const REPEAT_MS = 10_000;

@@ -6,9 +6,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
-import { isDataUrl } from '../http/data/address.js';
-import { isBlobUrl } from '../http/data/blobs.js';
-import type { ListenerHandlers } from '../http/listener.js';
+import { isDataUrl } from '../http/address.js';
+import { isBlobUrl } from '../frontends/rest/blobs.js';
+import type { ListenerHandlers } from '../assembly/listener.js';
 import { sendProblem } from '../http/problem.js';
 import { refuseCredentials } from '../http/refuse-credentials.js';
 import { COPY_HEADER } from './http/call.js';

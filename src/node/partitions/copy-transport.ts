@@ -1,7 +1,7 @@
 /** Presents the channels of one copy to its driver as links. */
 import type { Channel, ChannelEnd } from '../../sync/partitions/channels.js';
-import type { NodeParts } from '../node-parts.js';
-import type { Transport } from '../peers/transport.js';
+import type { NodeParts } from '../assembly/node-parts.js';
+import type { Transport } from '../cluster/peers/transport.js';
 import type { PeerChannels } from './peer-channels.js';
 
 export class CopyTransport implements Transport, ChannelEnd {

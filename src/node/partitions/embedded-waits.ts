@@ -8,12 +8,12 @@ import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
 import { splitToken } from '../../protocol/partitions/compound-token.js';
 import type { Store } from '../../store/store.js';
-import { DEFAULT_WAIT_MS, type Fresh, type KeyedWaitOptions, type WaitOptions, type Waits } from '../waits.js';
+import { DEFAULT_WAIT_MS, type Fresh, type KeyedWaitOptions, type WaitOptions, type Waits } from '../cluster/waits.js';
 import type { Copy } from './copy.js';
 import { errorIn } from './http/call.js';
 import { Forwarder } from './http/forwarder.js';
 import type { Partitions } from './partitions.js';
-import type { PartitionWaits } from './ports.js';
+import type { PartitionWaits } from '../assembly/partition-ports.js';
 
 export class EmbeddedWaits implements PartitionWaits {
   readonly #partitions: Partitions;

@@ -2,9 +2,9 @@
  * Decides whether a node that knows of no partitions may create them. A node that restarts without data while its seeds
  * are unreachable knows of none either, and would answer clients from empty copies.
  */
-import type { ResolvedOptions } from '../node-options.js';
-import type { NodeParts } from '../node-parts.js';
-import { isRedundant } from '../status.js';
+import type { ResolvedOptions } from '../assembly/node-options.js';
+import type { NodeParts } from '../assembly/node-parts.js';
+import { isRedundant } from '../cluster/status.js';
 import type { Reports } from './reports.js';
 
 interface Founder {

@@ -12,7 +12,7 @@ import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { channelId } from '../access/channel.js';
 import { constantTimeEqual } from '../access/secret.js';
-import { httpUrlAt } from '../config.js';
+import { httpUrlAt } from '../runtime/config.js';
 
 export const GREETING_PATH = '/v1/partitions/greeting';
 export const GREETING_HEADER = 'merganser-node';

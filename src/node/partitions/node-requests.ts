@@ -14,10 +14,10 @@ import { pipeline, Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { channelId } from '../access/channel.js';
-import { httpUrlAt } from '../config.js';
-import { addressesOf } from '../create-objects.js';
-import type { NodeParts } from '../node-parts.js';
-import { clientLimit } from '../open-files.js';
+import { httpUrlAt } from '../runtime/config.js';
+import { addressesOf } from '../assembly/create-objects.js';
+import type { NodeParts } from '../assembly/node-parts.js';
+import { clientLimit } from '../runtime/open-files.js';
 import { connectToNode } from './node-connection.js';
 
 /** An idle connection is closed after this time, long before the other node would close it. */

@@ -12,9 +12,9 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { isDownFor } from '../../sync/membership/member.js';
-import { LONG_WRITES_MS } from '../clients/long-writes.js';
-import { LAST_WRITES_MS, ONLY_COPY_MS } from '../node-exit.js';
-import { sendWrites } from './client-handover.js';
+import { LONG_WRITES_MS } from '../service/long-writes.js';
+import { LAST_WRITES_MS, ONLY_COPY_MS } from '../assembly/node-exit.js';
+import { sendWrites } from '../assembly/client-handover.js';
 import type { Copy } from './copy.js';
 import type { Partitions } from './partitions.js';
 

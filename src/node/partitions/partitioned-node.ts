@@ -1,20 +1,20 @@
 /** Connects a node with its partitions: implements the calls that the parts of the node make (ports.ts). */
 import type { Store } from '../../store/store.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
-import type { ListenerHandlers } from '../http/listener.js';
-import type { MerganserNode } from '../node.js';
-import type { ResolvedOptions } from '../node-options.js';
-import type { NodeParts, NodeResources } from '../node-parts.js';
+import type { ListenerHandlers } from '../assembly/listener.js';
+import type { MerganserNode } from '../assembly/node.js';
+import type { ResolvedOptions } from '../assembly/node-options.js';
+import type { NodeParts, NodeResources } from '../assembly/node-parts.js';
 import { EmbeddedWaits } from './embedded-waits.js';
 import { DataRouter } from './http/data-router.js';
-import { serveRedisCluster } from '../redis/cluster/redis-cluster.js';
+import { serveRedisCluster } from './redis/redis-cluster.js';
 import { linkedMachines, mayFound } from './founding.js';
-import type { Gateway } from '../clients/gateway.js';
+import type { Gateway } from '../frontends/sdk/gateway.js';
 import { ClientChannels } from './clients/client-channels.js';
 import { routeEditors } from './clients/editors.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
-import type { PartitionsPort } from './ports.js';
+import type { PartitionsPort } from '../assembly/partition-ports.js';
 import { PartitionAdmin } from './status/partition-admin.js';
 import { WholeRegion } from './whole-region/whole-region.js';
 

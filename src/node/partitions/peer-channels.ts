@@ -8,9 +8,9 @@ import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { type Channel, type ChannelEnd, Channels } from '../../sync/partitions/channels.js';
 import { type PartitionMap, partitionsAt } from '../../sync/partitions/partition-map.js';
 import { CHUNK, FRAGMENT, FRAME } from '../../sync/wire/message.js';
-import type { NodeParts } from '../node-parts.js';
-import { Throttle } from '../peers/throttle.js';
-import { realTimers } from '../timers.js';
+import type { NodeParts } from '../assembly/node-parts.js';
+import { Throttle } from '../cluster/peers/throttle.js';
+import { realTimers } from '../runtime/timers.js';
 
 /** How long another copy may take to confirm the writes of a copy that is dropped. */
 export const SAVE_MS = 10_000;

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../base/argument.js';
 import type { Engine } from '../../store/engine.js';
 import { COPY_STATES, type CopyState, type Ending, ENDINGS } from '../../sync/partitions/partition-map.js';
-import { nextIncarnation } from '../incarnation.js';
+import { nextIncarnation } from '../runtime/incarnation.js';
 
 const PREFIX = 'partitions/';
 const NODE_PREFIX = `${PREFIX}node/`;

@@ -6,7 +6,7 @@
  * report, so that growing data does not rebuild the maps.
  */
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
-import type { NodeParts } from '../node-parts.js';
+import type { NodeParts } from '../assembly/node-parts.js';
 import type { HeldPartition } from './held-partition.js';
 
 const PREFIX = 'sizes/';

@@ -20,7 +20,7 @@ import { utf8 } from '../../base/text.js';
 import type { Replica } from '../../store/replica.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { ClusterSecret } from '../access/secret.js';
-import { runAsBackground } from '../work-clock.js';
+import { runAsBackground } from '../runtime/work-clock.js';
 import type { BackupEnd, BackupHeader } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { RecordEncoder } from './records.js';

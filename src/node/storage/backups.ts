@@ -4,7 +4,7 @@ import { toTimestamp } from '../../base/hlc.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { restoreBackup } from './backup-reader.js';
 import { writeBackup } from './backup.js';

@@ -20,7 +20,7 @@
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { checkpointName, journalName } from './journal-file.js';
 import { ignoreErrors, OpenJournal } from './open-journal.js';

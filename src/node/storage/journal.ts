@@ -41,9 +41,9 @@ import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DiskPort } from '../../sync/options.js';
-import type { Timers } from '../timers.js';
-import { runAsBackground } from '../work-clock.js';
-import type { FsyncPolicy } from './fsync-policy.js';
+import type { Timers } from '../runtime/timers.js';
+import { runAsBackground } from '../runtime/work-clock.js';
+import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { budgetOfCheckpoint, JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
@@ -67,7 +67,7 @@ export interface JournalOptions extends JournalFilesOptions {
   readonly timers: Timers;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Called when `synced` has advanced. The node then answers the clients that wait (clients/durability.ts). */
+  /** Called when `synced` has advanced. The node then answers the clients that wait (cluster/durability.ts). */
   readonly onSynced: () => void;
   /** Called regularly during recovery. Throws OUT_OF_MEMORY if the data does not fit. */
   readonly checkMemory: () => void;

@@ -20,7 +20,7 @@
 import type { Membership } from '../../sync/membership/membership.js';
 import type { SavedTable } from '../../sync/membership/saved-members.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
-import type { NodeLog } from '../log.js';
+import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { RecordEncoder, RecordReader } from './records.js';
 
@@ -43,7 +43,7 @@ export interface SavedMembers extends SavedTable {
   readonly node: string;
   /** The incarnation of the process that wrote the file. */
   readonly incarnation?: number;
-  /** The members whose data the node was waiting for (../awaited-members.ts); absent if there are none. */
+  /** The members whose data the node was waiting for (../cluster/awaited-members.ts); absent if there are none. */
   readonly awaited?: readonly MemberProcess[] | undefined;
   /** The contents of the file before a node with another name used the folder. */
   readonly former?: SavedMembers | undefined;

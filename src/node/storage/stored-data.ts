@@ -4,12 +4,12 @@
  */
 import type { Engine } from '../../store/engine.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
-import type { NodeLog } from '../log.js';
-import type { StorageStatus } from '../status.js';
-import { realTimers } from '../timers.js';
+import type { NodeLog } from '../runtime/log.js';
+import type { StorageStatus } from '../cluster/status.js';
+import { realTimers } from '../runtime/timers.js';
 import type { Folder } from './disk.js';
 import { setAside } from './evicted-files.js';
-import type { FsyncPolicy } from './fsync-policy.js';
+import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
 

@@ -1,7 +1,7 @@
 /** Interrupts long work, such as a backup, after some milliseconds, so that the node serves clients in between. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LATER, type Steps } from '../../base/steps.js';
-import { foregroundNow, shareOfLargeFrames } from '../work-clock.js';
+import { foregroundNow, shareOfLargeFrames } from '../runtime/work-clock.js';
 
 /** The time for work in one turn of the event loop, in milliseconds. */
 const TURN_MS = 4;

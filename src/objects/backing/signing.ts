@@ -1,6 +1,6 @@
 /**
  * Computes AWS Signature Version 4, for two uses: the node signs its reads from S3 (direct-reads.ts), and
- * verifies the requests of S3 clients (node/s3/signature.ts).
+ * verifies the requests of S3 clients (node/frontends/s3/signature.ts).
  *
  * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first use of a key on each day.
  */

@@ -12,7 +12,7 @@
  *
  * A reset copies the `sum` of each entry into its `resetSum`. The *contribution* of a session to the counter is the
  * difference between the two. When the session has ended, one node adds the contribution to the counter as an ordinary
- * increment, and removes the entry (node/clients/session-closing.ts). This increment survives a concurrent reset.
+ * increment, and removes the entry (node/service/session-closing.ts). This increment survives a concurrent reset.
  *
  * Each counter has a hidden map (the *container*), with one register field per entry. This class is the handle of that
  * map. A field keeps concurrent versions until a node that has seen them writes it again.

@@ -21,7 +21,7 @@
  * The replicator calls `tick` for steps 2 and 3. `tick` requests the version vectors through barrier.ts, and each
  * answer updates `member.acknowledged`. An answer also has the hash of the member's table, so
  * `Barriers.answeredWithCurrentTable` can tell whether the member had the same table as this node. Meanwhile,
- * node/readiness.ts keeps clients away while `shouldWait` is true.
+ * node/cluster/readiness.ts keeps clients away while `shouldWait` is true.
  *
  * Example: incarnation 10 of `eu` crashes after its write 9, but no other node has received more than 7. Incarnation 20
  * announces that it continues with the actor `eu@10` above 7. When all members have confirmed that, it writes dot 8.

@@ -4,7 +4,7 @@
  *   DEFLATED   length of the original message, the message as raw deflate (RFC 1951)
  *
  * A DEFLATED message contains exactly one message of another kind, so order and sequence numbers are unaffected. The
- * node provides the algorithm and decides whether compression pays (node/peers/deflate.ts). The length is checked
+ * node provides the algorithm and decides whether compression pays (node/cluster/peers/deflate.ts). The length is checked
  * before decompression, which never produces more than that, so a decompression bomb only ends its sender's link.
  */
 import { Reader, Writer } from '../../base/bytes.js';

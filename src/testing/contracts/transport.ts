@@ -1,12 +1,12 @@
 /**
- * Conformance tests for implementations of `Transport` (node/peers/transport.ts), which connects two nodes by *links*.
+ * Conformance tests for implementations of `Transport` (node/cluster/peers/transport.ts), which connects two nodes by *links*.
  * A link must behave like TCP: messages arrive intact, once and in order, and a broken link delivers a prefix of them.
  * Both ends are notified when a link opens and closes.
  *
  * The two ends may run in different processes, provided that both report their events to this process. The tests do not
  * depend on timing, apart from a generous timeout.
  */
-import type { Transport, TransportEvents } from '../../node/peers/transport.js';
+import type { Transport, TransportEvents } from '../../node/cluster/peers/transport.js';
 import { must } from '../law-broken.js';
 import { Random } from '../random.js';
 import { type Clause, clause, sameBytes } from './contract.js';

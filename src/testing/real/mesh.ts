@@ -2,8 +2,8 @@
  * Connects every two regions of a test cluster through a `DelayedLink`: a TCP proxy that adds latency and can be cut. A
  * link is named after its regions in the order of their list, such as `us-eu`.
  */
-import { DelayedLink } from '../../node/delayed-link.js';
-import type { Heading } from '../../node/delayed-link.js';
+import { DelayedLink } from '../../node/runtime/delayed-link.js';
+import type { Heading } from '../../node/runtime/delayed-link.js';
 
 export class Mesh {
   readonly #regions: readonly string[];

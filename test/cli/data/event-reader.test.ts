@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { keysAfter } from '../../../src/cli/data/data.js';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
-import { Listener } from '../../../src/node/http/listener.js';
+import { Listener } from '../../../src/node/assembly/listener.js';
 import { aNode, atTheEnd, urlOf } from '../../node/nodes.js';
 
 it('a live value continues after its connection has become silent without an error', async () => {

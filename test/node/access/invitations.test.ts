@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { InvitationCode, Invitations } from '../../../src/node/access/invitations.js';
 import { newSecret } from '../../../src/node/access/secret.js';
-import { realTimers } from '../../../src/node/timers.js';
+import { realTimers } from '../../../src/node/runtime/timers.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { aClosedNode, administer, ask, aToken, SECRET } from './credentials.js';
 

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { FailedAttempts } from '../../../src/node/access/failed-attempts.js';
-import { Gateway } from '../../../src/node/clients/gateway.js';
+import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import { httpTo, rawAnswer } from '../http/data/http.js';
 import { urlOf } from '../nodes.js';
 import { aClosedNode, aToken } from './credentials.js';

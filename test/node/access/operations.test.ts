@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { Collection } from '../../../src/client/collection.js';
 import type { Database } from '../../../src/client/index.js';
-import { RESOURCES } from '../../../src/node/http/data/resources.js';
+import { RESOURCES } from '../../../src/node/frontends/rest/resources.js';
 import { DATABASE, type Method, SUBJECTS } from '../../client/methods.js';
 import { aClient, urlOf } from '../nodes.js';
 import { aClosedNode, ask, aToken } from './credentials.js';

@@ -8,7 +8,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { createNode, type MerganserNode, type NodeOptions } from '../../../src/node/index.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
-import { type NodeLog, silentLog } from '../../../src/node/log.js';
+import { type NodeLog, silentLog } from '../../../src/node/runtime/log.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { aClosedNode, aToken, SECRET } from './credentials.js';
 

@@ -7,7 +7,7 @@ import { Permissions } from '../../../src/node/access/permissions.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
 import { Tokens } from '../../../src/node/access/tokens.js';
 import { createNode } from '../../../src/node/index.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { Engine } from '../../../src/store/engine.js';
 import { replicate } from '../../../property-tests/store/exchange.js';
 import { aNode } from '../nodes.js';

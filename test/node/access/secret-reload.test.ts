@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { Credentials } from '../../../src/node/access/credentials.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { aFolder, atTheEnd } from '../nodes.js';
 
 it('repeats a failed reload of the secret after a minute, but not a successful one', async () => {

@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
 import { administratorHeader, AdministratorProofs } from '../../../src/node/access/administrator-proof.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
-import { type NodeLog, silentLog } from '../../../src/node/log.js';
+import { type NodeLog, silentLog } from '../../../src/node/runtime/log.js';
 import { Tokens, type TokenStatus } from '../../../src/node/access/tokens.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Op } from '../../../src/protocol/methods.js';

@@ -23,7 +23,7 @@ import { operation, RawClient } from '../raw-client.js';
 
 /** Lets operations pause after a number of steps instead of a time. */
 const pace = vi.hoisted(() => ({ stepsPerTurn: 1, steps: 0 }));
-vi.mock('../../../src/node/clients/turn-queue.js', async (original) => ({
+vi.mock('../../../src/node/runtime/turn-queue.js', async (original) => ({
   ...(await original<object>()),
   get TURN_MS() {
     return ++pace.steps % pace.stepsPerTurn === 0 ? 0 : Number.POSITIVE_INFINITY;

@@ -1,7 +1,7 @@
 /** Holds a long operation between two of its steps. */
 import { vi } from 'vitest';
-import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import { atTheEnd } from '../nodes.js';
 
 /** Pauses clients after each step. Holds the first pause with the condition, and resolves with a function that ends it. */

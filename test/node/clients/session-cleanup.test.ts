@@ -1,7 +1,7 @@
 /** Tests that the cleanup after many ended sessions is spread over several turns of the event loop. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { SessionClosing } from '../../../src/node/clients/session-closing.js';
-import { ShareRemoval } from '../../../src/node/clients/share-removal.js';
+import { SessionClosing } from '../../../src/node/service/session-closing.js';
+import { ShareRemoval } from '../../../src/node/service/share-removal.js';
 import { ManualTimers } from '../manual-timers.js';
 
 it('failed removals of shares use up a time slice', () => {

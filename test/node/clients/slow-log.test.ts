@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SlowLog } from '../../../src/node/clients/slow-log.js';
+import { SlowLog } from '../../../src/node/service/slow-log.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { aClosedNode, administer, ask, aToken } from '../access/credentials.js';
 import { aClient, urlOf } from '../nodes.js';

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { Outlet } from '../../../src/node/clients/outlet.js';
+import { Outlet } from '../../../src/node/frontends/sdk/outlet.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { Wire } from '../../client/wire.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';

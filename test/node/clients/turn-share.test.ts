@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 
 /** Returns the number of operations before the time is checked, if each takes this many milliseconds. */
 function operationsBeforeCheck(ms: number): number {

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { InvitationCode } from '../../../src/node/access/invitations.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { type NodeLog, silentLog } from '../../../src/node/log.js';
+import { type NodeLog, silentLog } from '../../../src/node/runtime/log.js';
 import { aClosedNode, administer, ask, aToken, SECRET } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';

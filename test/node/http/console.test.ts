@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { consoleApp } from '../../../src/node/http/console.js';
+import { consoleApp } from '../../../src/node/frontends/admin/console.js';
 
 let directory: string;
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { expect, it } from 'vitest';
-import { limitPauses } from '../../../src/node/http/download.js';
+import { limitPauses } from '../../../src/node/frontends/admin/download.js';
 import { ManualTimers } from '../manual-timers.js';
 
 it('a download ends if it is not read for a minute, and releases its content', async () => {

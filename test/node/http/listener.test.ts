@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, Server, type Socket } from 'node:net';
 import { expect, it, vi } from 'vitest';
-import { Listener } from '../../../src/node/http/listener.js';
+import { Listener } from '../../../src/node/assembly/listener.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClosedNode } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';

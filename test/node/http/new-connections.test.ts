@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { connect } from 'node:tls';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { NewConnections } from '../../../src/node/http/new-connections.js';
-import { MEMBER_PROTOCOLS } from '../../../src/node/peers/peer-socket.js';
+import { MEMBER_PROTOCOLS } from '../../../src/node/cluster/peers/peer-socket.js';
 
 it.each([
   ['offers the protocols of a member', { ALPNProtocols: [...MEMBER_PROTOCOLS] }, 1],

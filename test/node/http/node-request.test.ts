@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
-import { requestNode } from '../../../src/node/http/node-request.js';
+import { requestNode } from '../../../src/node/cluster/node-request.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 
 it('the system probes the connection of a long answer, so that it ends if the machine of the node fails', async () => {

@@ -8,7 +8,7 @@ import { NewConnections } from '../../../src/node/http/new-connections.js';
 import { inOrder, requestBytes } from '../../../src/node/http/request-order.js';
 import { createHttpServer } from '../../../src/node/http/server.js';
 import { closeWhenIdle } from '../../../src/node/http/refuse-connection.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { TimedLoop } from '../timed-loop.js';

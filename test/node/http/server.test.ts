@@ -5,7 +5,7 @@ import type { MerganserError } from '../../../src/base/error.js';
 import { Credentials } from '../../../src/node/access/credentials.js';
 import { NewConnections } from '../../../src/node/http/new-connections.js';
 import { createHttpServer } from '../../../src/node/http/server.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { SECRET } from '../access/credentials.js';
 
 /** A connection from another machine. */

@@ -8,7 +8,7 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { Strangers } from '../../../src/node/access/strangers.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';

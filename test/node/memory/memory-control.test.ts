@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { NodeLog } from '../../../src/node/log.js';
+import type { NodeLog } from '../../../src/node/runtime/log.js';
 import { MemoryControl } from '../../../src/node/memory/memory-control.js';
 import { exportKeys, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
-import { DiskSpillFile } from '../../../src/node/storage/spill-file.js';
+import { DiskSpillFile } from '../../../src/node/memory/spill-file.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
 import { run } from '../../example-code.js';
 import { aClient, atTheEnd } from '../nodes.js';

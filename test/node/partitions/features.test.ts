@@ -5,7 +5,7 @@ import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
 import { replicate } from '../../../property-tests/store/exchange.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import type { NodeExit } from '../../../src/node/node-exit.js';
+import type { NodeExit } from '../../../src/node/assembly/node-exit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
 import { aClient, aFolder, atTheEnd, urlOf } from '../nodes.js';

@@ -2,9 +2,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_TARGETS } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/index.js';
-import { Targets } from '../../../src/node/clients/target.js';
-import { RecentReads } from '../../../src/node/http/data/recent-reads.js';
-import { NodeParts } from '../../../src/node/node-parts.js';
+import { Targets } from '../../../src/node/service/target.js';
+import { RecentReads } from '../../../src/node/frontends/rest/recent-reads.js';
+import { NodeParts } from '../../../src/node/assembly/node-parts.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 
 it.each(['key', '{one partition}'])('the sessions of a client share its targets: %s', async (prefix) => {

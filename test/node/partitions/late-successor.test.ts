@@ -3,7 +3,7 @@ import { json } from 'node:stream/consumers';
 import { expect, it, vi } from 'vitest';
 import { closeFailureOf } from '../../../src/node/create-node.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import type { Copy } from '../../../src/node/partitions/copy.js';
 import { Forwarder } from '../../../src/node/partitions/http/forwarder.js';
 import { aClient, aFolder, atTheEnd, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';

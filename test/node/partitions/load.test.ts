@@ -1,6 +1,6 @@
 /** A node with partitions avoids needless work, and lets its clients catch up. */
 import { expect, it, vi } from 'vitest';
-import { ClientSession } from '../../../src/node/clients/session.js';
+import { ClientSession } from '../../../src/node/service/session.js';
 import { ACK, HEARTBEAT } from '../../../src/sync/wire/message.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { TimedLoop } from '../timed-loop.js';

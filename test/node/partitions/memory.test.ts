@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { expect, it, vi } from 'vitest';
-import type { ClientSession } from '../../../src/node/clients/session.js';
+import type { ClientSession } from '../../../src/node/service/session.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { ProcessMemory } from '../../../src/node/memory/process-memory.js';
 import { engineOf } from '../../../src/store/engine.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
-import { Deflation } from '../../../src/node/peers/deflate.js';
+import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
 import { aNode, urlOf } from '../nodes.js';
 import { engineOf } from '../../../src/store/engine.js';
 

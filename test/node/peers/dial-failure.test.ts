@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import { DelayedLink, type MerganserNode } from '../../../src/node/index.js';
 import { newSecret } from '../../../src/node/access/secret.js';
-import { type NodeLog, silentLog } from '../../../src/node/log.js';
-import { REPORT_DIAL_FAILURE_AFTER_MS } from '../../../src/node/status.js';
+import { type NodeLog, silentLog } from '../../../src/node/runtime/log.js';
+import { REPORT_DIAL_FAILURE_AFTER_MS } from '../../../src/node/cluster/status.js';
 import { run } from '../../cli/run.js';
 import { aClosedNode } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';

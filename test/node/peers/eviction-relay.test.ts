@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import type { AccessControl } from '../../../src/node/access/access-control.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
-import { OrderRequests, ordersAnswer } from '../../../src/node/peers/eviction-relay.js';
+import { OrderRequests, ordersAnswer } from '../../../src/node/cluster/peers/eviction-relay.js';
 import { atTheEnd } from '../nodes.js';
 
 const SECRET = newSecret();

@@ -1,6 +1,6 @@
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { newIdentity } from '../../../src/node/peers/identity.js';
+import { newIdentity } from '../../../src/node/cluster/peers/identity.js';
 
 it('does not export its new key as a JWK, which can block the process forever', () => {
   const exports = vi.spyOn(Object.getPrototypeOf(generateKeyPairSync('ed25519').publicKey) as KeyObject, 'export');

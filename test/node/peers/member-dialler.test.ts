@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { MemberDialler } from '../../../src/node/peers/member-dialler.js';
+import { MemberDialler } from '../../../src/node/cluster/peers/member-dialler.js';
 import { Lab, type LabNode } from '../../sync/lab.js';
 
 it('gives up a member only while it is down, counted from when it went down', () => {

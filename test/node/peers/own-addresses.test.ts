@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { OwnAddresses } from '../../../src/node/peers/own-addresses.js';
+import { OwnAddresses } from '../../../src/node/cluster/peers/own-addresses.js';
 
 const hosts = vi.hoisted(() => [1, 2, 3]);
 

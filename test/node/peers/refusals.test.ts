@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Refusals } from '../../../src/node/peers/refusals.js';
+import { Refusals } from '../../../src/node/cluster/peers/refusals.js';
 
 it('a node that dials again and again appears once in the refused connections, with the last message', () => {
   const refusals = new Refusals();

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Throttle } from '../../../src/node/peers/throttle.js';
-import type { Timers } from '../../../src/node/timers.js';
+import { Throttle } from '../../../src/node/cluster/peers/throttle.js';
+import type { Timers } from '../../../src/node/runtime/timers.js';
 import { aFolder, aNode, urlOf } from '../nodes.js';
 import type { Objects } from '../../../src/objects/objects.js';
 import { engineOf } from '../../../src/store/engine.js';

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { hashSlotOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { nameOf } from '../../../src/node/redis/names.js';
+import { nameOf } from '../../../src/node/frontends/redis/keys/names.js';
 import { place } from '../../../src/sync/partitions/placement.js';
 import { aFolder, aNode, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from '../partitions/region.js';

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
-import { COMMANDS, FAMILIES, findCommand } from '../../../src/node/redis/command-table.js';
-import { changesData, type Commands } from '../../../src/node/redis/command.js';
-import { Request } from '../../../src/node/redis/request.js';
+import { COMMANDS, FAMILIES, findCommand } from '../../../src/node/frontends/redis/execution/command-table.js';
+import { changesData, type Commands } from '../../../src/node/frontends/redis/execution/command.js';
+import { Request } from '../../../src/node/frontends/redis/resp/request.js';
 
 function requestNamed(name: string): Request {
   const request = new Request();

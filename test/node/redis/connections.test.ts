@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
-import { realTimers } from '../../../src/node/timers.js';
+import { realTimers } from '../../../src/node/runtime/timers.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
 import { aClosedNode, administer, aToken } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';

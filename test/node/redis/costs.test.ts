@@ -1,9 +1,9 @@
 /** Commands that are fast in Redis for a key of any size must not read all of a large key. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedValue } from '../../../src/base/encoded-value.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
-import { scoreOf } from '../../../src/node/redis/geography.js';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
+import { scoreOf } from '../../../src/node/frontends/redis/containers/geography.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { Cells } from '../../../src/store/cells.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { finish } from '../../../src/base/steps.js';
 import { entryWith, MAX_RANK, REGISTERS, Registers } from '../../../src/crdt/hyperloglog.js';
-import { plainPartsOf } from '../../../src/node/redis/dump/content-import.js';
-import { crc64 } from '../../../src/node/redis/dump/crc64.js';
-import { registersIn, stringOf } from '../../../src/node/redis/dump/hyperloglog-string.js';
-import { scoreOf } from '../../../src/node/redis/dump/payload-reader.js';
-import { contentIn, payloadOf } from '../../../src/node/redis/dump/payload.js';
-import type { StreamContent } from '../../../src/node/redis/dump/stream-payload.js';
+import { plainPartsOf } from '../../../src/node/frontends/redis/dump/content-import.js';
+import { crc64 } from '../../../src/node/frontends/redis/dump/crc64.js';
+import { registersIn, stringOf } from '../../../src/node/frontends/redis/dump/hyperloglog-string.js';
+import { scoreOf } from '../../../src/node/frontends/redis/dump/payload-reader.js';
+import { contentIn, payloadOf } from '../../../src/node/frontends/redis/dump/payload.js';
+import type { StreamContent } from '../../../src/node/frontends/redis/dump/stream-payload.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
 

@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
 import { MerganserError } from '../../../src/base/error.js';
-import { REMOVALS } from '../../../src/node/redis/full-memory.js';
+import { REMOVALS } from '../../../src/node/frontends/redis/execution/full-memory.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';

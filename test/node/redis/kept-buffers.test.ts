@@ -1,9 +1,9 @@
 /** Small buffers that are kept for clients must not keep the pools of Node.js, which no budget counts. */
 import { expect, it, vi } from 'vitest';
-import { silentLog } from '../../../src/node/log.js';
-import { Client, type ClientConnection } from '../../../src/node/redis/client.js';
-import { RequestReader } from '../../../src/node/redis/request-reader.js';
-import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
+import { Client, type ClientConnection } from '../../../src/node/frontends/redis/connections/client.js';
+import { RequestReader } from '../../../src/node/frontends/redis/resp/request-reader.js';
+import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 
 /** Does what the requests of other clients do between two commands. */
 function useUpPool(): void {

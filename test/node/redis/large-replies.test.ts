@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import type { Command } from '../../../src/node/redis/command.js';
-import { STRINGS } from '../../../src/node/redis/commands/strings.js';
-import { ReplyParts } from '../../../src/node/redis/long-replies.js';
-import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
+import type { Command } from '../../../src/node/frontends/redis/execution/command.js';
+import { STRINGS } from '../../../src/node/frontends/redis/commands/strings.js';
+import { ReplyParts } from '../../../src/node/frontends/redis/execution/long-replies.js';
+import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';

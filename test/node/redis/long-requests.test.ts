@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Reader } from '../../../src/base/bytes.js';
-import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import { Request } from '../../../src/node/redis/request.js';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
-import { WaitingClients } from '../../../src/node/redis/waiting-clients.js';
+import { Request } from '../../../src/node/frontends/redis/resp/request.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
+import { WaitingClients } from '../../../src/node/frontends/redis/connections/waiting-clients.js';
 import { Containers } from '../../../src/store/indexes/containers.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../access/credentials.js';

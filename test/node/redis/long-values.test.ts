@@ -1,8 +1,8 @@
 /** Commands on keys with a few long values. These tests count the bytes that a step copies. */
 import { Redis } from 'ioredis';
 import { afterEach, expect, it, vi } from 'vitest';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 
 const COUNT = 12;

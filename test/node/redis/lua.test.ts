@@ -1,15 +1,15 @@
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { scriptBudget } from '../../../src/node/memory/budgets.js';
-import { CopyBudget } from '../../../src/node/redis/scripts/copy-budget.js';
-import { decodeJson, encodeJson } from '../../../src/node/redis/scripts/json.js';
-import { Lua, ScriptTimeout } from '../../../src/node/redis/scripts/lua.js';
-import { compileLua } from '../../../src/node/redis/scripts/lua-module.js';
-import { decodeMessagePack, encodeMessagePack } from '../../../src/node/redis/scripts/message-pack.js';
-import { plainAt } from '../../../src/node/redis/scripts/plain-values.js';
-import { writeResult } from '../../../src/node/redis/scripts/replies.js';
-import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { CopyBudget } from '../../../src/node/frontends/redis/scripts/copy-budget.js';
+import { decodeJson, encodeJson } from '../../../src/node/frontends/redis/scripts/json.js';
+import { Lua, ScriptTimeout } from '../../../src/node/frontends/redis/scripts/lua.js';
+import { compileLua } from '../../../src/node/frontends/redis/scripts/lua-module.js';
+import { decodeMessagePack, encodeMessagePack } from '../../../src/node/frontends/redis/scripts/message-pack.js';
+import { plainAt } from '../../../src/node/frontends/redis/scripts/plain-values.js';
+import { writeResult } from '../../../src/node/frontends/redis/scripts/replies.js';
+import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 
 it('Lua itself reaches neither files nor other programs nor the environment', async () => {
   const compiled = await compileLua();

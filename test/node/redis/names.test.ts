@@ -1,7 +1,7 @@
 import { array, assert, constantFrom, oneof, property, uint8Array } from 'fast-check';
 import { expect, it } from 'vitest';
 import { checkKey } from '../../../src/base/key.js';
-import { bytesOfName, nameOf } from '../../../src/node/redis/names.js';
+import { bytesOfName, nameOf } from '../../../src/node/frontends/redis/keys/names.js';
 import { runs } from '../../../property-tests/runs.js';
 
 const nameOfBytes = (bytes: Uint8Array): string => nameOf(Buffer.from(bytes), 0, bytes.length);

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { DirectSocket } from '../../../src/node/redis/direct-socket.js';
-import { BATCH_BYTES, Output, Outputs } from '../../../src/node/redis/output.js';
+import { DirectSocket } from '../../../src/node/frontends/redis/connections/direct-socket.js';
+import { BATCH_BYTES, Output, Outputs } from '../../../src/node/frontends/redis/connections/output.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 

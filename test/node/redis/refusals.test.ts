@@ -1,8 +1,8 @@
 /** A command either replies with an error and has changed nothing, or its reply shows all that it has changed. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { TurnShare } from '../../../src/node/clients/turn-share.js';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { TurnShare } from '../../../src/node/runtime/turn-share.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';

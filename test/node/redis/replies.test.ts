@@ -1,6 +1,6 @@
 /** Replies that clients depend on, in rare cases of common commands. Redis gives the same. */
 import { expect, it } from 'vitest';
-import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { RequestReader } from '../../../src/node/redis/request-reader.js';
+import { RequestReader } from '../../../src/node/frontends/redis/resp/request-reader.js';
 
 it('a request in small pieces costs little more than one in a single piece', () => {
   const long = Buffer.alloc(16 << 20, 'x');

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { Interpreter } from '../../../src/node/redis/scripts/interpreter.js';
+import { Interpreter } from '../../../src/node/frontends/redis/scripts/interpreter.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';

@@ -1,7 +1,7 @@
 /** Commands with which developers and tools see what clients and their commands do. */
 import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
-import { CommandRate } from '../../../src/node/redis/command-rate.js';
+import { CommandRate } from '../../../src/node/frontends/redis/server/command-rate.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';

@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
-import { InternalErrors } from '../../../src/node/internal-errors.js';
-import { silentLog } from '../../../src/node/log.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
+import { InternalErrors } from '../../../src/node/runtime/internal-errors.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import { WaitingClients } from '../../../src/node/redis/waiting-clients.js';
+import { WaitingClients } from '../../../src/node/frontends/redis/connections/waiting-clients.js';
 import { Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';

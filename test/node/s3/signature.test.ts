@@ -17,7 +17,7 @@ import {
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { aClosedNode, administer, aToken } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
 import { anS3Client, keysOf } from './clients.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { toXml, toXmlParts, XmlReader } from '../../../src/node/s3/xml.js';
+import { toXml, toXmlParts, XmlReader } from '../../../src/node/frontends/s3/xml.js';
 
 function read(root: string, ...parts: readonly string[]): unknown {
   const reader = new XmlReader();

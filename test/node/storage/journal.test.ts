@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { finish, type Steps } from '../../../src/base/steps.js';
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { StoredData } from '../../../src/node/storage/stored-data.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { causeOutages } from '../../../src/testing/real/outage.js';
+import { causeOutages } from '../../../scripts/chaos/outage.js';
 import { atTheEnd } from '../nodes.js';
 import { extent } from '../../../property-tests/runs.js';
 

@@ -1,5 +1,5 @@
 /** A store that is kept on a disk, as in a node, with time and timers under control. */
-import { silentLog } from '../../../src/node/log.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import type { Disk } from '../../../src/node/storage/disk.js';
 import { Journal, type JournalOptions } from '../../../src/node/storage/journal.js';
 import type { Recovered } from '../../../src/node/storage/recovery.js';

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { AwaitedMembers } from '../../../src/node/awaited-members.js';
-import { silentLog } from '../../../src/node/log.js';
+import { AwaitedMembers } from '../../../src/node/cluster/awaited-members.js';
+import { silentLog } from '../../../src/node/runtime/log.js';
 import type { Disk } from '../../../src/node/storage/disk.js';
 import { MemberFile } from '../../../src/node/storage/member-file.js';
 import type { Membership } from '../../../src/sync/membership/membership.js';

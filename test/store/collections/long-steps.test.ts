@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
 import { EncodedValue } from '../../../src/base/encoded-value.js';
 import { finish, isSteps, listAll, type Steps } from '../../../src/base/steps.js';
-import { writeDocument } from '../../../src/node/clients/collections.js';
+import { writeDocument } from '../../../src/node/service/collections.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { Operation } from '../../../src/protocol/operands.js';
 import { Cells } from '../../../src/store/cells.js';

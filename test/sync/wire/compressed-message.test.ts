@@ -2,7 +2,7 @@ import { deflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../../src/base/limits.js';
-import { Deflation } from '../../../src/node/peers/deflate.js';
+import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
 import { DEFLATED, HEARTBEAT } from '../../../src/sync/wire/message.js';
 import { writeHeartbeat } from '../../../src/sync/wire/heartbeat-message.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';

@@ -24,7 +24,7 @@ import {
   RELAY_HELLO,
 } from '../../../protocol/partitions/frames.js';
 import { helloIn, isBye } from '../../../protocol/request.js';
-import type { ClientConnection, MessageRouter } from '../../clients/connection.js';
+import type { ClientConnection, MessageRouter } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
 import type { Partitions } from '../partitions.js';
 import { LocalChannel } from './local-channel.js';

@@ -6,7 +6,7 @@
 import type { WebSocket } from 'ws';
 import { noteCredentials } from '../../access/strangers.js';
 import { limitStranger } from '../../access/stranger-limit.js';
-import type { ListenerHandlers } from '../../http/listener.js';
+import type { ListenerHandlers } from '../../assembly/listener.js';
 import type { Partitions } from '../partitions.js';
 import { dialWebSocket } from './relay.js';
 

@@ -3,8 +3,8 @@ import { EventEmitter } from 'node:events';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
 import { CLOSE, CREDIT, CREDIT_BYTES, DATA, PING, PONG } from '../../../protocol/partitions/frames.js';
-import type { ClientConnection } from '../../clients/connection.js';
-import type { Gateway } from '../../clients/gateway.js';
+import type { ClientConnection } from '../../frontends/sdk/connection.js';
+import type { Gateway } from '../../frontends/sdk/gateway.js';
 
 /** A client that sends so much to a paused channel ignores its credit. */
 const MAX_UNCREDITED_BYTES = 16 << 20;

@@ -5,8 +5,8 @@
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { hasLeftOrWasEvicted } from '../../../sync/membership/member-table.js';
 import type { MapNode } from '../../../sync/partitions/partition-map.js';
-import { FRESH_MS } from '../../http/data/requests.js';
-import type { NodeParts } from '../../node-parts.js';
+import { FRESH_MS } from '../../frontends/rest/requests.js';
+import type { NodeParts } from '../../assembly/node-parts.js';
 import { NodeUnreachable, type NodeRequests } from '../node-requests.js';
 import { COPY_HEADER, UNREACHABLE_HEADER } from './call.js';
 

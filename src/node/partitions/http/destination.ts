@@ -8,8 +8,8 @@ import { decoded } from '../../../base/limited-decoding.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
 import { isSteps, type Steps } from '../../../base/steps.js';
 import { commonPartition, hasHashTag } from '../../../protocol/partitions/scope.js';
-import { type Address, addressIn, isDataUrl } from '../../http/data/address.js';
-import { bodyValue } from '../../http/data/request-body.js';
+import { type Address, addressIn, isDataUrl } from '../../http/address.js';
+import { bodyValue } from '../../frontends/rest/request-body.js';
 import type { Partitions } from '../partitions.js';
 import { isRead } from './call.js';
 

@@ -11,11 +11,11 @@ import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../.
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
 import type { Explanation } from '../../../store/collections/search.js';
 import { stringify } from '../../../store/export/json-text.js';
-import type { Address } from '../../http/data/address.js';
-import { withNextPage } from '../../http/data/pages.js';
-import { PAGE_KEYS } from '../../http/data/store-commands.js';
-import { HEADERS, JSON_TYPE, send } from '../../http/data/value-answers.js';
-import { REPLAY_HEADER } from '../../http/data/write-request.js';
+import type { Address } from '../../http/address.js';
+import { withNextPage } from '../../frontends/rest/pages.js';
+import { PAGE_KEYS } from '../../frontends/rest/store-commands.js';
+import { HEADERS, JSON_TYPE, send } from '../../frontends/rest/value-answers.js';
+import { REPLAY_HEADER } from '../../frontends/rest/write-request.js';
 import type { RequestToNode } from '../node-requests.js';
 import { type Call, errorIn, isRead, relay, UNREACHABLE_HEADER } from './call.js';
 import { POLICY_PARTITION } from './destination.js';

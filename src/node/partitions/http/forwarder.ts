@@ -12,7 +12,7 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
 import type { MapNode } from '../../../sync/partitions/partition-map.js';
-import { isBackingUrl } from '../../http/data/backing.js';
+import { isBackingUrl } from '../../frontends/rest/backing.js';
 import { NodeUnreachable, type RequestToNode } from '../node-requests.js';
 import type { Partitions } from '../partitions.js';
 import { COPY_HEADER, isRead } from './call.js';

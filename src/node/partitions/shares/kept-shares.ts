@@ -14,8 +14,8 @@ import { GaugeShare } from '../../../store/handles/gauge.js';
 import { PresenceShare } from '../../../store/handles/presence-share.js';
 import { ownShares } from '../../../store/own-shares.js';
 import type { PartitionMap } from '../../../sync/partitions/partition-map.js';
-import type { Shares } from '../../clients/shares.js';
-import type { NodeParts } from '../../node-parts.js';
+import type { Shares } from '../../service/shares.js';
+import type { NodeParts } from '../../assembly/node-parts.js';
 import type { ShareOwners } from './share-owners.js';
 import { isShareRecord, type ShareContent, StandIn } from './stand-in.js';
 

@@ -10,12 +10,12 @@ import {
   type PartitionsStatus,
 } from '../../../sync/partitions/overview.js';
 import { listPartitions, soleCopiesOf } from '../../../sync/partitions/overview-text.js';
-import type { DialledPeer, NodeStatus } from '../../status.js';
-import { nodeStatus, sumOver } from '../../status-report.js';
-import type { StatusSource } from '../../status-source.js';
+import type { DialledPeer, NodeStatus } from '../../cluster/status.js';
+import { nodeStatus, sumOver } from '../../assembly/status-report.js';
+import type { StatusSource } from '../../assembly/status-source.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
-import type { PartitionAdminPort } from '../ports.js';
+import type { PartitionAdminPort } from '../../assembly/partition-ports.js';
 import { type Figures, figuresOf, ownFigures, publishFigures } from './figures.js';
 import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } from './totals.js';
 

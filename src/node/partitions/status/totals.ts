@@ -1,9 +1,9 @@
 /** Combines the status of a node's copies with that of the node itself: amounts are added, and the worst state counts. */
 import type { PeerStatus } from '../../../sync/peer-status.js';
 import type { Agreement } from '../../../sync/scrub/agreement.js';
-import type { MemberStatus } from '../../cluster.js';
-import type { DialledPeer, NodeStatus, StorageStatus } from '../../status.js';
-import { sumOver } from '../../status-report.js';
+import type { MemberStatus } from '../../cluster/cluster.js';
+import type { DialledPeer, NodeStatus, StorageStatus } from '../../cluster/status.js';
+import { sumOver } from '../../assembly/status-report.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 

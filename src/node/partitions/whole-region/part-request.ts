@@ -1,5 +1,5 @@
 /**
- * Sends a part (parts.ts) to another node, as an administrator: `POST /v1/parts/ACTION` (http/backup.ts).
+ * Sends a part (parts.ts) to another node, as an administrator: `POST /v1/parts/ACTION` (admin/backup.ts).
  * It has no timeout, because its streams can have any length. It fails when the node is down.
  */
 import type { IncomingMessage } from 'node:http';

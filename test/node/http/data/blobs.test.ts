@@ -2,7 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { silentLog } from '../../../../src/node/log.js';
+import { silentLog } from '../../../../src/node/runtime/log.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { inChunks, plain, testFolder } from '../../../objects/an-object-store.js';
 import { aNode, urlOf } from '../../nodes.js';

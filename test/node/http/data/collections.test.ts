@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { WriteRequest } from '../../../../src/node/http/data/write-request.js';
+import { WriteRequest } from '../../../../src/node/frontends/rest/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { Collection } from '../../../../src/store/collections/collection.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';

@@ -1,9 +1,9 @@
 /** The memory that a long answer holds while it is paused. Thousands of connections can each have one. */
 import { expect, it, vi } from 'vitest';
 import type { EncodedValue } from '../../../../src/base/encoded-value.js';
-import { encodeJson } from '../../../../src/node/http/data/json-answer.js';
+import { encodeJson } from '../../../../src/node/frontends/rest/json-answer.js';
 import { ConnectionMemory } from '../../../../src/node/memory/connection-memory.js';
-import { silentLog } from '../../../../src/node/log.js';
+import { silentLog } from '../../../../src/node/runtime/log.js';
 import { store } from '../../../store/a-store.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { httpTo } from './http.js';

@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../../src/base/error.js';
-import { WriteRequest } from '../../../../src/node/http/data/write-request.js';
+import { WriteRequest } from '../../../../src/node/frontends/rest/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { ConnectionMemory } from '../../../../src/node/memory/connection-memory.js';
-import { Waits } from '../../../../src/node/waits.js';
+import { Waits } from '../../../../src/node/cluster/waits.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, urlOf, withoutOwnWrites } from '../../nodes.js';
 import { type Http, httpTo } from './http.js';

@@ -1,0 +1,434 @@
+/**
+ * The network endpoints of a node: its listener with the gateway for clients, and the connections to its peers. These
+ * modules are loaded when they are first needed, so an embedded node without connections costs no more than the store.
+ *
+ * Most methods only delegate, and do nothing if their module is not loaded. `send` and `close` implement `Transport`,
+ * through which replication reaches the peers.
+ *
+ * `serve` starts the endpoints. When the node stops, node-exit.ts shuts them down in this order:
+ *
+ *   1. `stopExecuting`       no new requests of clients; the node then waits until `isWriting` is false
+ *   2. `disconnectClients`   after the node has waited for its peers to receive the last writes
+ *   3. `refusePeers`         no new links while the node closes its data folder
+ *   4. `closeAll`            closes the remaining connections and the listener
+ */
+import type { Socket } from 'node:net';
+import type { ObjectStore } from '../../objects/object-store.js';
+import type { Engine } from '../../store/engine.js';
+import { limitStranger } from '../access/stranger-limit.js';
+import { noteCredentials, noteCredentialsEnd } from '../access/strangers.js';
+import type { GatewayIdentity } from '../frontends/sdk/requests.js';
+import { PARTITIONED_SHARE_MS, peerAddress } from '../runtime/config.js';
+import type { Driver } from '../cluster/driver.js';
+import type { Gateway, GatewayOptions } from '../frontends/sdk/gateway.js';
+import type { HttpSource } from '../frontends/admin/routes.js';
+import type { NodeWaits } from '../frontends/sdk/replication-waits.js';
+import type { DataHost, DataRequests } from '../frontends/rest/requests.js';
+import type { Metrics } from '../frontends/admin/metrics.js';
+import type { Listener, ListenerHandlers } from './listener.js';
+import { objectBytes } from '../http/objects/connection-signal.js';
+import { requestBytes } from '../http/request-order.js';
+import type { NodeLog } from '../runtime/log.js';
+import { transferBudget } from '../memory/budgets.js';
+import type { ResolvedOptions } from './node-options.js';
+import { deliverEviction, type EvictOrder, OrderRequests } from '../cluster/peers/eviction-relay.js';
+import type { WebSocketTransport } from '../cluster/peers/websocket-transport.js';
+import type { S3Requests } from '../frontends/s3/s3-requests.js';
+import type { RedisClients } from '../frontends/redis/redis-clients.js';
+import type { DialFailure, NodeStatus, SeedStatus } from '../cluster/status.js';
+import type { Refusal } from '../cluster/readiness.js';
+import type { SharedParts } from './shared-parts.js';
+import { realTimers } from '../runtime/timers.js';
+import type { Transport } from '../cluster/peers/transport.js';
+
+/** How long the other sides may take to close their connections. */
+const CLOSE_TIMEOUT_MS = 500;
+
+/** A linked peer: the number of its link, and the addresses that it advertises. */
+interface PeerAtLink {
+  readonly link: number;
+  readonly addresses: readonly string[];
+}
+
+/** The parts of the node that the endpoints use. */
+export interface EndpointsHost extends SharedParts {
+  readonly store: Engine;
+  readonly objects: ObjectStore;
+  /** Runs replication, and receives the events of all links. */
+  readonly driver: Driver;
+  readonly log: NodeLog;
+  readonly options: ResolvedOptions;
+  /** Milliseconds since the node became ready; negative if it is not. */
+  readonly readyForMs: () => number;
+}
+
+/** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
+export interface EndpointsSource
+  extends Omit<HttpSource, 'metrics' | 'slowCommands'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
+  readonly waits: NodeWaits;
+}
+
+/** The handlers that use the store. The copy of a partition has only these, and its node calls them. */
+export type StoreHandlers = Pick<
+  ListenerHandlers,
+  'data' | 'doc' | 'client' | 'backup' | 'restore' | 'exportKeys' | 'importKeys' | 'digest'
+>;
+
+export class Endpoints implements Transport {
+  readonly #host: EndpointsHost;
+  // `open` and `serve` set the next five fields. They stay undefined in a node that serves no clients.
+  handlers: StoreHandlers | undefined;
+  #listener: Listener | undefined;
+  /** Keeps the sessions of clients, and executes their requests. */
+  #gateway: Gateway | undefined;
+  #httpData: DataRequests | undefined;
+  /** The Redis clients. Those of a partition's copy belong to its node, which sets this field while they use it. */
+  redis: (Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> & { keepShares?(): void }) | undefined;
+  /** The links to peers; undefined until `#loadTransport` is first called. */
+  #peerTransport: WebSocketTransport | undefined;
+  readonly #evictionFetches = new OrderRequests();
+
+  constructor(host: EndpointsHost) {
+    this.#host = host;
+  }
+
+  /** URL of the listener, if there is one. */
+  get url(): string | undefined {
+    return this.#listener?.url;
+  }
+
+  /** Counts of the clients' connections and writes; undefined without a listener. */
+  get clients(): NodeStatus['clients'] | undefined {
+    return this.#gateway?.counts;
+  }
+
+  /** The state of the connections to the nodes that this one was configured to join. */
+  seeds(): SeedStatus[] {
+    return this.#peerTransport?.dialler.seeds() ?? [];
+  }
+
+  /** Why this node cannot connect to a peer with these addresses; undefined if no attempt has failed. */
+  dialFailure(addresses: readonly string[]): DialFailure | undefined {
+    return this.#peerTransport?.dialler.failureAt(addresses);
+  }
+
+  /** Recently refused connections, for the operator. */
+  refusals(): string[] {
+    return [...(this.#peerTransport?.refusals.recent() ?? []), ...(this.#listener?.problems() ?? [])];
+  }
+
+  /** The reason why another node of the cluster and this one cannot link, if they tried recently. */
+  get recentLinkRefusal(): Refusal | undefined {
+    return this.#peerTransport?.refusals.exclusion;
+  }
+
+  /** The address of a node that has recently dialled this node because it remembers this node as a member. */
+  get diallingMember(): string | undefined {
+    return this.#peerTransport?.refusals.diallingMember;
+  }
+
+  get gateway(): Gateway | undefined {
+    return this.#gateway;
+  }
+
+  /** Starts serving clients, peers and HTTP on the listener. */
+  serve(listener: Listener, handlers: ListenerHandlers): void {
+    this.#listener = listener;
+    listener.serve(handlers);
+  }
+
+  /** Creates the gateway and `handlers`. */
+  async openStore(source: EndpointsSource): Promise<StoreHandlers> {
+    const { Gateway } = await import('../frontends/sdk/gateway.js');
+    const { DataRequests } = await import('../frontends/rest/requests.js');
+    const { waits, waitForCopies, fresh, backup, restore, exportKeys, importKeys, digest } = source;
+    const { objects, connectionMemory, readOrder } = this.#host;
+    const gateway = new Gateway(this.#gatewayOptions(waits));
+    const data = new DataRequests({ gateway, connectionMemory, objects, readOrder, waitForCopies, fresh });
+    this.#gateway = gateway;
+    this.#httpData = data;
+    this.handlers = {
+      backup,
+      restore,
+      exportKeys,
+      importKeys,
+      digest,
+      data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
+      ...this.#webSocketHandlers(gateway),
+    };
+    return this.handlers;
+  }
+
+  /** Like `openStore`, and creates all other handlers for a listener. */
+  async open(source: EndpointsSource): Promise<ListenerHandlers> {
+    const { RedisClients } = await import('../frontends/redis/redis-clients.js');
+    const { objects, log, connectionMemory, options } = this.#host;
+    const transport = await this.#loadTransport();
+    const ofStore = await this.openStore(source);
+    const gateway = this.#gateway as Gateway;
+    const redis = new RedisClients(gateway, connectionMemory, options.maxMemory);
+    this.redis = redis;
+    return {
+      ...source,
+      ...ofStore,
+      // HTTP requests, and the memory accounting of connections and TLS handshakes.
+      slowCommands: () => gateway.slowLog.status,
+      metrics: metricsLoader(gateway, source),
+      unavailable: () => gateway.refusal,
+      connected: (socket) => this.#countHttpMemory(socket),
+      handshake: (socket) => connectionMemory.countHandshake(socket),
+      // Clients of other protocols.
+      s3: this.#s3Handler(objects, gateway),
+      redis: (socket) => redis.accept(socket),
+      refused: ({ code, message }) => log.warn({ code }, message),
+      // Connections from other nodes.
+      memberDialled: (from) => transport.refusals.noteDiallingMember(from),
+      peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
+      peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
+    };
+  }
+
+  #gatewayOptions(waits: NodeWaits): GatewayOptions {
+    const { store, driver, log, internalErrors, options, connectionMemory, access, readyForMs } = this.#host;
+    const { region, graceMs, retentionMs, settleMs, slowMs } = options;
+    return {
+      store,
+      identity: identityOf(store, region),
+      timers: realTimers,
+      times: { graceMs, retentionMs },
+      log,
+      internalErrors,
+      // The driver reports which writes have reached other regions and the disk.
+      copies: driver,
+      waits,
+      isReady: () => readyForMs() >= 0,
+      // Shortly after the start, the record of a resumed client session may still be in flight from a peer.
+      isSettling: () => readyForMs() < settleMs,
+      connectionMemory,
+      access,
+      slowMs,
+      tally: this.#host.tally,
+      turns: this.#host.turns,
+      quotas: this.#host.quotas,
+    };
+  }
+
+  /**
+   * The handlers for SDK clients and for editors of shared text. Until the node accepts its credentials, a connection
+   * is a stranger, and may send only a limited amount of data.
+   */
+  #webSocketHandlers(gateway: Gateway): Pick<ListenerHandlers, 'client' | 'doc'> {
+    const { connectionMemory, access } = this.#host;
+    return {
+      client: (socket, refusal, tcp) => {
+        const connection = gateway.accept(socket, refusal ?? connectionMemory.refusal, tcp.remoteAddress);
+        tcp.on('data', (chunk: Buffer) => connection.noteChunk(chunk.length));
+        // Report when the connection stops being a stranger, and when it becomes one again.
+        connection.onCredentials = () => noteCredentials(tcp);
+        connection.onCredentialsEnd = () => noteCredentialsEnd(tcp);
+        // An open node requires no credentials, so it does not limit strangers.
+        if (!access.isOpen) limitStranger(socket, tcp, () => connection.hasSession);
+        connectionMemory.countSocket('clients', `client ${tcp.remoteAddress}`, socket, tcp, connection);
+      },
+      doc: (socket, refusal, tcp, key, token) => {
+        const visitor = { refusal: refusal ?? connectionMemory.refusal, token, from: tcp.remoteAddress };
+        const isAccepted = gateway.rooms.accept(socket, tcp, key, visitor);
+        // A refused editor remains a stranger until its connection has closed.
+        if (isAccepted) noteCredentials(tcp);
+        else limitStranger(socket, tcp, () => false);
+      },
+    };
+  }
+
+  /**
+   * Charges the buffered requests and object transfers of an HTTP connection to their memory budgets. Returns a
+   * function that ends the accounting.
+   */
+  #countHttpMemory(socket: Socket): () => void {
+    const { connectionMemory, transferMemory } = this.#host;
+    const stopRequests = connectionMemory.countHttp(socket, () => requestBytes(socket));
+    const stopObjects = transferMemory.countTransfers(socket, () => objectBytes(socket));
+    return () => {
+      stopRequests();
+      stopObjects();
+    };
+  }
+
+  /** Returns the handler for S3 clients, which loads the S3 modules only if they are needed. */
+  #s3Handler(store: ObjectStore, gateway: Gateway): ListenerHandlers['s3'] {
+    const { internalErrors, options } = this.#host;
+    let loading: Promise<S3Requests> | undefined;
+    const load = (): Promise<S3Requests> =>
+      (loading ??= import('../frontends/s3/s3-requests.js').then(
+        (s3) => new s3.S3Requests(store, gateway, transferBudget(options.maxMemory)),
+        (error: unknown) => {
+          loading = undefined;
+          throw error;
+        },
+      ));
+    // Load the modules now if S3 clients are likely. A later import could fail for lack of file descriptors, and
+    // Node.js never retries a failed import of an ES module.
+    if (options.s3Port !== undefined || (options.objects ?? []).length > 0) internalErrors.reportRejection(load());
+    return (request, response, sender) => {
+      load()
+        .then((s3) => s3.answer(request, response, sender))
+        .catch((error: unknown) => {
+          internalErrors.report(error);
+          // Close the connection, or the client would wait for an answer for ever.
+          response.destroy();
+        });
+    };
+  }
+
+  /** Connects to another node, now and after every interruption. Errors: BAD_CONFIG. */
+  async join(url: string): Promise<void> {
+    const address = peerAddress(url);
+    (await this.#loadTransport()).dialler.dialSeed(address);
+  }
+
+  /** Sets the addresses to dial besides the seeds. Addresses that are not in `urls` are no longer dialled. */
+  async dialMembers(urls: ReadonlySet<string>): Promise<void> {
+    if (urls.size > 0 || this.#peerTransport !== undefined) (await this.#loadTransport()).dialler.dialMembers(urls);
+  }
+
+  send(link: number, bytes: Uint8Array): void {
+    this.#peerTransport?.send(link, bytes);
+  }
+
+  close(link: number, code: string, message: string): void {
+    this.#peerTransport?.close(link, code, message);
+  }
+
+  /** The address that this node has dialled for a link; undefined if the other node has dialled it. */
+  dialledUrl(link: number): string | undefined {
+    return this.#peerTransport?.dialledUrl(link);
+  }
+
+  /**
+   * Forwards an operator's order to evict `node` from the cluster. The order goes by HTTP to the administration
+   * interface of the peer at `link`. A failure is only logged: the order is sent again when gossip shows that the peer
+   * still lacks it.
+   */
+  async relayEviction({ link, addresses, node, incarnation, key, by }: EvictOrder & PeerAtLink): Promise<void> {
+    const dialled = this.dialledUrl(link);
+    const urls = dialled === undefined ? addresses : [dialled, ...addresses];
+    const isTaken = urls.length > 0 && (await deliverEviction(urls, { node, incarnation, key, by }, this.#host.access));
+    this.#host.log.debug({ addresses: urls, node, incarnation, isTaken }, 'forwarded an eviction');
+  }
+
+  /**
+   * Fetches the operators' eviction orders from the seed at `link`, and applies them here. A failure is only logged,
+   * because the replicator requests another fetch when the seed next reports the evictions.
+   */
+  async fetchEvictions(link: number): Promise<void> {
+    const { access, driver, log } = this.#host;
+    const seed = this.dialledUrl(link);
+    if (seed === undefined) return;
+    const orders = await this.#evictionFetches
+      .fetch(seed, access)
+      .catch((error: Error) => log.debug({ seed, trouble: error.message }, 'cannot fetch the evictions of a seed'));
+    if (orders !== undefined) driver.changeMembership(({ evictions }, now) => evictions.carryOutAll(orders, now));
+  }
+
+  /** Records that the data of the peer at this link has arrived. */
+  noteSynced(link: number): void {
+    this.#peerTransport?.noteSynced(link);
+  }
+
+  /** Records why this node or the peer closed the link. */
+  noteRefusal(link: number, code: string, message: string): void {
+    this.#peerTransport?.noteRefusal(link, code, message);
+  }
+
+  /** Sends clients the changes since the last step. */
+  sendChanges(): void {
+    this.#gateway?.step();
+  }
+
+  /** Executes no further requests of clients. */
+  stopExecuting(): void {
+    this.#gateway?.stopExecuting();
+  }
+
+  /** Whether a write of a client has begun, and must be completed before the node stops. */
+  get isWriting(): boolean {
+    return this.#gateway?.longWrites.isAnyHalfDone === true || this.redis?.isWriting === true;
+  }
+
+  /** Disconnects all clients, which then connect elsewhere. */
+  disconnectClients(): void {
+    this.#gateway?.stop();
+    this.#httpData?.stop();
+    this.redis?.stop();
+  }
+
+  /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
+  suspendClients(): void {
+    this.#gateway?.refuseClients();
+    this.#httpData?.endStreams();
+    this.redis?.stop();
+  }
+
+  resumeClients(): void {
+    this.#gateway?.resume();
+  }
+
+  /** Opens no further links to peers. */
+  refusePeers(): void {
+    this.#peerTransport?.retire();
+  }
+
+  /** Closes all connections to peers. */
+  async disconnectPeers(): Promise<void> {
+    this.#evictionFetches.cancelAll();
+    await this.#peerTransport?.stop(CLOSE_TIMEOUT_MS);
+  }
+
+  /** Accepts no more connections. Resolves once all connections are closed and the address is free. */
+  async closeAll(): Promise<void> {
+    this.#listener?.retire();
+    await Promise.all([this.disconnectPeers(), this.#gateway?.waitForClients(CLOSE_TIMEOUT_MS)]);
+    this.redis?.destroy();
+    await this.#listener?.close();
+  }
+
+  /** Removes the `maxBandwidth` limit, so that a handover ends in time. Returns a function that restores it. */
+  liftBandwidthLimit(): () => void {
+    return this.#peerTransport?.liftBandwidthLimit() ?? (() => undefined);
+  }
+
+  async #loadTransport(): Promise<WebSocketTransport> {
+    const { WebSocketTransport } = await import('../cluster/peers/websocket-transport.js');
+    const { driver, log, options, access } = this.#host;
+    const { maxBandwidth } = options;
+    const maxShareMs = options.partitions > 1 ? PARTITIONED_SHARE_MS : undefined;
+    this.#peerTransport ??= new WebSocketTransport(driver, realTimers, log, {
+      maxBandwidth,
+      maxShareMs,
+      credentials: access,
+    });
+    return this.#peerTransport;
+  }
+}
+
+/** Returns a function that provides the metrics. Its first call loads their module, and starts timing requests. */
+function metricsLoader(gateway: Gateway, source: EndpointsSource): () => Promise<Metrics> {
+  let metrics: Metrics | undefined;
+  return async () => {
+    const { Metrics } = await import('../frontends/admin/metrics.js');
+    metrics ??= new Metrics(() => ({ status: source.status(), methods: gateway.calls }));
+    gateway.tally.durations = metrics.requests;
+    return metrics;
+  };
+}
+
+/** The identity that clients receive. `incarnation` is a getter, because it can change until the node is ready. */
+function identityOf({ replica }: Engine, region: string): GatewayIdentity {
+  return {
+    node: replica.node,
+    region,
+    get incarnation() {
+      return replica.incarnation;
+    },
+  };
+}

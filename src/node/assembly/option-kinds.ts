@@ -1,0 +1,74 @@
+/** The kinds of values that the options of a node can have. node-options.ts assigns a kind to each option. */
+import { isPlainObject } from '../../base/argument.js';
+import { silentLog } from '../runtime/log.js';
+import { FSYNC_POLICIES } from '../runtime/fsync-policy.js';
+
+/** The expected type of an option's value, with its validator. */
+export interface Kind {
+  /** Completes the error `OPTION is …`. */
+  readonly description: string;
+  accepts(this: void, value: unknown): boolean;
+  /** Whether errors must not show the value. */
+  readonly isSecret?: true;
+}
+
+export const TEXT: Kind = { description: 'a string', accepts: (value) => typeof value === 'string' };
+export const TEXTS: Kind = {
+  description: 'an array of strings',
+  accepts: (value) => Array.isArray(value) && value.every(TEXT.accepts),
+};
+export const SECRET: Kind = {
+  description: 'a string, or an array of strings',
+  accepts: (value) => TEXT.accepts(value) || TEXTS.accepts(value),
+  isSecret: true,
+};
+export const SECRET_TEXT: Kind = { ...TEXT, isSecret: true };
+export const NUMBER: Kind = { description: 'a number', accepts: (value) => typeof value === 'number' };
+export const BYTES: Kind = {
+  description: 'a number of bytes',
+  accepts: (value) => typeof value === 'number' && value >= 0,
+};
+export const COUNT: Kind = {
+  description: 'a whole number from 1 on',
+  accepts: (value) => Number.isInteger(value) && (value as number) >= 1,
+};
+export const PORT: Kind = {
+  description: 'a port, from 1 to 65535',
+  accepts: (value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 65_535,
+};
+/** Accepts everything, because `checkDuration` checks the value and reports its range. */
+export const MILLISECONDS: Kind = { description: 'a number of milliseconds', accepts: () => true };
+export const SWITCH: Kind = { description: 'true or false', accepts: (value) => typeof value === 'boolean' };
+export const FUNCTION: Kind = { description: 'a function', accepts: (value) => typeof value === 'function' };
+export const FUNCTIONS: Kind = {
+  description: 'an object with functions',
+  accepts: (value) => isPlainObject(value) && Object.values(value).every(FUNCTION.accepts),
+};
+export const LOG: Kind = {
+  description: 'an object with the methods of pino',
+  accepts: (value) =>
+    Object.keys(silentLog).every((method) => typeof Reflect.get(value as object, method) === 'function'),
+};
+export const FSYNC: Kind = {
+  description: `${FSYNC_POLICIES.slice(0, -1).join(', ')} or ${FSYNC_POLICIES.at(-1)}`,
+  accepts: (value) => (FSYNC_POLICIES as readonly unknown[]).includes(value),
+};
+export const TTLS: Kind = {
+  description: "an object like { 'session:': 1_800_000 }, in milliseconds",
+  accepts: (value) => isPlainObject(value) && Object.values(value).every((ttl) => typeof ttl === 'number' && ttl > 0),
+};
+export const ADDRESS: Kind = {
+  description: 'HOST:PORT, or a port',
+  accepts: (value) =>
+    TEXT.accepts(value) ||
+    NUMBER.accepts(value) ||
+    (isPlainObject(value) && TEXT.accepts(value.host) && NUMBER.accepts(value.port)),
+};
+
+export function isOfKind(kind: Kind, value: unknown): boolean {
+  try {
+    return kind.accepts(value);
+  } catch {
+    return false; // Reading a revoked proxy throws.
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Schedules the drivers (driver.ts) of a node's copies of partitions together. With timers of their own, 64 drivers
+ * would each take the share of time that is meant for a whole node, and send 64 small messages instead of one.
+ *
+ *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration
+ *   idle steps        share one timer. A driver that *rests*, because nothing is due, skips most of them
+ *   large work        shares one time budget per turn of the event loop. The drivers take turns, one slice each
+ *   moves             pause between their slices while the node has clients to serve
+ */
+import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
+
+/** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
+const PAUSE_FACTOR = 20;
+const MIN_PAUSE_MS = 1;
+/** A group may owe this much pause. So only lasting load delays writes, and not a round for the heartbeats of a peer. */
+const BURST_MS = 100;
+/**
+ * Rounds take at most this share of the time, even if that delays writes beyond `flushMs`. Each round makes every peer
+ * answer for every partition, so overloaded nodes without a pause would keep each other busy with tiny frames.
+ */
+const MAX_ROUND_SHARE = 0.1;
+const MAX_PAUSE_MS = 1000;
+/** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
+export const IDLE_MS = 100;
+/** A resting driver runs one of this many idle steps. */
+const RESTING_TICKS = 5;
+/** A group whose pauses exceed IDLE_MS is *overloaded*. Its idle steps are this many times rarer. */
+const OVERLOADED_TICKS = 4;
+const AVERAGED_ROUNDS = 8;
+/** A large frame is merged in *slices*, at least one per turn. Their size adapts to this time limit. */
+export const SLICE_MS = 6;
+/** The pause after the slices of a move, as a multiple of their duration, and its limit. */
+const MOVE_PAUSE = { factor: 3, maxMs: 50 };
+/**
+ * The shortest pause begins at that limit, and shrinks by this factor each time. The first
+ * transfer of a process makes V8 discard optimised code of its writes, and compiling that again needs the CPU.
+ */
+const WARM_UP_DECAY = 0.95;
+
+/** The shortest time from the beginning of a step, or of a round, to the next one. */
+export function pauseAfter(tookMs: number, flushMs: number): number {
+  return Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
+}
+
+export interface GroupedDriver {
+  step(): void;
+  /** Called at each tick of the idle timer. Returns whether the driver rests. */
+  pollRest(): boolean;
+  /** Does one slice of large work. */
+  runSlice(): void;
+  readonly hasUrgentTransfer: boolean;
+  /** Whether this copy, or another one of its partition, still fetches the data. */
+  readonly isMoving?: boolean;
+}
+
+export class DriverGroup {
+  readonly #flushMs: number;
+  readonly #drivers = new Set<GroupedDriver>();
+  #requested = new Set<GroupedDriver>();
+  /** The drivers with large work, in the order of their next slices. */
+  readonly #working = new Set<GroupedDriver>();
+  #idleTimer: NodeJS.Timeout | undefined;
+  #ticks = 0;
+  #measuredAt = 0;
+  /** The moving average of the pauses between rounds. */
+  #pauseMs = 0;
+  #nextRoundAt = 0;
+  /** When the next round would begin if no pause had been shortened. */
+  #pausesEndAt = 0;
+  #cancelRound: (() => void) | undefined;
+  #areSlicesScheduled = false;
+  #leastMovePauseMs = MOVE_PAUSE.maxMs;
+  readonly #clientMs: () => number;
+  /** The last result of `#clientMs`, and when the slices first saw it. */
+  #clients = { ms: 0, at: Number.NEGATIVE_INFINITY };
+
+  /**
+   * @param flushMs the longest pause between two rounds, unless the node is overloaded
+   * @param clientMs returns the time that the node has spent on its clients so far
+   */
+  constructor(flushMs: number, clientMs: () => number = () => 0) {
+    this.#clientMs = clientMs;
+    this.#flushMs = flushMs;
+  }
+
+  add(driver: GroupedDriver): void {
+    this.#drivers.add(driver);
+    this.#idleTimer ??= setInterval(() => this.#tick(), IDLE_MS).unref();
+  }
+
+  remove(driver: GroupedDriver): void {
+    for (const set of [this.#drivers, this.#requested, this.#working]) set.delete(driver);
+    if (this.#drivers.size > 0) return;
+    clearInterval(this.#idleTimer);
+    this.#idleTimer = undefined;
+    if (this.#requested.size === 0) this.#unscheduleRound();
+  }
+
+  requestStep(driver: GroupedDriver): void {
+    this.#requested.add(driver);
+    this.#scheduleRound();
+  }
+
+  requestSlice(driver: GroupedDriver): void {
+    this.#working.add(driver);
+    this.#scheduleSlices();
+  }
+
+  /** Whether this step should measure the memory of the process. One measurement serves the steps that follow it. */
+  claimMeasurement(now: number): boolean {
+    if (now - this.#measuredAt < MIN_PAUSE_MS) return false;
+    this.#measuredAt = now;
+    return true;
+  }
+
+  #tick(): void {
+    const interval = this.#pauseMs > IDLE_MS ? OVERLOADED_TICKS : 1;
+    this.#ticks++;
+    for (const driver of this.#drivers)
+      if (this.#ticks % (driver.pollRest() ? interval * RESTING_TICKS : interval) === 0) this.#requested.add(driver);
+    if (this.#requested.size === 0) return;
+    if (this.#cancelRound !== undefined) return;
+    if (performance.now() < this.#nextRoundAt) this.#scheduleRound();
+    // An idle round causes no pause for collecting writes, which would delay the next one.
+    else this.#runRound(/* flushMs */ 0);
+  }
+
+  #scheduleRound(): void {
+    if (this.#cancelRound !== undefined || this.#requested.size === 0) return;
+    const wait = this.#nextRoundAt - performance.now();
+    if (wait > 0) {
+      const timer = setTimeout(() => this.#runRound(), wait);
+      this.#cancelRound = () => clearTimeout(timer);
+    } else {
+      const immediate = setImmediate(() => this.#runRound());
+      this.#cancelRound = () => clearImmediate(immediate);
+    }
+  }
+
+  #unscheduleRound(): void {
+    this.#cancelRound?.();
+    this.#cancelRound = undefined;
+  }
+
+  #runRound(flushMs = this.#flushMs): void {
+    const began = performance.now();
+    try {
+      this.#runSteps();
+    } finally {
+      const tookMs = performance.now() - began;
+      const pauseMs = Math.max(pauseAfter(tookMs, flushMs), Math.min(MAX_PAUSE_MS, tookMs / MAX_ROUND_SHARE));
+      this.#pauseMs += (pauseMs - this.#pauseMs) / AVERAGED_ROUNDS;
+      this.#pausesEndAt = Math.max(this.#pausesEndAt, began) + pauseMs;
+      this.#nextRoundAt = Math.max(began + Math.min(pauseMs, MIN_PAUSE_MS), this.#pausesEndAt - BURST_MS);
+      this.#unscheduleRound();
+      this.#scheduleRound();
+    }
+  }
+
+  /** If the watcher of an application throws, the remaining drivers stay requested. */
+  #runSteps(): void {
+    // Copy the set, because a step that is requested during this round belongs to the next one.
+    const round = [...this.#requested];
+    // A long-lived set would leave a table in V8's old generation each time that it grows or shrinks.
+    this.#requested = new Set(round);
+    for (const driver of round) if (this.#requested.delete(driver)) driver.step();
+  }
+
+  #scheduleSlices(pauseMs = 0): void {
+    if (this.#areSlicesScheduled || this.#working.size === 0) return;
+    this.#areSlicesScheduled = true;
+    if (pauseMs > 0) setTimeout(() => runAsBackground(() => this.#runSlices(0)), pauseMs);
+    else setImmediate((at) => runAsBackground(() => this.#runSlices(foregroundNow() - at)), foregroundNow());
+  }
+
+  #runSlices(foregroundMs: number): void {
+    const isUrgent = [...this.#working].some((driver) => driver.hasUrgentTransfer);
+    const began = performance.now();
+    const yields =
+      !isUrgent && this.#hasClients(began) && [...this.#working].every((driver) => driver.isMoving === true);
+    const lastStart = began + shareOfLargeFrames(yields ? 0 : foregroundMs, isUrgent) - SLICE_MS;
+    try {
+      // A driver with more work adds itself again, so the loop visits it after the others.
+      for (const driver of this.#working) {
+        this.#working.delete(driver);
+        driver.runSlice();
+        if (performance.now() > lastStart) return;
+      }
+    } finally {
+      this.#areSlicesScheduled = false;
+      this.#scheduleSlices(yields ? this.#nextMovePause(performance.now() - began) : 0);
+    }
+  }
+
+  #nextMovePause(tookMs: number): number {
+    this.#leastMovePauseMs *= WARM_UP_DECAY;
+    return Math.min(Math.max(MOVE_PAUSE.factor * tookMs, this.#leastMovePauseMs), MOVE_PAUSE.maxMs);
+  }
+
+  #hasClients(now: number): boolean {
+    const ms = this.#clientMs();
+    if (ms !== this.#clients.ms) this.#clients = { ms, at: now };
+    return now - this.#clients.at < IDLE_MS;
+  }
+}

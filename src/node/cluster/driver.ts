@@ -1,0 +1,495 @@
+/**
+ * Runs the replicator (src/sync), which has no timers and sockets of its own. The driver calls it after writes, after
+ * messages and at intervals, and carries out its outputs: messages to send, links to close, events to report.
+ *
+ * The work is done in steps. Each step sends new changes to other regions, begins to write them to disk, and notifies
+ * watchers, in this order. A write or a message from a peer requests a step.
+ *
+ * Steps are throttled, so that under load many writes share one frame (a message with changes). The next step waits for
+ * twenty times the duration of the last one: at least 1 ms, but never longer than `flushMs`. Example: a step takes
+ * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between.
+ *
+ *   a local write              `wake`: schedules `step`
+ *   a write of an object       `hurry`: schedules `step` without the pause, because the answer waits for a peer
+ *   a message from a peer      `received`: passes it to the replicator, and calls `wake`. Watchers are notified in the
+ *                              next turn of the event loop, regardless of `flushMs`
+ *   no step for IDLE_MS        `step`, for heartbeats and timeouts
+ *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn, or more if the turns
+ *                              are long. Example: merging a frame of a million keys
+ *   writers outrun the cleanup `#cleanUp`: removes expired keys and tombstones between steps, until it has caught up
+ *
+ * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
+ * leaves together. Only the driver passes messages and the time to the replicator, and it carries out the outputs after
+ * each of these calls.
+ */
+import { VersionVector } from '../../crdt/version-vector.js';
+import type { Engine } from '../../store/engine.js';
+import type { Barrier } from '../../sync/replication/barrier.js';
+import type { RequestedComparison } from '../../sync/scrub/scrub.js';
+import type { Output } from '../../sync/events.js';
+import type { Member } from '../../sync/membership/member.js';
+import type { Membership } from '../../sync/membership/membership.js';
+import type { ChannelItem } from '../../sync/partitions/channel-message.js';
+import type { Replicator } from '../../sync/replicator.js';
+import { CleanupPace } from './cleanup-pace.js';
+import { type DriverGroup, type GroupedDriver, IDLE_MS, pauseAfter, SLICE_MS } from './driver-group.js';
+import type { Transport, TransportEvents } from './peers/transport.js';
+import type { Journal } from '../storage/journal.js';
+import type { MemberFile } from '../storage/member-file.js';
+import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
+
+export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
+
+export interface DriverOptions {
+  readonly store: Engine;
+  readonly replicator: Replicator;
+  /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
+  readonly flushMs: number;
+  /** Writes changes to disk; undefined if the node keeps its data only in memory. */
+  readonly journal: Journal | undefined;
+  /** Saves the member table; undefined without a data folder. */
+  readonly memberFile: MemberFile | undefined;
+  readonly transport: Transport;
+  /** Receives the replicator's reports to the operator. */
+  readonly onEvent: (event: ReplicatorEvent) => void;
+  /** Passes an operator's order to evict a member on to the peer at a link. */
+  readonly relayEviction: (order: Extract<Output, { readonly kind: 'evict' }>) => void;
+  /** Fetches the eviction orders from the seed (a node that this node was configured to join), and carries them out. */
+  readonly fetchEvictions: (link: number) => void;
+  /** Receives errors of the store's background work. Other nodes can cause them, so they must not end the process. */
+  readonly onError: (error: unknown) => void;
+  /** The last part of each step, after the store has notified its watchers. */
+  readonly finishStep: () => void;
+  /** Receives the messages for the node's partitions. */
+  readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
+  /** Called when a link has begun or ceased to accept data. */
+  readonly onWritable?: () => void;
+  /** Schedules the steps and the large work, if the store is the copy of a partition. */
+  readonly group?: DriverGroup | undefined;
+  /** Whether another part needs every idle step now. Only a group skips any. */
+  readonly needsIdleSteps?: () => boolean;
+}
+
+/** A driver in a group rests after this many idle ticks without a change of its data. */
+const TICKS_BEFORE_REST = 20;
+const FIRST_SLICE_CELLS = 1000;
+
+export class Driver implements TransportEvents, GroupedDriver {
+  readonly #options: DriverOptions;
+  /** A requested step that runs in the next turn of the event loop. */
+  #immediateStep: NodeJS.Immediate | undefined;
+  /** A requested step that runs after the pause. */
+  #delayedStep: NodeJS.Timeout | undefined;
+  /** Runs a step after IDLE_MS without one. Each step restarts this timer. */
+  #idleTimer: NodeJS.Timeout | undefined;
+  /** The next notification of watchers outside a step. */
+  #nextNotification: NodeJS.Immediate | undefined;
+  /** The next part of work that is too large for one step. */
+  #nextLargeWork: NodeJS.Immediate | undefined;
+  #cellsPerSlice = FIRST_SLICE_CELLS;
+  #lastStepBeganAt = Number.NEGATIVE_INFINITY;
+  /** The shortest time between the beginnings of two steps, in milliseconds. */
+  #pauseMs = 0;
+  /** Set by `hurry`: the member from which the next step requests an immediate acknowledgement. */
+  #confirmer: Member | undefined;
+  /**
+   * Tombstones (*ghosts*) may be dropped only up to this version vector, because watchers and the journal learn of a
+   * removal from its tombstone. `#notify` sets the vector, and `#dropGhosts` lowers it if the journal lags behind.
+   */
+  #droppableUpTo = new VersionVector();
+  /** Calls `#cleanUp` between steps if expired keys or tombstones pile up. */
+  readonly #cleanupPace: CleanupPace;
+  #isStopped = false;
+  /** The number of writes at the last `pollRest`, and how many calls have seen that number. */
+  #polledWrites = 0;
+  #quietTicks = 0;
+
+  constructor(options: DriverOptions) {
+    this.#options = options;
+    this.#cleanupPace = new CleanupPace({
+      hasBacklog: () => options.store.hasExpiryBacklog || options.replicator.hasGhostBacklog,
+      runPortion: () => this.#cleanUp(),
+    });
+  }
+
+  start(): void {
+    this.#options.store.onDirty = (hasWork) => {
+      if (hasWork === true || !this.#mayIgnoreWrites) this.wake();
+    };
+    if (this.#options.group !== undefined) return this.#options.group.add(this);
+    this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
+    // A timer must not keep the process alive; open sockets do.
+    this.#idleTimer.unref();
+  }
+
+  /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
+  get #mayIgnoreWrites(): boolean {
+    const { group, journal, needsIdleSteps, replicator, store } = this.#options;
+    const isAlone = group !== undefined && journal === undefined && replicator.membership.members.isEmpty;
+    return isAlone && !store.isObserved && needsIdleSteps?.() !== true;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Ends all activity. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#options.store.onDirty = undefined;
+    this.#cancelRequestedStep();
+    clearImmediate(this.#nextNotification);
+    clearImmediate(this.#nextLargeWork);
+    clearInterval(this.#idleTimer);
+    this.#options.group?.remove(this);
+    this.#cleanupPace.stop();
+  }
+
+  /**
+   * Runs one step: the store's background tasks, sending, writing to disk, and notifications. Rethrows the error of a
+   * watcher. Code that may run inside a transaction must call `wake` instead, because a step would send the uncommitted
+   * changes.
+   */
+  step(): void {
+    const { store, replicator, journal, flushMs } = this.#options;
+    this.#cancelRequestedStep();
+    if (this.#isStopped) return;
+    this.#idleTimer?.refresh();
+    this.#lastStepBeganAt = performance.now();
+    this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
+    replicator.tick(this.now());
+    if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
+    this.#confirmer = undefined;
+    this.#carryOutOutputs();
+    journal?.step();
+    const tookMs = performance.now() - this.#lastStepBeganAt;
+    this.#pauseMs = pauseAfter(tookMs, Math.max(flushMs, this.#pauseForLinksMs));
+    this.#notify();
+    this.#cleanupPace.noteStep(this.#lastStepBeganAt);
+    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
+    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
+  }
+
+  /** The monotonic clock of the replicator, in milliseconds. */
+  now(): number {
+    return performance.now();
+  }
+
+  /** Schedules a step for the end of the current pause, unless a step is already scheduled. */
+  wake(): void {
+    if (this.#immediateStep !== undefined || this.#delayedStep !== undefined || this.#isStopped) return;
+    if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
+    const wait = this.#lastStepBeganAt + this.#pauseMs - performance.now();
+    if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
+    else this.#delayedStep = setTimeout(() => this.step(), wait);
+  }
+
+  /**
+   * Like `wake`, but skips the pause. The step also requests an immediate acknowledgement from `confirmer`, which would
+   * otherwise acknowledge the writes only in its own next step.
+   */
+  hurry(confirmer: Member): void {
+    this.#confirmer = confirmer;
+    if (this.#immediateStep !== undefined || this.#isStopped) return;
+    this.#cancelRequestedStep();
+    this.#immediateStep = setImmediate(() => this.step());
+  }
+
+  /** Notifies watchers and waiting callers in the next turn of the event loop. */
+  notifySoon(): void {
+    if (!this.#isStopped) this.#nextNotification ??= setImmediate(() => this.#notify());
+  }
+
+  // The members of `GroupedDriver`.
+
+  pollRest(): boolean {
+    const { store, replicator, needsIdleSteps } = this.#options;
+    replicator.noteRunning(this.now());
+    const writes = store.replica.vv.dots.reduce((sum, dot) => sum + dot, 0);
+    this.#quietTicks = writes === this.#polledWrites ? this.#quietTicks + 1 : 0;
+    this.#polledWrites = writes;
+    const isQuiet = this.#quietTicks > TICKS_BEFORE_REST || this.#mayIgnoreWrites;
+    return isQuiet && !replicator.hasGhostBacklog && needsIdleSteps?.() !== true;
+  }
+
+  runSlice(): void {
+    if (this.#hasLargeWork) this.#continueLargeWork(foregroundNow());
+    else this.wake();
+  }
+
+  get isMoving(): boolean {
+    return [...this.#options.replicator.membership.table.all()].some(({ state }) => state === 'joining');
+  }
+
+  get hasUrgentTransfer(): boolean {
+    return this.#options.replicator.hasUrgentTransfer;
+  }
+
+  // The callbacks of `TransportEvents`. The transport calls them with the id of the link to a peer.
+
+  /**
+   * @param dialled whether this node opened the connection
+   * @param isConfigured whether an operator configured the dialled `address`
+   * @param certifiedNodes the node names that the peer's certificate permits; undefined if it permits all
+   */
+  opened(
+    link: number,
+    dialled: boolean,
+    isConfigured = false,
+    certifiedNodes?: ReadonlySet<string>,
+    address?: string,
+  ): void {
+    this.#options.replicator.open(link, dialled, this.now(), isConfigured, certifiedNodes, address);
+    this.#carryOutOutputs();
+    this.wake();
+  }
+
+  /** @param mayWait whether the next idle step is early enough to react to the message */
+  received(link: number, bytes: Uint8Array, mayWait = false): void {
+    const items = this.#options.replicator.receive(link, bytes, this.now());
+    this.#carryOutOutputs();
+    if (items !== undefined) return this.#options.onChannels?.(link, items);
+    if (mayWait) return;
+    this.wake();
+    if (this.#pauseForLinksMs === 0) this.notifySoon();
+  }
+
+  closed(link: number): void {
+    this.#options.replicator.closed(link, this.now());
+    this.#carryOutOutputs();
+    this.wake();
+  }
+
+  writable(link: number, isWritable: boolean): void {
+    this.#options.replicator.writable(link, isWritable);
+    this.#options.onWritable?.();
+    if (isWritable) this.wake();
+  }
+
+  // Methods through which the other parts of the node use the replicator and the journal.
+
+  /**
+   * Begins a *barrier*: requests the version vector of every member, for a read that must include all their writes. The
+   * caller waits until those writes have arrived, and then calls `endBarrier`.
+   */
+  beginBarrier(): Barrier {
+    const barrier = this.#options.replicator.barriers.begin();
+    this.#carryOutOutputs();
+    return barrier;
+  }
+
+  endBarrier(barrier: Barrier): void {
+    this.#options.replicator.barriers.end(barrier);
+  }
+
+  /**
+   * Poll this to wait for the writes of the member `node`. The first call on each link requests the member's version
+   * vector. Later calls return true once this node has all writes in that vector.
+   */
+  hasCaughtUpWith(node: string): boolean {
+    const result = this.#options.replicator.barriers.pollCatchUpWith(node);
+    this.#carryOutOutputs();
+    return result;
+  }
+
+  /** Starts comparing this replica's data with every member. The caller must call `withdrawComparisons` afterwards. */
+  compareAll(repair: boolean): RequestedComparison[] {
+    const { membership, scrub } = this.#options.replicator;
+    const comparisons = [...membership.members.others()].map((member) => scrub.request(member, repair));
+    this.wake();
+    return comparisons;
+  }
+
+  withdrawComparisons(comparisons: readonly RequestedComparison[]): void {
+    for (const comparison of comparisons) this.#options.replicator.scrub.withdraw(comparison);
+  }
+
+  /** The number of other regions that have acknowledged this node's writes up to the sequence number `dot`. */
+  countRegionsCovering(dot: number): number {
+    return this.#options.replicator.countRegionsCovering(dot);
+  }
+
+  /** All other regions with a member, reachable or not. */
+  get otherRegions(): readonly string[] {
+    return this.#options.replicator.otherRegions;
+  }
+
+  /** A function that tests whether this node's writes up to `dot` are on disk; undefined without a journal. */
+  get isOnDisk(): ((dot: number) => boolean) | undefined {
+    const { journal, store } = this.#options;
+    if (journal === undefined) return undefined;
+    return (dot) => journal.synced.get(store.replica.self) >= dot;
+  }
+
+  /** Makes the disk sync as soon as possible. */
+  requestSync(): void {
+    this.#options.journal?.requestSync();
+  }
+
+  /** Whether every linked peer has acknowledged everything. */
+  get isQuiet(): boolean {
+    return this.#options.replicator.isQuiet;
+  }
+
+  /** Runs a change of the membership, and sends its messages. */
+  changeMembership<T>(change: (membership: Membership, now: number) => T): T {
+    const result = change(this.#options.replicator.membership, this.now());
+    this.#carryOutOutputs();
+    this.wake();
+    return result;
+  }
+
+  /** Sends a message of the node's partitions. */
+  sendChannels(link: number, message: Uint8Array): void {
+    this.#options.replicator.sendChannels(link, message);
+    this.#carryOutOutputs();
+  }
+
+  /** Announces to every peer that this node stops now. */
+  sayGoodbye(): void {
+    this.#options.replicator.stop(this.now());
+    this.#carryOutOutputs();
+  }
+
+  /**
+   * Steps and notifications visit all links. In a large cluster, where heartbeats arrive all the time, they may
+   * therefore pause for this long. Otherwise 0. The copies of partitions have their own drivers, and do not wait.
+   */
+  get #pauseForLinksMs(): number {
+    const { slowdown } = this.#options.replicator.membership.size;
+    return slowdown > 1 ? Math.min(IDLE_MS, 10 * slowdown) : 0;
+  }
+
+  #cancelRequestedStep(): void {
+    clearImmediate(this.#immediateStep);
+    clearTimeout(this.#delayedStep);
+    this.#immediateStep = undefined;
+    this.#delayedStep = undefined;
+  }
+
+  /** Notifies watchers, finishes the step, and drops the tombstones (ghosts) that are no longer needed. */
+  #notify(): void {
+    clearImmediate(this.#nextNotification);
+    this.#nextNotification = undefined;
+    // Copy the vector before the watchers run, because a watcher may itself remove elements. Those tombstones must stay
+    // until the next notification has reported the removals.
+    const notified = this.#options.store.replica.vv.clone();
+    try {
+      this.#options.store.notifyWatchers();
+    } finally {
+      // Finish the step even if a watcher of the embedding application throws. The error then reaches the application.
+      this.#options.finishStep();
+      this.#droppableUpTo = notified;
+      this.#dropGhosts();
+    }
+  }
+
+  /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
+  #dropGhosts(): void {
+    const { journal, replicator } = this.#options;
+    // `meet` lowers the vector in place, to the minimum of both vectors.
+    if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
+    replicator.collectGhosts(this.now(), this.#droppableUpTo);
+  }
+
+  /** Removes a portion of the expired keys and of the tombstones, outside a step. */
+  #cleanUp(): void {
+    this.#runReportingErrors(() => this.#options.store.removeExpiredKeys(this.now()));
+    this.#dropGhosts();
+  }
+
+  #runReportingErrors(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#options.onError(error);
+    }
+  }
+
+  /**
+   * Does the next part of the work that is too large for one step. Runs once per turn while any of these is true:
+   *
+   *   `replica.hasDeferredWork`   a large frame from a peer is not merged completely
+   *   `store.hasIndexWork`        indexes must be built; they wait until the merge has ended
+   *   `replicator.canAdvance`     a large frame is being sent, or received frames are ready to be applied
+   *
+   * @param scheduledAt when this call was scheduled, by `foregroundNow`. That clock stands still inside
+   *   `runAsBackground`, so it measures only foreground work, such as serving clients
+   */
+  #continueLargeWork(scheduledAt: number): void {
+    const { store } = this.#options;
+    const foregroundMs = foregroundNow() - scheduledAt;
+    try {
+      if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
+      this.#runFrameSlices(foregroundMs);
+    } finally {
+      // Clear the handle only after all slices. Each slice calls `#carryOutOutputs`, which would otherwise schedule the
+      // next turn's call before it is known whether any work is left.
+      this.#nextLargeWork = undefined;
+    }
+    this.#carryOutOutputs();
+    // `#carryOutOutputs` has scheduled the work that is left. If there is none, a step sends the frames that waited.
+    const isDone = this.#options.group === undefined ? this.#nextLargeWork === undefined : !this.#hasLargeWork;
+    if (isDone) this.wake();
+  }
+
+  /**
+   * Merges or sends slices of large frames: at least one, and more while they fit into this turn's time budget.
+   * @param foregroundMs the duration of foreground work since the last call. The budget is the same time, up to a
+   *   limit, and a multiple of it if a transfer must outpace the writers
+   */
+  #runFrameSlices(foregroundMs: number): void {
+    const { replicator, store } = this.#options;
+    const began = performance.now();
+    for (;;) {
+      if (store.replica.hasDeferredWork) this.#mergeSlice();
+      else replicator.advance(this.now());
+      // Send after each slice, so that the transport can signal backpressure before the next slice is encoded.
+      this.#carryOutOutputs();
+      if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
+      const elapsedMs = performance.now() - began;
+      const budgetMs = shareOfLargeFrames(foregroundMs, replicator.hasUrgentTransfer);
+      const fitsAnotherSlice = elapsedMs + SLICE_MS <= budgetMs;
+      if (!fitsAnotherSlice) return;
+    }
+  }
+
+  /** Merges the next slice of a large frame. The number of cells adapts to the time that the last slice took. */
+  #mergeSlice(): void {
+    const began = performance.now();
+    const hasMore = this.#options.store.replica.runDeferredWork(this.#cellsPerSlice);
+    const took = performance.now() - began;
+    if (took > SLICE_MS) this.#cellsPerSlice = Math.max(1, Math.floor(this.#cellsPerSlice / 2));
+    else if (took < SLICE_MS / 3 && hasMore) this.#cellsPerSlice *= 2;
+    // Messages that waited for the merge are applied now.
+    if (!hasMore) this.#options.replicator.advance(this.now());
+  }
+
+  get #hasLargeWork(): boolean {
+    const { replicator, store } = this.#options;
+    return store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
+  }
+
+  #scheduleLargeWork(): void {
+    if (this.#options.group !== undefined) return this.#options.group.requestSlice(this);
+    this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());
+  }
+
+  /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
+  #carryOutOutputs(): void {
+    const { memberFile, replicator } = this.#options;
+    if (this.#hasLargeWork && !this.#isStopped) this.#scheduleLargeWork();
+    // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
+    // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the
+    // write, and calls this method again afterwards.
+    const maySend = memberFile?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;
+    if (!maySend) return;
+    for (const output of replicator.outputs()) {
+      if (output.kind === 'send') this.#options.transport.send(output.link, output.bytes);
+      else if (output.kind === 'close') this.#options.transport.close(output.link, output.code, output.message);
+      else if (output.kind === 'evict') this.#options.relayEviction(output);
+      else if (output.kind === 'fetch-evictions') this.#options.fetchEvictions(output.link);
+      else this.#options.onEvent(output);
+    }
+  }
+}

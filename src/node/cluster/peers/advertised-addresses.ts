@@ -1,0 +1,31 @@
+/** Determines the addresses at which other nodes dial this one. The member table distributes them. */
+import { MerganserError } from '../../../base/error.js';
+import { checkAddresses, type ListenAddress, peerAddress, urlHost, WILDCARD_HOSTS } from '../../runtime/config.js';
+import type { NodeOptions } from '../../assembly/node-options.js';
+import { isLoopback, joinsOtherHosts } from '../reachability.js';
+
+/**
+ * Returns the configured addresses, or else the address of the listener. Returns none if other nodes cannot use the
+ * listener's address: a wildcard identifies no machine, and a loopback address leads each machine to itself.
+ * Errors: BAD_CONFIG.
+ */
+export function advertisedAddresses(
+  { advertise, join }: Pick<NodeOptions, 'advertise' | 'join'>,
+  listening: ListenAddress | undefined,
+  isEncrypted = false,
+): readonly string[] {
+  if (advertise !== undefined) {
+    const addresses = checkAddresses(advertise.map(peerAddress));
+    const wildcard = addresses.find((address) =>
+      WILDCARD_HOSTS.has(new URL(address).hostname.replaceAll(/[[\]]/g, '')),
+    );
+    if (wildcard !== undefined) {
+      const remedy = 'advertise an address of this machine that other nodes can dial';
+      throw new MerganserError('BAD_CONFIG', `the advertised address ${wildcard} leads each node to itself; ${remedy}`);
+    }
+    return isEncrypted ? addresses.map((address) => address.replace(/^ws:/, 'wss:')) : addresses;
+  }
+  if (listening === undefined || WILDCARD_HOSTS.has(listening.host)) return [];
+  if (isLoopback(listening.host) && joinsOtherHosts(join)) return [];
+  return [peerAddress(`${isEncrypted ? 'wss' : 'ws'}://${urlHost(listening)}`)];
+}

@@ -1,0 +1,142 @@
+/**
+ * The HTTP routes for binary backups and JSON exports: GET downloads them, and POST restores or imports them. Bodies
+ * are streams of any length.
+ *
+ * A node that is still joining its cluster lacks keys. It therefore refuses downloads, which would be incomplete, and
+ * imports, because their outcome depends on which keys exist. A restore is a merge, and is allowed at any time.
+ */
+import { type Context, Hono, type MiddlewareHandler } from 'hono';
+import { MerganserError } from '../../../base/error.js';
+import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
+import type { ImportSummary } from '../../../store/export/key-import.js';
+import type { ImportOptions } from '../../storage/export.js';
+import { realTimers } from '../../runtime/timers.js';
+import { limitPauses } from './download.js';
+import { hasOption, refuseOtherParameters } from './parameters.js';
+import { problem } from '../../http/problem.js';
+
+export interface BackupSource {
+  /** The reason why the node does not have all data of its cluster yet; undefined once it has all data. */
+  readonly joining: () => string | undefined;
+  backup(): AsyncIterable<Uint8Array>;
+  /**
+   * Resolves when the data is on disk, if the node has a data folder. Errors: BAD_BACKUP, DISK_FAILED, and those of
+   * writes.
+   */
+  restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;
+  /** The keys that begin with the prefix, as JSON lines. Errors: OVER_BUDGET. */
+  exportKeys(prefix: string): AsyncIterable<Uint8Array>;
+  /**
+   * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
+   * writes.
+   */
+  importKeys(lines: AsyncIterable<Uint8Array>, options: ImportOptions): Promise<ImportSummary>;
+  /** With partitions: does one partition's part of such work for another node (partitions/whole-region/parts.ts). */
+  servePart?(partition: number, task: object, body: AsyncIterable<Uint8Array>): Promise<AsyncIterable<Uint8Array>>;
+}
+
+/** Errors that are caused by the state of the node, not by the request. They are answered with 503. */
+const UNAVAILABLE: ReadonlySet<string> = new Set([
+  'DISK_FAILED',
+  'OUT_OF_MEMORY',
+  'OVER_BUDGET',
+  'SHUTTING_DOWN',
+  'LEAVING',
+  'EVICTED',
+  'NOT_READY',
+  'PARTITION_UNAVAILABLE',
+  'WRONG_NODE',
+]);
+
+/**
+ * Creates the routes. `refuseOtherParameters` lists the query parameters of each route, and answers 400 to any other.
+ * @param sameOrigin refuses web pages of other origins
+ */
+export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): Hono {
+  const app = new Hono();
+  const requireAllData: MiddlewareHandler = async (_c, next) => {
+    const joining = source.joining();
+    if (joining !== undefined) return problem('NOT_READY', 503, joining);
+    await next();
+    return undefined;
+  };
+  for (const path of ['/backup', '/export', '/import']) app.use(path, sameOrigin);
+  app.on('GET', ['/backup', '/export'], requireAllData);
+  app.on('POST', '/import', requireAllData);
+  app.get('/backup', refuseOtherParameters({}), (c) =>
+    answerDownload(c, () => source.backup(), 'application/octet-stream'),
+  );
+  // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
+  app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
+    answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
+  );
+  app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
+    answerDownload(c, () => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
+  );
+  app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
+    answerUpload(c, (body) =>
+      source.importKeys(body, { replace: hasOption(c, 'replace'), dryRun: hasOption(c, 'dry-run') }),
+    ),
+  );
+  app.post('/parts/:action', sameOrigin, async (c) => {
+    try {
+      const task = { ...parseTask(c.req.query('task')), action: c.req.param('action') };
+      const answer = await source.servePart?.(Number(c.req.query('partition')), task, bodyOf(c));
+      return answer === undefined ? await c.notFound() : answerDownload(c, () => answer, 'application/octet-stream');
+    } catch (error) {
+      return answerRefusal(error);
+    }
+  });
+  return app;
+}
+
+function parseTask(text = ''): object {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    throw new MerganserError('BAD_ARGUMENT', 'the parameter task must be JSON');
+  }
+}
+
+function bodyOf(c: Context): AsyncIterable<Uint8Array> {
+  return detectDisconnect(
+    c.req.raw.body ?? new ReadableStream<Uint8Array>({ start: (controller) => controller.close() }),
+  );
+}
+
+/**
+ * Streams the result of `begin` to the client, or answers with the error of `begin`. `limitPauses` aborts the download
+ * if the client stops reading for a minute.
+ */
+function answerDownload(c: Context, begin: () => AsyncIterable<Uint8Array>, type: string): Response {
+  try {
+    // Hono drops the body for HEAD without closing it, so that download would keep its place.
+    const body = c.req.method === 'HEAD' ? null : ReadableStream.from(limitPauses(begin(), realTimers));
+    return new Response(body, { headers: { 'content-type': type } });
+  } catch (error) {
+    return answerRefusal(error);
+  }
+}
+
+/** Answers with the result of `read`, which receives the body of the request. */
+async function answerUpload(c: Context, read: (body: AsyncIterable<Uint8Array>) => Promise<object>): Promise<Response> {
+  try {
+    return c.json(await read(bodyOf(c)));
+  } catch (error) {
+    return answerRefusal(error);
+  }
+}
+
+function answerRefusal(error: unknown): Response {
+  if (!(error instanceof MerganserError)) throw error;
+  return problem(error.code, UNAVAILABLE.has(error.code) ? 503 : 400, error.message);
+}
+
+/** Passes a body on. If the client disconnects, throws DISCONNECTED, so that it does not count as an internal error. */
+async function* detectDisconnect(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* body;
+  } catch {
+    throw new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request');
+  }
+}

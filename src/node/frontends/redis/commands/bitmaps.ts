@@ -1,0 +1,176 @@
+/**
+ * Commands for the bits of strings. Bit 0 is the highest one of the first byte.
+ *
+ * A write copies the whole string, changes the copy, and stores it. Commands that can take long are generators; other
+ * clients are served at each `yield`. Argument 0 of a request is the name of the command.
+ */
+import type { Steps } from '../../../../base/steps.js';
+import { bitfield } from '../strings/bitfield.js';
+import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from '../strings/bits.js';
+import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
+import { withHeldTarget } from '../execution/held-target.js';
+import { RedisError, syntaxError } from '../resp/redis-error.js';
+import type { Request } from '../resp/request.js';
+
+/** Bytes of a string that are counted or combined before other clients may be served. */
+const BYTES_PER_STEP = 16 << 10;
+
+export const BITMAPS: Commands = {
+  setbit: {
+    arity: 4,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: LAST_WINS,
+    run({ strings, reply }, request) {
+      const [key, offset] = [request.key(1), offsetIn(request, 2)];
+      const bit = request.integer(3, 'ERR bit is not an integer or out of range');
+      if (bit !== 0 && bit !== 1) throw new RedisError('ERR bit is not an integer or out of range');
+      const bytes = copyWithRoomFor(strings.bytes(key), offset + 1);
+      const before = bitAt(bytes, offset);
+      setBit(bytes, offset, bit);
+      strings.setKeepingExpiry(key, bytes);
+      reply.integer(before);
+    },
+  },
+  getbit: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['read'],
+    run: ({ strings, reply }, request) => reply.integer(bitAt(strings.bytes(request.key(1)), offsetIn(request, 2))),
+  },
+  bitcount: {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read'],
+    *run({ strings, reply }, request) {
+      const bytes = strings.bytes(request.key(1));
+      const [from, to] = bitRangeIn(request, 2, bytes.length);
+      // A reversed range of negative positions is empty. Check the original arguments, because `bitRangeIn` clamps
+      // positions before the string to 0, which would turn `-100 -200` into the first byte.
+      const isReversed = request.count > 3 && request.clamped(3) < request.clamped(2) && request.clamped(2) < 0;
+      reply.integer(isReversed ? 0 : yield* countOnes(bytes, from, to));
+    },
+  },
+  bitpos: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: findBit },
+  bitop: {
+    arity: atLeast(4),
+    keys: { first: 2, last: -1 },
+    effects: ['read', 'write'],
+    // `withHeldTarget` locks the target, which can also be a source, and replies with the result of `bitop`.
+    holdsTarget: true,
+    mergeNote: LAST_WINS,
+    run: (context, request) => withHeldTarget(context, request.key(2), bitop(context, request)),
+  },
+  bitfield: bitfield({ isReadOnly: false }),
+  bitfield_ro: bitfield({ isReadOnly: true }),
+};
+
+/** Combines a byte of one source of BITOP with the result so far, which is undefined for the first source. */
+type Combine = (soFar: number | undefined, byte: number) => number;
+
+const OPERATIONS: ReadonlyMap<string, Combine> = new Map<string, Combine>([
+  ['and', (soFar, byte) => (soFar ?? 0xff) & byte],
+  ['or', (soFar, byte) => (soFar ?? 0) | byte],
+  ['xor', (soFar, byte) => (soFar ?? 0) ^ byte],
+  ['not', (_, byte) => ~byte & 0xff],
+]);
+
+/** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty result deletes the target. */
+function* bitop({ strings, client: { permissions } }: Context, request: Request): Steps<number> {
+  const combine = OPERATIONS.get(request.word(1));
+  if (combine === undefined) throw syntaxError();
+  if (request.word(1) === 'not' && request.count !== 4)
+    throw new RedisError('ERR BITOP NOT must be called with a single source key.');
+  const target = request.key(2);
+  const firstSource = 3;
+  let result = Buffer.alloc(0);
+  // Holds only one source at a time, because a short request can name a long string many times.
+  for (let at = firstSource; at < request.count; at++) {
+    const bytes = strings.bytes(request.key(at));
+    // Shorter strings count as padded with zeros.
+    if (bytes.length > result.length) result = Buffer.concat([result], bytes.length);
+    // Even an empty source takes one step.
+    for (let from = 0; from < Math.max(1, result.length); from += BYTES_PER_STEP) {
+      const part = result.subarray(from, from + BYTES_PER_STEP);
+      for (let i = 0; i < part.length; i++)
+        part[i] = combine(at === firstSource ? undefined : part[i], bytes[from + i] ?? 0);
+      yield;
+    }
+  }
+  const isEmpty = result.length === 0;
+  // Deleting the target needs the permission to delete. So does overwriting a target that is not a string.
+  if (isEmpty) permissions.check('delete', target);
+  else strings.checkReplacement(permissions, target);
+  // `replace` runs the callback. If the old target has many elements, it returns steps that first remove them.
+  const steps = strings.replace([target], isEmpty ? [] : [result], () => {
+    if (isEmpty) strings.delete(target);
+    else strings.set(target, result);
+  });
+  if (steps !== undefined) yield* steps;
+  return result.length;
+}
+
+function offsetIn(request: Request, i: number): number {
+  const offset = request.integer(i, BAD_OFFSET);
+  if (offset < 0 || offset >= MAX_BITS) throw new RedisError(BAD_OFFSET);
+  return offset;
+}
+
+/** Whether a byte begins at `bit`, and ends no later than `lastBit`. */
+function startsWholeByte(bit: number, lastBit: number): boolean {
+  return bit % 8 === 0 && bit + 7 <= lastBit;
+}
+
+function* countOnes(bytes: Uint8Array, firstBit: number, lastBit: number): Steps<number> {
+  let count = 0;
+  for (let bit = firstBit; bit <= lastBit;) {
+    const isWholeByte = startsWholeByte(bit, lastBit);
+    count += isWholeByte ? onesIn(bytes[bit / 8] as number) : bitAt(bytes, bit);
+    bit += isWholeByte ? 8 : 1;
+    if (bit % (8 * BYTES_PER_STEP) === 0) yield;
+  }
+  return count;
+}
+
+function onesIn(byte: number): number {
+  let count = 0;
+  // Each round clears the lowest bit that is set.
+  for (let left = byte; left !== 0; left &= left - 1) count++;
+  return count;
+}
+
+/**
+ * Reads [start [end [BYTE | BIT]]] from argument `i` on. Returns the first and the last bit of the range. Errors: ERR.
+ * @param length of the string in bytes. Negative positions count from its end
+ */
+function bitRangeIn(request: Request, i: number, length: number): readonly [first: number, last: number] {
+  const hasUnit = request.count > i + 2;
+  const unit = hasUnit ? request.word(i + 2) : 'byte';
+  if (request.count > i + 3 || (unit !== 'byte' && unit !== 'bit')) throw syntaxError();
+  const size = unit === 'bit' ? length * 8 : length;
+  const position = (at: number, otherwise: number): number => {
+    const n = request.count > at ? request.clamped(at) : otherwise;
+    return n < 0 ? Math.max(0, size + n) : n;
+  };
+  const [from, to] = [position(i, 0), Math.min(position(i + 1, -1), size - 1)];
+  return unit === 'bit' ? [from, to] : [from * 8, to * 8 + 7];
+}
+
+/** BITPOS KEY BIT [start [end [BYTE | BIT]]] */
+function findBit({ store, strings, reply }: Context, request: Request): void {
+  const bit = request.integer(2);
+  if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
+  const bytes = strings.bytes(request.key(1));
+  const [from, to] = bitRangeIn(request, 3, bytes.length);
+  if (bytes.length === 0 && store.type(request.key(1)) === undefined) return reply.integer(bit === 1 ? -1 : 0);
+  const byteWithoutBit = bit === 1 ? 0x00 : 0xff;
+  for (let at = from; at <= to; at++) {
+    // Skip a whole byte that lacks the bit: 7 positions here, and one more by the loop.
+    if (startsWholeByte(at, to) && bytes[at / 8] === byteWithoutBit) at += 7;
+    else if (bitAt(bytes, at) === bit) return reply.integer(at);
+  }
+  // Without an end, the string counts as followed by zeros, unless the search starts beyond its end.
+  const hasEnd = request.count > 4;
+  const isFoundAfterString = bit === 0 && !hasEnd && from <= to;
+  return reply.integer(isFoundAfterString ? bytes.length * 8 : -1);
+}

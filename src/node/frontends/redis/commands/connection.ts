@@ -1,0 +1,106 @@
+/**
+ * Commands for the connection of a client: credentials, version of the protocol, and its name.
+ *
+ * The fields of a command:
+ *
+ *   arity              the number of arguments. Like `request.count`, it includes the name of the command
+ *   allowsAnonymous    allowed before authentication
+ *   isForSubscribers   allowed while a RESP2 client has subscriptions
+ *   isNeverQueued      runs at once, even after MULTI
+ *   mergeNote          text for docs/build/redis.md, here about a difference from Redis
+ */
+import { atLeast, type Commands, type Context, withSubcommands } from '../execution/command.js';
+import { RedisError, syntaxError } from '../resp/redis-error.js';
+import { REDIS_VERSION } from '../server/redis-version.js';
+import type { Request } from '../resp/request.js';
+import { nameIn, userOf } from './clients.js';
+
+export const CONNECTION: Commands = {
+  auth: {
+    arity: atLeast(2),
+    allowsAnonymous: true,
+    mergeNote: 'the password is an access token; the user name is not checked',
+    run({ client, reply }, request) {
+      if (request.count > 3) throw syntaxError();
+      // AUTH [user] token
+      client.connection.authenticate(request.text(request.count - 1));
+      reply.ok();
+    },
+  },
+  hello: { arity: atLeast(1), allowsAnonymous: true, run: hello },
+  ping: {
+    arity: atLeast(1),
+    isForSubscribers: true,
+    run({ client, reply }, request) {
+      if (request.count > 2) throw new RedisError("ERR wrong number of arguments for 'ping' command");
+      const text = request.count === 2 ? request.bytesAt(1) : undefined;
+      // A RESP2 subscriber expects every reply in the form of a published message: an array.
+      if (client.respVersion === 2 && client.isSubscribed) reply.bulks(['pong', text ?? '']);
+      else if (text === undefined) reply.status('PONG');
+      else reply.bulk(text);
+    },
+  },
+  echo: { arity: 2, run: ({ reply }, request) => reply.bulk(request.bytesAt(1)) },
+  quit: {
+    arity: atLeast(1),
+    allowsAnonymous: true,
+    isNeverQueued: true,
+    isForSubscribers: true,
+    run({ client, reply }) {
+      reply.ok();
+      client.connection.end();
+    },
+  },
+  reset: {
+    arity: 1,
+    allowsAnonymous: true,
+    isNeverQueued: true,
+    isForSubscribers: true,
+    run({ client, reply }) {
+      client.reset();
+      reply.respVersion = client.respVersion;
+      reply.status('RESET');
+    },
+  },
+  // Access tokens take the place of users.
+  acl: withSubcommands(() => ({
+    whoami: { arity: 2, run: ({ client, reply }) => reply.bulk(userOf(client)) },
+  })),
+};
+
+/** HELLO [VERSION [AUTH user token] [SETNAME name]] */
+function hello({ client, reply, server }: Context, request: Request): void {
+  let version = client.respVersion;
+  if (request.count > 1) {
+    const wanted = request.integer(1, 'ERR Protocol version is not an integer or out of range');
+    if (wanted !== 2 && wanted !== 3) throw new RedisError('NOPROTO unsupported protocol version');
+    version = wanted;
+  }
+  for (let i = 2; i < request.count; i++) {
+    const word = request.word(i);
+    if (word === 'auth' && i + 2 < request.count) {
+      // The user name is ignored.
+      client.connection.authenticate(request.text(i + 2));
+      i += 2;
+    } else if (word === 'setname' && i + 1 < request.count) client.name = nameIn(request, ++i);
+    else throw new RedisError(`ERR Syntax error in HELLO option '${word}'`);
+  }
+  if (!client.isAuthenticated)
+    throw new RedisError(
+      'NOAUTH HELLO must be called with the client already authenticated, or with AUTH <user> <token>',
+    );
+  client.respVersion = version;
+  reply.respVersion = version;
+  // Six fields, and the empty list of modules.
+  reply.map(7);
+  reply.fields({
+    server: 'redis',
+    version: REDIS_VERSION,
+    proto: version,
+    id: client.id,
+    mode: server.mode,
+    role: 'master',
+  });
+  reply.bulk('modules');
+  reply.array(0);
+}

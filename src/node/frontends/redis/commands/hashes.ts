@@ -1,0 +1,266 @@
+/**
+ * Commands for hashes, which are maps in the store. A field is a register or a counter, as a string is (../strings/strings.ts).
+ * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
+ *
+ * Each entry is a `Command` (../execution/command.ts), usually made by `read`, `write` or `readAndWrite` below. Their first
+ * parameter is the arity. Argument 0 of a request is the command, and 1 is the key. A generator pauses at each `yield`,
+ * so that other clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
+ *
+ * Redis sends bytes. `request.name(i)` converts argument `i` to a field name of the store, and `bytesOfName` converts
+ * it back. `storedValueOf` and `textOf` do the same for values.
+ */
+import { LARGE_BYTES } from '../../../../base/encoded-items.js';
+import type { ExpiryOptions } from '../../../../base/expiry-time.js';
+import { LATER, listInSteps, type Steps } from '../../../../base/steps.js';
+import { map as mapType } from '../../../../crdt/map.js';
+import type { Engine } from '../../../../store/engine.js';
+import type { MapHandle } from '../../../../store/handles/map.js';
+import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
+import { replyInParts, replyTexts } from '../execution/long-replies.js';
+import { BY_NAMES, checkNames } from '../execution/long-requests.js';
+import { bytesOfName } from '../keys/names.js';
+import { RedisError } from '../resp/redis-error.js';
+import { randomItems } from '../containers/random-items.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+import type { Request } from '../resp/request.js';
+import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
+import { replyValues } from '../strings/several-values.js';
+import { checkValues, replyValue, type Text, textInSteps, textOf, storedValueOf } from '../strings/stored-text.js';
+import { addFloat, addTo, BOTH_COUNT } from '../strings/increments.js';
+import { checkType } from '../keys/types.js';
+
+/** The default `mergeNote`: the text in docs/build/redis.md on the outcome if two regions write concurrently. */
+const LAST_WINS = 'fields merge one by one; of each, the last write wins';
+
+export const HASHES: Commands = {
+  // HSET key field value [field value …]
+  hset: {
+    ...write(atLeast(4), (map, request, { store, reply }) =>
+      setFields(store, map, request, (created) => reply.integer(created)),
+    ),
+    splitting: { firstItem: 2, itemLength: 2, combine: 'sum', check: (_, part) => checkFields(part) },
+  },
+  hmset: {
+    ...write(atLeast(4), (map, request, { store, reply }) => setFields(store, map, request, () => reply.ok())),
+    splitting: { firstItem: 2, itemLength: 2, combine: 'last', check: (_, part) => checkFields(part) },
+  },
+  // HSETNX key field value
+  hsetnx: write(4, (map, request, { reply }) => {
+    const isAbsent = !map.has(request.name(2));
+    if (isAbsent) map.set(request.name(2), storedValueOf(request.bytesAt(3)));
+    reply.oneOrZero(isAbsent);
+  }),
+  // HINCRBY key field increment
+  hincrby: readAndWrite(
+    4,
+    (map, request, { store, reply }) => {
+      const field = request.name(2);
+      // `addTo` normally calls `increment`. Beyond ±2^53, where that would be inexact, it calls `replace` with the sum.
+      const change = {
+        increment: (n: number) => map.increment(field, n),
+        replace: (text: Buffer) => setField(store, map, field, text),
+      };
+      reply.integer(addTo(request.bigint(3), textOfField(map, field), change, 'ERR hash value is not an integer'));
+    },
+    BOTH_COUNT,
+  ),
+  hincrbyfloat: readAndWrite(4, (map, request, { store, reply }) => {
+    const field = request.name(2);
+    const n = request.float(3);
+    if (!Number.isFinite(n)) throw new RedisError('ERR value is NaN or Infinity');
+    const sum = addFloat(textOfField(map, field), n, 'ERR hash value is not a float');
+    setField(store, map, field, Buffer.from(sum));
+    reply.shortBulk(sum);
+  }),
+  hdel: {
+    arity: atLeast(3),
+    keys: ONE_KEY,
+    effects: ['write'],
+    mergeNote: 'removes the value that has arrived in this region; concurrent writes survive',
+    // Split a long request between any two fields, and add up the replies.
+    splitting: BY_NAMES,
+    *run({ store, reply }, request) {
+      const map = store.map(request.key(1));
+      // Check the length of all names first, so that an error leaves the hash unchanged.
+      checkNames(request, 2);
+      let count = 0;
+      for (const field of request.names(2)) {
+        if (!map.has(field)) continue;
+        yield* map.deleteInSteps(field);
+        count++;
+      }
+      reply.integer(count);
+    },
+  },
+  hget: read(3, (map, request, { reply }) => replyValue(reply, map.getInSteps(request.name(2)))),
+  hmget: {
+    ...read(atLeast(3), (map, request, context) =>
+      replyValues(context, request.names(2), (field) => map.getInSteps(field)),
+    ),
+    splitting: { firstItem: 2, combine: 'list' },
+  },
+  hexists: read(3, (map, request, { reply }) => reply.oneOrZero(map.has(request.name(2)))),
+  hstrlen: read(3, (map, request, { reply }) =>
+    reply.integer(Buffer.byteLength(textOfField(map, request.name(2)) ?? '')),
+  ),
+  hlen: read(2, (map, _, { reply }) => reply.integer(map.size())),
+  hkeys: read(2, function* (map, _, { reply }) {
+    yield* replyTexts(reply, yield* listInSteps(map.fieldsInSteps()), bytesOfName);
+  }),
+  hvals: read(2, function* (map, _, { reply }) {
+    yield* replyTexts(reply, yield* allEntries(map, reply), ([, value]) => value);
+  }),
+  hgetall: read(2, function* (map, _, { reply }) {
+    const fields = yield* allEntries(map, reply);
+    const begin = (): void => reply.map(fields.length);
+    yield* replyInParts(reply, fields, begin, ([name, value]) => {
+      reply.bulk(name);
+      reply.bulk(value);
+    });
+  }),
+  // HRANDFIELD key [count [WITHVALUES]]
+  hrandfield: read(atLeast(2), (map, request, { reply }) =>
+    randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(map, field) ?? '' }),
+  ),
+  // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
+  hscan: {
+    arity: atLeast(3),
+    keys: ONE_KEY,
+    effects: ['read'],
+    *run({ store, reply }, request) {
+      const key = request.key(1);
+      const map = store.map(key);
+      checkType(map);
+      const options = scanOptions(request, 2, 'novalues');
+      const page = yield* scanElements(store, mapType.tag, key, options);
+      const readValue = options.omitsValues ? undefined : (field: string): unknown => map.getInSteps(field);
+      yield* replyPage(reply, page, readValue);
+    },
+  },
+};
+
+type Run = (map: MapHandle, request: Request, context: Context) => Steps<void> | void;
+
+/** A command that reads the hash in argument 1. */
+function read(arity: number, run: Run): Command {
+  return {
+    arity,
+    keys: ONE_KEY,
+    effects: ['read'],
+    run: (context, request) => run(context.store.map(request.key(1)), request, context),
+  };
+}
+
+function write(arity: number, run: Run, mergeNote: string = LAST_WINS): Command {
+  return { ...read(arity, run), effects: ['write'], mergeNote };
+}
+
+/** A write whose reply reveals a value, so the client also needs the permission to read. */
+function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
+  return { ...write(arity, run, mergeNote), effects: ['read', 'write'] };
+}
+
+function textOfField(map: MapHandle, field: string): Text | undefined {
+  // Despite its name, `getInSteps` returns a register's value at once. It leaves a long value encoded, and `textOf`
+  // converts that form faster.
+  return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
+}
+
+/** All fields with their values. Errors: ERR as soon as they are too large for a reply. */
+function* allEntries(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: Text, value: Text])[]> {
+  const fields: (readonly [Text, Text])[] = [];
+  let bytes = 0;
+  for (const batch of map.entriesInSteps()) {
+    // LATER means that the store must finish other work first. An undefined batch is a pause without entries.
+    if (batch === LATER) {
+      yield LATER;
+      continue;
+    }
+    for (const [name, value] of batch ?? []) {
+      const text = (yield* textInSteps(value)) as Text;
+      bytes += text.length;
+      reply.checkRoom(bytes);
+      fields.push([bytesOfName(name), text]);
+      if (text.length > LARGE_BYTES) yield;
+    }
+    yield;
+  }
+  return fields;
+}
+
+/**
+ * Sets the pairs FIELD VALUE … after the key. The usual HSET completes at once, without a generator. But overwriting a
+ * field that holds a set can take long, so `setFieldsInSteps` takes over at the first such field.
+ */
+function setFields(
+  store: Engine,
+  map: MapHandle,
+  request: Request,
+  sendReply: (created: number) => void,
+): Steps<void> | void {
+  if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
+  checkFields(request);
+  let created = 0;
+  for (let i = 2; i < request.count; i += 2) {
+    const field = request.name(i);
+    const type = map.type(field);
+    if (type === 'set') return setFieldsInSteps(store, map, request, i, (more) => sendReply(created + more));
+    if (type === undefined) created++;
+    setField(store, map, field, request.bytesAt(i + 1), type);
+  }
+  return sendReply(created);
+}
+
+/** Checks the pairs FIELD VALUE … after the key. Errors: KEY_TOO_LONG, VALUE_TOO_LARGE. */
+function checkFields(request: Request): void {
+  checkNames(request, /* first */ 2, /* step */ 2);
+  checkValues(request, /* first */ 3, /* step */ 2);
+}
+
+/** Continues `setFields` at argument `from`. Pauses while it removes the elements of large sets. */
+function* setFieldsInSteps(
+  store: Engine,
+  map: MapHandle,
+  request: Request,
+  from: number,
+  sendReply: (created: number) => void,
+): Steps<void> {
+  let created = 0;
+  for (let i = from; i < request.count; i += 2) {
+    const field = request.name(i);
+    const type = map.type(field);
+    if (type === undefined) created++;
+    if (type !== 'set') {
+      setField(store, map, field, request.bytesAt(i + 1));
+      continue;
+    }
+    // Check the memory first, so that a refused write leaves the old set in place.
+    store.checkMemory();
+    const expiry = expiryToRestore(store, map);
+    yield* map.deleteInSteps(field);
+    // If the set was the only field, the key has vanished with it. Create the key again with its old expiry.
+    if (map.size() === 0) map.set(field, storedValueOf(request.bytesAt(i + 1)), expiry);
+    else setField(store, map, field, request.bytesAt(i + 1));
+  }
+  sendReply(created);
+}
+
+/** Replaces a field of any type. */
+function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array, type = map.type(field)): void {
+  if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
+  // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.
+  return store.transaction(() => {
+    const expiry = expiryToRestore(store, map);
+    map.delete(field);
+    map.set(field, storedValueOf(value), expiry);
+  });
+}
+
+/**
+ * Deleting the only field of a hash deletes the key and its expiry. Call this before such a deletion, to get the expiry
+ * that the next write must set again. Undefined if the hash has other fields or no expiry.
+ */
+function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
+  const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
+  return expireAt === undefined ? undefined : { expireAt };
+}

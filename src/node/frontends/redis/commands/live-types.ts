@@ -1,0 +1,213 @@
+/**
+ * Commands for data types that Redis lacks: gauges, presences, bounded counters and windows. Their names begin with
+ * `MG.`.
+ *
+ * A gauge is a sum, and a presence is a set of members, to which each connection contributes a *share*. The share is
+ * removed when the connection closes (service/shares.ts). `Shares.change` takes two callbacks: the first creates
+ * the share on its first use, and the second changes it.
+ *
+ * A bounded counter stays between a minimum and a maximum. A window counts events in buckets of time.
+ *
+ * The comment of each handler begins with the syntax of its arguments. Argument 0 is the command, and 1 is the key.
+ */
+import { MerganserError } from '../../../../base/error.js';
+import { listInSteps, type Steps } from '../../../../base/steps.js';
+import { Bounded } from '../../../../store/handles/bounded.js';
+import type { PresenceShare } from '../../../../store/handles/presence-share.js';
+import { RIGHTS_MS, RIGHTS_RETRY_MS } from '../../../cluster/waits.js';
+import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
+import { replyInParts } from '../execution/long-replies.js';
+import { bytesOfName } from '../keys/names.js';
+import { syntaxError, textOfError } from '../resp/redis-error.js';
+import type { Request } from '../resp/request.js';
+import { storedValueOf, textOf } from '../strings/stored-text.js';
+
+/** Values of `mergeNote`: texts for docs/build/redis.md on the outcome if several regions write concurrently. */
+const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
+const PRESENCE_NOTE = 'a member is present while any of its connections is';
+const BOUNDED_NOTE = 'the bounds hold for all regions together; each spends its own part';
+/** The default COUNT of MG.PRESENCE.MEMBERS. */
+const PAGE_SIZE = 1000;
+
+/** A command that changes a key, and replies with the number that `run` returns. */
+function numericWrite(mergeNote: string, run: (context: Context, request: Request) => number): Command {
+  return {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote,
+    run: (context, request) => context.reply.integer(run(context, request)),
+  };
+}
+
+function boundedWrite(method: 'increment' | 'decrement'): Command {
+  return {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOUNDED_NOTE,
+    run: (context, request) => addToBounded(context, request, method),
+  };
+}
+
+/** A command whose only argument is a key, and which replies with the number that `read` returns. */
+function numericRead(read: (context: Context, key: string) => number): Command {
+  return {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read'],
+    run: (context, request) => context.reply.integer(read(context, request.key(1))),
+  };
+}
+
+export const LIVE_TYPES: Commands = {
+  'mg.gauge.incr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, 1)),
+  'mg.gauge.decr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, -1)),
+  'mg.gauge.get': numericRead(({ store }, key) => store.gauge(key).value()),
+  'mg.presence.join': { ...numericWrite(PRESENCE_NOTE, join), arity: atLeast(3) },
+  'mg.presence.leave': { ...numericWrite(PRESENCE_NOTE, leave), arity: 3 },
+  'mg.presence.count': numericRead(({ store }, key) => store.presence(key).count()),
+  'mg.presence.members': { arity: atLeast(2), keys: ONE_KEY, effects: ['read'], run: members },
+  'mg.bounded.incr': boundedWrite('increment'),
+  'mg.bounded.decr': boundedWrite('decrement'),
+  'mg.bounded.get': numericRead(({ store }, key) => store.bounded(key).value()),
+  'mg.bounded.available': numericRead(({ store }, key) => store.bounded(key).available()),
+  'mg.window.add': { arity: atLeast(2), keys: ONE_KEY, effects: ['write'], mergeNote: 'both count', run: addToWindow },
+  'mg.window.sum': { arity: 3, keys: ONE_KEY, effects: ['read'], run: sumOfWindow },
+};
+
+/** KEY [n]. Changes the client's share. Replies with the sum of all shares. */
+function addToGauge({ store, keyspace, client }: Context, request: Request, sign: 1 | -1): number {
+  const key = request.key(1);
+  const { amount } = amountIn(request, []);
+  const gauge = store.gauge(key);
+  client.sharesAt(keyspace.gateway).change(
+    'gauge',
+    key,
+    () => gauge.newShare(),
+    (share) => share.add(sign * amount),
+  );
+  return gauge.value();
+}
+
+/** KEY MEMBER [data]. Replies with the number of members. */
+function join(context: Context, request: Request): number {
+  if (request.count > 4) throw syntaxError();
+  const data = request.count === 4 ? storedValueOf(request.bytesAt(3)) : {};
+  return changeMember(context, request, (share, member) => share.join(member, data));
+}
+
+/** KEY MEMBER. Replies with the number of members. */
+function leave(context: Context, request: Request): number {
+  return changeMember(context, request, (share, member) => share.leave(member));
+}
+
+function changeMember(
+  { store, keyspace, client }: Context,
+  request: Request,
+  change: (share: PresenceShare, member: string) => void,
+): number {
+  const key = request.key(1);
+  const presence = store.presence(key);
+  const member = request.name(2);
+  client.sharesAt(keyspace.gateway).change(
+    'presence',
+    key,
+    () => presence.newShare(),
+    (share) => {
+      const wasOwn = share.has(member);
+      change(share, member);
+      if (!wasOwn) keyspace.supersedeMember?.(key, member, client.identity);
+    },
+  );
+  return presence.count();
+}
+
+/** KEY [AFTER member] [COUNT n]. Replies with the members, by name, and their data. */
+function* members({ store, reply }: Context, request: Request): Steps<void> {
+  let after: string | undefined;
+  let count = PAGE_SIZE;
+  for (let i = 2; i < request.count; i += 2) {
+    if (i + 1 >= request.count) throw syntaxError();
+    const word = request.word(i);
+    if (word === 'after') after = request.name(i + 1);
+    else if (word === 'count') count = request.clamped(i + 1);
+    else throw syntaxError();
+  }
+  const page = yield* listInSteps(store.presence(request.key(1)).pageInSteps(after, count));
+  const begin = (): void => reply.map(page.length);
+  yield* replyInParts(reply, page, begin, ({ member, meta }) => {
+    reply.bulk(bytesOfName(member));
+    reply.bulk(textOf(meta));
+  });
+}
+
+/**
+ * KEY [n] [MIN n] [MAX n] [INITIAL n]. The first write defines the bounds. Replies with the new value.
+ *
+ * The distance to each bound is divided among the nodes as *rights* (escrow). If this node has too few rights, the
+ * command blocks and retries until other nodes have sent some. If the change would cross the bound itself, the command
+ * fails at once, because a wait would delay all later commands of the connection.
+ */
+function addToBounded(
+  { store, reply }: Context,
+  request: Request,
+  method: 'increment' | 'decrement',
+): Blocked | undefined {
+  const { amount, options } = amountIn(request, ['min', 'max', 'initial']);
+  const counter = store.bounded(request.key(1), options);
+  /** The error of the last attempt, which becomes the reply after a timeout. */
+  let refusal: MerganserError;
+  const attempt = (): boolean => {
+    try {
+      counter[method](amount);
+    } catch (error) {
+      const lacksRights = error instanceof MerganserError && error.code === 'INSUFFICIENT_RIGHTS';
+      if (!lacksRights || !Bounded.hasRoomFor(counter, method === 'increment' ? amount : -amount)) throw error;
+      refusal = error;
+      return false;
+    }
+    reply.integer(counter.value());
+    return true;
+  };
+  if (attempt()) return undefined;
+  return {
+    timeoutMs: RIGHTS_MS,
+    attempt,
+    replyTimeout: () => reply.error(textOfError(refusal)),
+    // Poll: each call of `changed` triggers another `attempt`.
+    watch(changed) {
+      const timer = setInterval(changed, RIGHTS_RETRY_MS);
+      return () => clearInterval(timer);
+    },
+  };
+}
+
+/** KEY [n] [BUCKET ms] [KEEP ms] */
+function addToWindow({ store, reply }: Context, request: Request): void {
+  const { amount, options } = amountIn(request, ['bucket', 'keep']);
+  store.window(request.key(1), options).add(amount);
+  reply.ok();
+}
+
+/** KEY ms. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
+function* sumOfWindow({ store, reply }: Context, request: Request): Steps<void> {
+  const now = Date.now();
+  reply.integer(yield* store.window(request.key(1)).sumInSteps(now - request.integer(2), now + 1));
+}
+
+/** Reads KEY [n] [OPTION n] …. The amount `n` is 1 if absent. Errors: ERR. */
+function amountIn(
+  request: Request,
+  optionNames: readonly string[],
+): { amount: number; options: Record<string, number> } {
+  const hasAmount = request.count > 2 && !optionNames.includes(request.word(2));
+  const amount = hasAmount ? request.integer(2) : 1;
+  const options: Record<string, number> = {};
+  for (let i = hasAmount ? 3 : 2; i < request.count; i += 2) {
+    const name = request.word(i);
+    if (!optionNames.includes(name) || i + 1 >= request.count) throw syntaxError();
+    options[name] = request.integer(i + 1);
+  }
+  return { amount, options };
+}

@@ -1,0 +1,190 @@
+/**
+ * Commands that execute scripts in Lua (scripts/scripts.ts). Each command in a script needs its own permissions.
+ *
+ * EVAL takes this path: `whenReady` waits until Lua can run, and starts the time limit. `scriptCommand` parses the
+ * arguments, and runs the script without a pause. Each `redis.call` in the script comes back to `commandCallerFor`.
+ */
+import { LATER, type Steps } from '../../../../base/steps.js';
+import {
+  atLeast,
+  type Command,
+  type Commands,
+  type Context,
+  countedKeys,
+  withSubcommands,
+} from '../execution/command.js';
+import { checkMaxMemory } from '../execution/full-memory.js';
+import { RedisError } from '../resp/redis-error.js';
+import { checkArgumentCount } from '../execution/request-limits.js';
+import type { Request } from '../resp/request.js';
+import { commandCallerFor } from '../execution/script-calls.js';
+import { flagsOf } from '../scripts/first-line.js';
+import type { ScriptCall } from '../scripts/interpreter.js';
+import type { ScriptRun } from '../scripts/scripts.js';
+
+/** A `mergeNote`: the text in docs/build/redis.md about the use of a command in several regions. */
+const RUNS_IN_ONE_REGION =
+  'the script runs in one region, and its effects merge with changes elsewhere like those of its commands';
+
+export const SCRIPTS: Commands = {
+  eval: scriptCommand(scriptBySource, { isReadOnly: false }),
+  evalsha: scriptCommand(scriptByHash, { isReadOnly: false }),
+  eval_ro: scriptCommand(scriptBySource, { isReadOnly: true }),
+  evalsha_ro: scriptCommand(scriptByHash, { isReadOnly: true }),
+  script: {
+    ...withSubcommands(() => SUBCOMMANDS),
+    isReady,
+    mergeNote: 'each node has its own scripts; clients send a missing one again',
+  },
+};
+
+/**
+ * SCRIPT KILL and FUNCTION KILL. A script blocks the node, so these commands can reach a running script only after it
+ * has exceeded `busy-reply-threshold`.
+ */
+export const KILL: Command = {
+  arity: 2,
+  run({ server, client, reply }) {
+    server.scripts.kill(client);
+    reply.ok();
+  },
+};
+
+const SUBCOMMANDS: Commands = {
+  load: {
+    arity: 3,
+    run: whenReady((context, request) => context.reply.bulk(cacheScript(context, request.bytesAt(2)))),
+  },
+  show: {
+    arity: 3,
+    run: whenReady(({ server, reply }, request) => reply.bulk(server.scripts.textOf(request.word(2)))),
+  },
+  exists: {
+    arity: atLeast(3),
+    run({ server, reply }, request) {
+      reply.array(request.count - 2);
+      for (let i = 2; i < request.count; i++) reply.oneOrZero(server.scripts.has(request.word(i)));
+    },
+  },
+  // For administrators only, because all clients of a node share its script cache.
+  flush: {
+    arity: atLeast(2),
+    isAdministrative: true,
+    run: whenReady(({ server, reply }, request) => {
+      if (!request.endsWithOptional(2, 'sync', 'async'))
+        throw new RedisError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
+      server.scripts.clear();
+      reply.ok();
+    }),
+  },
+  kill: KILL,
+};
+
+function scriptBySource(context: Context, request: Request): Callee {
+  return { hash: cacheScript(context, request.bytesAt(1)) };
+}
+
+function scriptByHash(_: Context, request: Request): Callee {
+  return { hash: request.word(1) };
+}
+
+/** The script or library function that a request executes. */
+export interface Callee {
+  /** The SHA-1 of the script or library. */
+  readonly hash: string;
+  readonly functionName?: string;
+  /** The flags of a function. Absent for a script, which declares its flags in a shebang line: `#!lua flags=…`. */
+  readonly flags?: readonly string[];
+}
+
+/**
+ * EVAL, FCALL and their variants: SCRIPT NUMKEYS KEY … ARG …
+ * @param find returns the script that argument 1 stands for
+ */
+export function scriptCommand(
+  find: (context: Context, request: Request, isReadOnly: boolean) => Callee,
+  { isReadOnly }: { readonly isReadOnly: boolean },
+): Command {
+  return {
+    arity: atLeast(3),
+    keys: countedKeys(2),
+    isReady,
+    // A script can write undeclared keys. `mayWriteAnyKey` makes it wait while another client has locked any key.
+    ...(isReadOnly ? {} : { mayWriteAnyKey: true, mergeNote: RUNS_IN_ONE_REGION }),
+    run: whenReady((context, request) => {
+      const { keys, parameters } = argumentsOfScript(request);
+      const { server, client, reply } = context;
+      const { database } = client;
+      const script = find(context, request, isReadOnly);
+      const flags = script.flags ?? flagsOf(server.scripts.textOf(script.hash));
+      const mustOnlyRead = isReadOnly || flags?.includes('no-writes') === true;
+      const allowsOom = flags?.includes('allow-oom') === true;
+      // As in Redis, above `maxmemory` a function or a script with a shebang is refused before it starts. A script
+      // without a shebang has no `flags`, and is refused only when it writes.
+      if (flags !== undefined && !mustOnlyRead && !allowsOom) checkMaxMemory(context);
+      const execute = commandCallerFor(context, mustOnlyRead);
+      client.ignoresMaxMemory = allowsOom;
+      try {
+        server.scripts.run(client.credential, { ...script, keys, parameters, execute }, reply);
+      } finally {
+        // SELECT in a script applies to the script only.
+        client.select(database);
+        client.ignoresMaxMemory = false;
+      }
+    }),
+  };
+}
+
+/** Reads NUMKEYS KEY … ARG …. Errors: ERR. */
+function argumentsOfScript(request: Request): Pick<ScriptCall, 'keys' | 'parameters'> {
+  checkArgumentCount(request);
+  const keyCount = request.integer(2);
+  if (keyCount < 0) throw new RedisError("ERR Number of keys can't be negative");
+  const firstKey = 3;
+  const length = request.count - firstKey;
+  if (keyCount > length) throw new RedisError("ERR Number of keys can't be greater than number of args");
+  const texts = Array.from({ length }, (_, i) => request.bytesAt(firstKey + i));
+  return { keys: texts.slice(0, keyCount), parameters: texts.slice(keyCount) };
+}
+
+/** Adds a script to the cache, and returns its SHA-1. Errors: ERR if the script is invalid. */
+function cacheScript({ server, client }: Context, source: Buffer): string {
+  // Called only for its errors: it refuses an invalid first line.
+  flagsOf(source);
+  return server.scripts.add(client.credential, source);
+}
+
+/**
+ * Whether a script can run. A script cannot wait, so Lua must be loaded, and no large transfer from another node (the
+ * `overlay`) may still be merging.
+ */
+export function isReady({ server, store }: Context): boolean {
+  // With partitions, the libraries of functions are in another store than the keys.
+  return server.scripts.isReady() && (store.replica.overlay ?? server.keyspace.store.replica.overlay) === undefined;
+}
+
+/**
+ * Returns a `Command.run` that waits for `isReady`, and then calls `execute` under the time limit for scripts. The
+ * client needs a permission for at least one key, because even a script without commands can block the node.
+ */
+export function whenReady(execute: (context: Context, request: Request) => void): Command['run'] {
+  const run = (context: Context, request: Request): void => {
+    context.client.permissions.checkAny(['read', 'write', 'delete']);
+    const { server, client, store } = context;
+    // `store.dot` advances with each local write.
+    const lastWrite = store.dot;
+    const scriptRun: ScriptRun = {
+      credential: client.credential,
+      hasWritten: () => store.dot !== lastWrite,
+      busyAfterMs: server.settings.busyAfterMs,
+      answerOthers: () => server.clients.forEach(({ connection }) => connection.answerWhileBusy()),
+    };
+    server.scripts.withinLimit(scriptRun, () => execute(context, request));
+  };
+  function* wait(context: Context, request: Request): Steps<void> {
+    while (!isReady(context)) yield LATER;
+    run(context, request);
+  }
+  // Copy a request that must wait, because the parser reuses its `Request` object.
+  return (context, request) => (isReady(context) ? run(context, request) : wait(context, request.copy()));
+}

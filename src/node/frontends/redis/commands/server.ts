@@ -1,0 +1,253 @@
+/**
+ * Commands with which clients and tools examine the server.
+ *
+ * Each entry is a `Command` (../execution/command.ts). Argument 0 is the name of the command, and `arity` includes it.
+ * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/build/redis.md on
+ * how the command differs from Redis.
+ */
+import type { Gateway } from '../../sdk/gateway.js';
+import {
+  atLeast,
+  type Blocked,
+  type Command,
+  type Commands,
+  type Context,
+  KEY_OF_SUBCOMMAND,
+  withSubcommands,
+} from '../execution/command.js';
+import { infoText } from '../server/info.js';
+import { bytesOfName } from '../keys/names.js';
+import { RedisError } from '../resp/redis-error.js';
+import type { Request } from '../resp/request.js';
+import { REDIS_VERSION } from '../server/redis-version.js';
+import { COMMAND } from './command-info.js';
+
+export const SERVER: Commands = {
+  info: {
+    arity: atLeast(1),
+    // Served even while the node starts, because client libraries check the field `loading` before other commands.
+    isAlwaysServed: true,
+    run({ server, reply, client: { permissions } }, request) {
+      const wanted = Array.from({ length: request.count - 1 }, (_, i) => request.word(i + 1));
+      reply.bulk(infoText(server, REDIS_VERSION, { wanted, mayMonitor: permissions.mayMonitor }));
+    },
+  },
+  wait: {
+    arity: 3,
+    mergeNote: 'returns when so many other regions have all writes of this node',
+    run: waitForRegions,
+  },
+  time: {
+    arity: 1,
+    run({ reply }) {
+      const now = Date.now();
+      const seconds = Math.floor(now / 1000);
+      const microseconds = (now % 1000) * 1000;
+      reply.bulks([`${seconds}`, `${microseconds}`]);
+    },
+  },
+  role: {
+    arity: 1,
+    run({ reply }) {
+      // Every node appears as a master with the replication offset 0 and no replicas.
+      reply.array(3);
+      reply.bulk('master');
+      reply.integer(0);
+      reply.array(0);
+    },
+  },
+  config: withSubcommands(() => CONFIG),
+  command: COMMAND,
+  object: withSubcommands(() => OBJECT),
+  slowlog: withSubcommands(() => SLOWLOG),
+  latency: withSubcommands(() => LATENCY),
+  module: withSubcommands(() => MODULE),
+  save: refused('a node with `--data` saves all the time, and `merganser backup` writes a backup'),
+  shutdown: refused('the signal SIGTERM stops a node'),
+};
+
+/** Builds a command that always fails. `remedy` explains how to do the same thing with Merganser. */
+function refused(remedy: string): Command {
+  return {
+    arity: atLeast(1),
+    isAdministrative: true,
+    // Not allowed in transactions and scripts.
+    mustRunAlone: true,
+    mergeNote: `always refused: ${remedy}`,
+    run(_, request) {
+      throw new RedisError(`ERR ${request.word(0).toUpperCase()} is not supported: ${remedy}`);
+    },
+  };
+}
+
+/**
+ * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node. With
+ * partitions, only those count that the client has used.
+ *
+ * The command blocks: the connection calls `attempt` now and whenever `watch` reports a change, until it returns true.
+ * If the timeout comes first, the connection calls `replyTimeout`.
+ */
+function waitForRegions({ server, route, client, reply }: Context, request: Request): Blocked {
+  const wanted = request.integer(1);
+  const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
+  if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
+  const used = (): Gateway[] => [server.keyspace, ...(route?.used() ?? [])].map(({ gateway }) => gateway);
+  // The sequence number of the latest write in each store. The map is weak, because a copy may be dropped meanwhile.
+  const lastWrites = new WeakMap(used().map((gateway) => [gateway, gateway.store.dot]));
+  let ofMoved = Number.POSITIVE_INFINITY;
+  const count = (): number => {
+    ofMoved = Math.min(ofMoved, route?.takeRegionsOfMoved() ?? ofMoved);
+    return Math.min(ofMoved, ...used().map((gateway) => gateway.countRegionsWith(lastWrites.get(gateway) as number)));
+  };
+  const replyCount = (): void => reply.integer(count());
+  return {
+    timeoutMs,
+    attempt() {
+      const isDone = count() >= wanted;
+      if (isDone) replyCount();
+      else if (ofMoved < wanted)
+        throw new RedisError(
+          `ERR WRONG_NODE a partition has moved when ${ofMoved} other regions had its writes; they still replicate, but this node cannot confirm that`,
+        );
+      return isDone;
+    },
+    replyTimeout: replyCount,
+    watch(changed) {
+      const waiter = { becameDurable: changed };
+      // Calls `changed` once `wanted` regions have the writes. The last two arguments are only passed back to the
+      // waiter. SDK connections use them to identify their writes; WAIT does not need them.
+      for (const gateway of used()) gateway.awaitDurability(wanted, waiter, 0, 0);
+      client.onUsedCopyEnd = changed;
+      return () => {
+        client.onUsedCopyEnd = undefined;
+        for (const gateway of used()) gateway.forgetDurability(waiter);
+      };
+    },
+  };
+}
+
+const CONFIG: Commands = {
+  get: {
+    arity: atLeast(3),
+    *run({ server, reply }, request) {
+      const found = new Map<string, string>();
+      for (let i = 2; i < request.count; i++) {
+        for (const [name, value] of server.settings.matching(request.word(i))) found.set(name, value);
+        yield;
+      }
+      reply.map(found.size);
+      reply.fields(Object.fromEntries(found));
+    },
+  },
+  set: {
+    arity: atLeast(4),
+    isAdministrative: true,
+    run({ server, reply }, request) {
+      if (request.count % 2 !== 0) throw new RedisError("ERR wrong number of arguments for 'config|set' command");
+      const wanted = new Map<string, string>();
+      for (let i = 2; i < request.count; i += 2) {
+        if (wanted.has(request.word(i)))
+          throw new RedisError(
+            `ERR CONFIG SET failed (possibly related to argument '${request.word(i)}') - duplicate parameter`,
+          );
+        wanted.set(request.word(i), request.text(i + 1));
+      }
+      server.settings.change(wanted);
+      reply.ok();
+    },
+  },
+  resetstat: {
+    arity: 2,
+    isAdministrative: true,
+    run({ server, reply }) {
+      server.resetStatistics();
+      reply.ok();
+    },
+  },
+};
+
+/** A node keeps no reference counts or access statistics, so those subcommands reply with constants. */
+const OBJECT: Commands = {
+  encoding: keySubcommand(({ reply }, type) => reply.bulk(ENCODINGS[type] ?? type)),
+  refcount: keySubcommand(({ reply }) => reply.integer(1)),
+  idletime: keySubcommand(({ reply }) => reply.integer(0)),
+  freq: keySubcommand(({ reply }) => reply.integer(0)),
+};
+
+/** Commands that SLOWLOG GET lists by default. */
+const DEFAULT_SLOWLOG_ENTRIES = 10;
+
+/** The slow log of the node, with commands of all clients. */
+const SLOWLOG: Commands = {
+  get: {
+    arity: atLeast(2),
+    isAdministrative: true,
+    run({ server, reply }, request) {
+      // `commands` has the newest entry first. `count` includes the entries that were dropped, so it is the newest ID.
+      const { count, commands } = server.gateway.slowLog.status;
+      const wanted = request.count > 2 ? request.clamped(2) : DEFAULT_SLOWLOG_ENTRIES;
+      if (wanted < -1) throw new RedisError('ERR count should be greater than or equal to -1');
+      const shown = commands.slice(0, wanted < 0 ? commands.length : wanted);
+      reply.array(shown.length);
+      for (const [i, { at, durationMs, method, key, from }] of shown.entries()) {
+        // ID, Unix time, duration in microseconds, arguments, and the client's address and name.
+        reply.array(6);
+        reply.integer(count - i);
+        reply.integer(Math.floor(at / 1000));
+        reply.integer(Math.round(durationMs * 1000));
+        reply.bulks(key === '' ? [method] : [method, bytesOfName(key)]);
+        reply.bulk(from);
+        reply.bulk('');
+      }
+    },
+  },
+  len: {
+    arity: 2,
+    isAdministrative: true,
+    run: ({ server, reply }) => reply.integer(server.gateway.slowLog.status.commands.length),
+  },
+  reset: {
+    arity: 2,
+    isAdministrative: true,
+    run({ server, reply }) {
+      server.gateway.slowLog.clear();
+      reply.ok();
+    },
+  },
+};
+
+/** Stubs that report no samples. A node exposes its latency in other ways (docs/operate/monitoring.md). */
+const LATENCY: Commands = {
+  latest: { arity: 2, run: ({ reply }) => reply.array(0) },
+  history: { arity: 3, run: ({ reply }) => reply.array(0) },
+  reset: { arity: atLeast(2), run: ({ reply }) => reply.integer(0) },
+};
+
+/** Tools call MODULE LIST to detect features. The list is empty, because a node cannot load Redis modules. */
+const MODULE: Commands = {
+  list: { arity: 2, run: ({ reply }) => reply.array(0) },
+};
+
+/** Type of the store → the name of a similar encoding of Redis, which tools show. */
+const ENCODINGS: Readonly<Record<string, string>> = {
+  register: 'raw',
+  counter: 'int',
+  map: 'hashtable',
+  set: 'hashtable',
+  sorted: 'skiplist',
+  stream: 'stream',
+};
+
+/** A subcommand about one key. It replies with null if the key does not exist. */
+function keySubcommand(show: (context: Context, type: string) => void): Command {
+  return {
+    arity: 3,
+    keys: KEY_OF_SUBCOMMAND,
+    effects: ['read'],
+    run(context, request: Request) {
+      const type = context.store.type(request.key(2));
+      if (type === undefined) context.reply.null();
+      else show(context, type);
+    },
+  };
+}

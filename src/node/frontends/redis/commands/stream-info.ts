@@ -1,0 +1,275 @@
+/**
+ * XINFO: describes a stream, its consumer groups (stream-groups.ts) and their consumers.
+ *
+ * Replies can be long, so the commands are generators that pause at each `yield`, while other clients run.
+ * `writeInParts` and `replyInParts` collect a reply across these pauses. `reply.map(n)` announces n pairs of a name and
+ * a value, and the following calls must write exactly that many.
+ */
+import { forEachInSteps, listInSteps, type Steps } from '../../../../base/steps.js';
+import { FIRST_ID } from '../../../../crdt/stream-id.js';
+import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
+import type { Progress } from '../../../../store/handles/group-progress.js';
+import type { Consumer, PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
+import type { Stream } from '../../../../store/handles/stream.js';
+import {
+  atLeast,
+  type Command,
+  type Commands,
+  type Context,
+  KEY_OF_SUBCOMMAND,
+  withSubcommands,
+} from '../execution/command.js';
+import { replyInParts, writeInParts, writeItems } from '../execution/long-replies.js';
+import { bytesOfName } from '../keys/names.js';
+import { RedisError, syntaxError } from '../resp/redis-error.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+import type { Request } from '../resp/request.js';
+import { countUpTo } from '../streams/stream-arguments.js';
+import { replyEntry, writeEntries } from '../streams/stream-entries.js';
+import { checkType } from '../keys/types.js';
+import { groupOf } from './stream-groups.js';
+
+/** Redis keeps this many entries per node of a radix tree. There is no such tree here, so XINFO simulates its size. */
+const ENTRIES_PER_NODE = 100;
+/** The length of the lists in XINFO STREAM FULL without the option COUNT. */
+const DEFAULT_FULL_COUNT = 10;
+
+export const STREAM_INFO: Commands = {
+  xinfo: withSubcommands(() => XINFO),
+};
+
+const XINFO: Commands = {
+  stream: xinfoSubcommand(atLeast(3), (stream, request, context) =>
+    writeInParts(context.reply, streamInfo(stream, request, context)),
+  ),
+  groups: xinfoSubcommand(3, function* (stream, _, { reply }) {
+    const groups = yield* mapGroups(stream, summarizeGroup);
+    const begin = (): void => reply.array(groups.length);
+    yield* replyInParts(reply, groups, begin, ({ name, last, read, lag, consumerCount, pendingCount }) => {
+      reply.map(6);
+      reply.bulk('name');
+      reply.bulk(bytesOfName(name));
+      reply.fields({ consumers: consumerCount, pending: pendingCount, 'last-delivered-id': last });
+      replyProgress(reply, read, lag);
+    });
+  }),
+  consumers: xinfoSubcommand(4, function* (stream, request, context) {
+    const { reply, store } = context;
+    const group = groupOf(context, stream, request);
+    const consumers = yield* listInSteps(group.consumersInSteps());
+    const counts = yield* group.countPendingInSteps();
+    const now = store.replica.clock.wall;
+    const begin = (): void => reply.array(consumers.length);
+    yield* replyInParts(reply, consumers, begin, ({ name, seenAt, activeAt }) => {
+      reply.map(4);
+      reply.bulk('name');
+      reply.bulk(bytesOfName(name));
+      reply.fields({
+        pending: counts.get(name) ?? 0,
+        idle: Math.max(0, Math.round(now - seenAt)),
+        inactive: activeAt === undefined ? -1 : Math.max(0, Math.round(now - activeAt)),
+      });
+    });
+  }),
+};
+
+interface GroupSummary {
+  readonly name: string;
+  /** The largest ID that was delivered. */
+  readonly last: string;
+  /** Number of entries that were delivered, including removed ones; undefined if unknown. */
+  readonly read: number | undefined;
+  /** Number of entries that were not delivered. */
+  readonly lag: number;
+  readonly consumerCount: number;
+  readonly pendingCount: number;
+}
+
+interface GroupDescription extends GroupSummary {
+  readonly consumers: readonly Consumer[];
+  readonly pending: readonly PendingEntry[];
+  /** The same entries, by the name of their consumer. */
+  readonly pendingOf: ReadonlyMap<string, readonly PendingEntry[]>;
+}
+
+function* mapGroups<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => Steps<T>): Steps<T[]> {
+  const groups: T[] = [];
+  for (const name of stream.groups()) {
+    const group = stream.group(name);
+    // Another client may have destroyed the group during a pause.
+    if (group.exists()) groups.push(yield* describe(stream, group));
+    yield;
+  }
+  return groups;
+}
+
+/** Describes a group for XINFO STREAM FULL. The group must exist at the start, but may be destroyed during a pause. */
+function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
+  const summary = yield* summarizeGroup(stream, group);
+  const consumers = yield* listInSteps(group.consumersInSteps());
+  const pending = yield* listInSteps(group.pendingInSteps());
+  const pendingOf = new Map<string, PendingEntry[]>();
+  yield* forEachInSteps(pending, (entry) => {
+    const own = pendingOf.get(entry.consumer);
+    if (own === undefined) pendingOf.set(entry.consumer, [entry]);
+    else own.push(entry);
+  });
+  return { ...summary, consumers, pending, pendingOf };
+}
+
+/**
+ * Summarizes a group for XINFO GROUPS. Monitoring tools poll that command, so consumers and pending entries are only
+ * counted, not listed. The group must exist at the start.
+ */
+function* summarizeGroup(stream: Stream, group: StreamGroup): Steps<GroupSummary> {
+  const progressAtStart = group.progress() as Progress;
+  const late = yield* group.lateInSteps();
+  // Use the earlier progress if another client has destroyed the group during a pause.
+  const { start, last, read } = group.progress() ?? progressAtStart;
+  // The lag includes the entries after `last`, and undelivered earlier ones that arrived late from other regions.
+  const lag = stream.size() - countUpTo(stream, last) + late.length;
+  const entriesAdded = stream.size() + stream.history().removed;
+  // `start` is the ID at which the group was created or last repositioned.
+  const hasDelivered = last !== start;
+  return {
+    name: group.name,
+    last,
+    // The stored `read` is the initial value (ENTRIESREAD). Deliveries do not update it, so derive it from the lag.
+    read: hasDelivered ? entriesAdded - lag : read,
+    lag,
+    consumerCount: group.countConsumers(),
+    pendingCount: group.size(),
+  };
+}
+
+function replyProgress(reply: ReplyWriter, read: number | undefined, lag: number): void {
+  reply.bulk('entries-read');
+  if (read === undefined) reply.null();
+  else reply.integer(read);
+  reply.fields({ lag });
+}
+
+/** A subcommand that describes the stream in argument 2. Errors: WRONGTYPE, ERR if the key does not exist. */
+function xinfoSubcommand(
+  arity: number,
+  show: (stream: Stream, request: Request, context: Context) => Steps<void>,
+): Command {
+  return {
+    arity,
+    keys: KEY_OF_SUBCOMMAND,
+    effects: ['read'],
+    run(context, request) {
+      const stream = context.store.stream(request.key(2));
+      checkType(stream);
+      if (context.store.type(stream.key) === undefined) throw new RedisError('ERR no such key');
+      return show(stream, request, context);
+    },
+  };
+}
+
+/** XINFO STREAM KEY [FULL [COUNT n]] */
+function* streamInfo(stream: Stream, request: Request, { reply }: Context): Steps<void> {
+  if (request.count === 3) yield* writeSummary(reply, stream);
+  else yield* writeFull(reply, stream, parseFullLimit(request));
+}
+
+/** Reads FULL [COUNT n], and returns the longest length of each list. Errors: ERR. */
+function parseFullLimit(request: Request): number {
+  if (request.word(3) !== 'full') throw syntaxError();
+  if (request.count === 4) return DEFAULT_FULL_COUNT;
+  if (request.word(4) !== 'count' || request.count !== 6) throw syntaxError();
+  const count = request.clamped(5);
+  if (count === 0) return Number.MAX_SAFE_INTEGER;
+  return count < 0 ? DEFAULT_FULL_COUNT : count;
+}
+
+function* writeSummary(reply: ReplyWriter, stream: Stream): Steps<void> {
+  const firstEntry = beginStreamInfo(reply, stream, /* furtherPairs */ 3);
+  reply.fields({ groups: stream.groups().length });
+  const [lastEntry] = stream.last(1);
+  yield* writeNamedEntry(reply, 'first-entry', firstEntry);
+  yield* writeNamedEntry(reply, 'last-entry', lastEntry);
+}
+
+function* writeFull(reply: ReplyWriter, stream: Stream, limit: number): Steps<void> {
+  const entries = yield* listInSteps(stream.rangeInSteps(0, limit));
+  const groups = yield* mapGroups(stream, describeGroup);
+  beginStreamInfo(reply, stream, /* furtherPairs */ 2);
+  reply.bulk('entries');
+  yield* writeEntries(reply, entries);
+  reply.bulk('groups');
+  reply.array(groups.length);
+  for (const group of groups) yield* writeGroup(reply, group, limit);
+}
+
+/** Writes the pairs with which both forms of XINFO STREAM begin. Returns the first entry of the stream. */
+function beginStreamInfo(reply: ReplyWriter, stream: Stream, furtherPairs: number): StreamEntry | undefined {
+  const { last, deleted, removed } = stream.history();
+  const size = stream.size();
+  const [first] = stream.after(FIRST_ID, 1);
+  const nodes = Math.ceil(size / ENTRIES_PER_NODE);
+  reply.map(7 + furtherPairs);
+  reply.fields({
+    length: size,
+    'radix-tree-keys': nodes,
+    'radix-tree-nodes': nodes + 1,
+    'last-generated-id': last,
+    'max-deleted-entry-id': deleted,
+    'entries-added': size + removed,
+    'recorded-first-entry-id': first?.id ?? FIRST_ID,
+  });
+  return first;
+}
+
+function* writeNamedEntry(reply: ReplyWriter, name: string, entry: StreamEntry | undefined): Steps<void> {
+  reply.bulk(name);
+  if (entry === undefined) return reply.null();
+  const stepsOfLongEntry = replyEntry(reply, entry.id, entry.value);
+  if (stepsOfLongEntry !== undefined) yield* stepsOfLongEntry;
+}
+
+/**
+ * Writes a group for XINFO STREAM FULL. "PEL" is Redis' word for the list of pending entries.
+ * @param limit the most pending entries in each list
+ */
+function* writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number): Steps<void> {
+  const { name, last, read, lag, consumers, pending, pendingOf } = group;
+  reply.map(7);
+  reply.bulk('name');
+  reply.bulk(bytesOfName(name));
+  reply.fields({ 'last-delivered-id': last });
+  replyProgress(reply, read, lag);
+  reply.fields({ 'pel-count': pending.length });
+  yield* writePending(reply, pending.slice(0, limit), { hasConsumer: true });
+  reply.bulk('consumers');
+  reply.array(consumers.length);
+  for (const { name: consumer, seenAt, activeAt } of consumers) {
+    const own = pendingOf.get(consumer) ?? [];
+    reply.map(5);
+    reply.bulk('name');
+    reply.bulk(bytesOfName(consumer));
+    reply.fields({
+      'seen-time': Math.round(seenAt),
+      'active-time': Math.round(activeAt ?? -1),
+      'pel-count': own.length,
+    });
+    yield* writePending(reply, own.slice(0, limit), { hasConsumer: false });
+    yield;
+  }
+}
+
+function writePending(
+  reply: ReplyWriter,
+  pending: readonly PendingEntry[],
+  { hasConsumer }: { readonly hasConsumer: boolean },
+): Steps<void> {
+  reply.bulk('pending');
+  const begin = (): void => reply.array(pending.length);
+  return writeItems(reply, pending, begin, ({ id, consumer, deliveredAt, deliveries }) => {
+    reply.array(hasConsumer ? 4 : 3);
+    reply.bulk(id);
+    if (hasConsumer) reply.bulk(bytesOfName(consumer));
+    reply.integer(Math.round(deliveredAt));
+    reply.integer(deliveries);
+  });
+}

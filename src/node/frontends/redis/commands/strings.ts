@@ -1,0 +1,413 @@
+/**
+ * Redis commands for strings. `context.strings` (../strings/strings.ts) maps their values to the data types of the store.
+ *
+ * Each entry is a `Command` (../execution/command.ts). Argument 0 is the name of the command. The less obvious fields are:
+ *
+ *   effects        the permissions that the client needs for each key. Setting an expiry counts as 'delete'
+ *   runQuickly     a fast path that works on the raw bytes of the request. If it returns false, `run` is called
+ *   handsOutData   marks a write that also replies with stored data; transactions need this when memory is short
+ *   splitting      how a very long request is cut into short ones, and how their replies are combined
+ *   mergeNote      text for docs/build/redis.md: the outcome if two regions ("both") run the command concurrently
+ */
+import { ANY_INTEGER, ANY_STRING } from '../../../../base/bytes.js';
+import { EncodedPrimitive } from '../../../../base/encoded-primitive.js';
+import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
+import type { Steps } from '../../../../base/steps.js';
+import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
+import {
+  type Expiry,
+  MILLISECONDS,
+  PAST,
+  positiveExpiryIn,
+  SECONDS,
+  type TimeUnit,
+  UNITS,
+} from '../keys/expiry-options.js';
+import { RedisError, syntaxError } from '../resp/redis-error.js';
+import { checkKeyCount } from '../execution/request-limits.js';
+import type { Request } from '../resp/request.js';
+import { checkKeys } from '../execution/request-keys.js';
+import { replyValues } from '../strings/several-values.js';
+import { editableCopy } from '../strings/string-edits.js';
+import { checkValues, replyValue } from '../strings/stored-text.js';
+import { addFloat, BOTH_COUNT } from '../strings/increments.js';
+import { isString } from '../strings/strings.js';
+
+/** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
+const readValue = new EncodedPrimitive();
+const LAST_WINS = 'the last write wins';
+/** Keys with a value: KEY VALUE KEY VALUE … */
+const PAIRS = { first: 1, last: -1, step: 2 } as const;
+
+export const STRINGS: Commands = {
+  get: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read'],
+    runQuickly: getQuickly,
+    // `lazyValue` leaves a long value encoded, and `replyValue` converts it.
+    run: ({ strings, reply }, request) => replyValue(reply, strings.lazyValue(request.key(1))),
+  },
+  set: {
+    arity: atLeast(3),
+    keys: ONE_KEY,
+    effects: ['write'],
+    handsOutData: (request) => request.hasWord('get', FIRST_SET_OPTION),
+    mergeNote: LAST_WINS,
+    runQuickly: setQuickly,
+    run: set,
+  },
+  setnx: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['write'],
+    mergeNote: 'both may succeed; the last write wins',
+    run({ store, strings, reply }, request) {
+      const key = request.key(1);
+      const isAbsent = store.type(key) === undefined;
+      if (isAbsent) strings.set(key, request.bytesAt(2));
+      reply.oneOrZero(isAbsent);
+    },
+  },
+  setex: { arity: 4, keys: ONE_KEY, effects: ['write', 'delete'], mergeNote: LAST_WINS, run: setExpiring(SECONDS) },
+  psetex: {
+    arity: 4,
+    keys: ONE_KEY,
+    effects: ['write', 'delete'],
+    mergeNote: LAST_WINS,
+    run: setExpiring(MILLISECONDS),
+  },
+  getset: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    handsOutData: true,
+    mergeNote: LAST_WINS,
+    run({ strings, reply }, request) {
+      const key = request.key(1);
+      reply.bulk(strings.get(key));
+      strings.set(key, request.bytesAt(2));
+    },
+  },
+  getdel: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read', 'delete'],
+    handsOutData: true,
+    mergeNote: 'both may return the value',
+    run({ strings, reply }, request) {
+      const key = request.key(1);
+      const value = strings.get(key);
+      reply.bulk(value);
+      if (value !== undefined) strings.delete(key);
+    },
+  },
+  getex: {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    handsOutData: true,
+    mergeNote: 'the latest expiry wins',
+    run: getex,
+  },
+  mget: {
+    arity: atLeast(2),
+    keys: ALL_KEYS,
+    effects: ['read'],
+    splitting: { firstItem: 1, combine: 'list' },
+    run(context, request) {
+      const { store, strings } = context;
+      return replyValues(context, request.keys(1), (key) =>
+        isString(store.type(key)) ? strings.lazyValue(key) : undefined,
+      );
+    },
+  },
+  mset: {
+    arity: atLeast(3),
+    keys: PAIRS,
+    effects: ['write'],
+    mergeNote: LAST_WINS,
+    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkMsetPart },
+    run(context, request) {
+      checkPairs(request);
+      checkReplacements(context, request);
+      const [keys, texts] = pairsIn(request);
+      // A key may hold a large set or hash. `replace` first empties such keys in steps, and then runs the callback.
+      return context.strings.replace(keys, texts, () => {
+        context.strings.setAll(keys, texts);
+        context.reply.ok();
+      });
+    },
+  },
+  msetnx: {
+    arity: atLeast(3),
+    keys: PAIRS,
+    effects: ['write'],
+    mergeNote: 'both may succeed; the last write wins',
+    *run(context, request) {
+      checkPairs(request);
+      checkKeyCount('MSETNX', (request.count - 1) / 2);
+      const [keys, texts] = pairsIn(request);
+      const exists = (key: string): boolean => context.store.type(key) !== undefined;
+      // Large expired keys must be removed in steps first. That pauses, so check again afterwards that no key exists.
+      const removal = context.store.removeBeforeCreation(keys);
+      if (removal !== undefined && !keys.some(exists)) yield* removal;
+      const isAnyThere = keys.some(exists);
+      if (!isAnyThere) context.strings.setAll(keys, texts);
+      context.reply.oneOrZero(!isAnyThere);
+    },
+  },
+  incr: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOTH_COUNT,
+    runQuickly: addQuickly(1),
+    run: add(() => 1n),
+  },
+  decr: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOTH_COUNT,
+    runQuickly: addQuickly(-1),
+    run: add(() => -1n),
+  },
+  incrby: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOTH_COUNT,
+    run: add((request) => request.bigint(2)),
+  },
+  decrby: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOTH_COUNT,
+    run: add((request) => -request.bigint(2)),
+  },
+  incrbyfloat: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: LAST_WINS,
+    run({ strings, reply }, request) {
+      const key = request.key(1);
+      const sum = addFloat(strings.get(key), request.float(2));
+      strings.setKeepingExpiry(key, Buffer.from(sum));
+      reply.shortBulk(sum);
+    },
+  },
+  append: {
+    arity: 3,
+    keys: ONE_KEY,
+    effects: ['write'],
+    mergeNote: LAST_WINS,
+    run({ strings, reply }, request) {
+      const key = request.key(1);
+      const before = strings.bytes(key);
+      const value = editableCopy(before, before.length + request.length(2));
+      value.set(request.bytesAt(2), before.length);
+      strings.setKeepingExpiry(key, value);
+      reply.integer(value.length);
+    },
+  },
+  strlen: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read'],
+    run: ({ strings, reply }, request) => reply.integer(strings.bytes(request.key(1)).length),
+  },
+  getrange: { arity: 4, keys: ONE_KEY, effects: ['read'], run: getRange },
+  substr: { arity: 4, keys: ONE_KEY, effects: ['read'], run: getRange },
+  setrange: { arity: 4, keys: ONE_KEY, effects: ['write'], mergeNote: LAST_WINS, run: setRange },
+};
+
+/**
+ * The fast path of GET: copies the stored bytes into the reply. All fast paths use `store.byteKeys`, which finds a key
+ * by its bytes. That works only for a *plain* key, which needs neither a database prefix nor escaping.
+ */
+function getQuickly({ store, reply }: Context, request: Request): boolean {
+  if (!request.isPlainKey(1)) return false;
+  const isThere = store.byteKeys.read(request.bytes, request.start(1), request.end(1), readValue);
+  // Undefined means that the fast path cannot read this key. Returning false falls back to `run`.
+  if (isThere === undefined) return false;
+  if (!isThere) reply.null();
+  else if (readValue.kind === ANY_STRING) reply.bulkPart(readValue.bytes, readValue.start, readValue.end);
+  else if (readValue.kind === ANY_INTEGER) reply.bulk(`${readValue.number}`);
+  else return false;
+  return true;
+}
+
+/** The fast path of SET KEY VALUE, without options. */
+function setQuickly({ store, reply, server }: Context, request: Request): boolean {
+  if (request.count !== 3 || !request.isPlainKey(1)) return false;
+  const { bytes } = request;
+  // Each write needs a timestamp. Only the first SET of a batch of requests reads the clock; the others reuse its time.
+  const { hasReadClock } = server;
+  if (!store.byteKeys.setText(bytes, request.start(1), request.end(1), request.start(2), request.end(2), hasReadClock))
+    return false;
+  server.hasReadClock = true;
+  reply.ok();
+  return true;
+}
+
+/** The fast path of INCR and DECR. */
+function addQuickly(n: number) {
+  return ({ store, reply }: Context, request: Request): boolean => {
+    if (!request.isPlainKey(1)) return false;
+    const sum = store.byteKeys.increment(request.bytes, request.start(1), request.end(1), n);
+    if (sum === undefined) return false;
+    reply.integer(sum);
+    return true;
+  };
+}
+
+/** The position of the first option in SET KEY VALUE …. */
+const FIRST_SET_OPTION = 3;
+const SET_FLAGS = ['nx', 'xx', 'get', 'keepttl'];
+
+/** Reads the options of SET. `flags` has those without an argument, in lower case. Errors: ERR. */
+function parseSetOptions(
+  request: Request,
+  store: Context['store'],
+): { readonly flags: ReadonlySet<string>; readonly expiry: Expiry | undefined } {
+  const flags = new Set<string>();
+  let expiry: Expiry | undefined;
+  for (let i = FIRST_SET_OPTION; i < request.count; i++) {
+    const word = request.word(i);
+    const unit = UNITS.get(word);
+    if (unit === undefined) {
+      if (!SET_FLAGS.includes(word) || flags.has(word)) throw syntaxError();
+      flags.add(word);
+    } else {
+      if (expiry !== undefined || i + 1 >= request.count) throw syntaxError();
+      expiry = positiveExpiryIn(request, ++i, unit, store);
+    }
+  }
+  if (flags.has('nx') && flags.has('xx')) throw syntaxError();
+  if (flags.has('keepttl') && expiry !== undefined) throw syntaxError();
+  return { flags, expiry };
+}
+
+/** SET KEY VALUE [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
+function set({ store, strings, reply, client: { permissions } }: Context, request: Request): Steps<void> | void {
+  const key = request.key(1);
+  const { flags, expiry } = parseSetOptions(request, store);
+  const returnsOldValue = flags.has('get');
+  if (returnsOldValue) permissions.check('read', key);
+  // An expiry will delete the key, so setting one needs the permission to delete.
+  if (expiry !== undefined) permissions.check('delete', key);
+  // Reply before writing, so that the old value is not lost if the reply exceeds the size limit.
+  if (returnsOldValue) reply.bulk(strings.get(key));
+  const isThere = store.type(key) !== undefined;
+  const isRefused = isThere ? flags.has('nx') : flags.has('xx');
+  if (isRefused) {
+    if (!returnsOldValue) reply.null();
+    return;
+  }
+  // Overwriting a key of another type deletes that key, which also needs the permission to delete.
+  strings.checkReplacement(permissions, key);
+  const text = request.bytesAt(2);
+  const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
+  // `replace` first empties a large key in steps, and then runs the callback. An expiry in the past deletes the key.
+  return strings.replace([key], newExpiry === PAST ? [] : [text], () => {
+    if (newExpiry === PAST) strings.delete(key);
+    else strings.set(key, text, newExpiry);
+    if (!returnsOldValue) reply.ok();
+  });
+}
+
+/** SETEX and PSETEX: KEY TIME VALUE. The time is a positive duration, so it is never `PAST`. */
+function setExpiring(unit: TimeUnit) {
+  return ({ store, strings, reply }: Context, request: Request): Steps<void> | undefined => {
+    const expiry = positiveExpiryIn(request, 2, unit, store) as { readonly ttl: number };
+    const [key, text] = [request.key(1), request.bytesAt(3)];
+    return strings.replace([key], [text], () => {
+      strings.set(key, text, expiry);
+      reply.ok();
+    });
+  };
+}
+
+/** GETEX KEY [EX s | PX ms | EXAT s | PXAT ms | PERSIST] */
+function getex({ store, strings, reply, client }: Context, request: Request): void {
+  const key = request.key(1);
+  const word = request.word(2);
+  const unit = UNITS.get(word);
+  let argumentCount = 2;
+  if (unit !== undefined) argumentCount = 4;
+  else if (word === 'persist') argumentCount = 3;
+  if (request.count !== argumentCount) throw syntaxError();
+  const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit, store);
+  if (expiry !== undefined) client.permissions.check('delete', key);
+  const value = strings.get(key);
+  // Reply before writing, so that the key stays unchanged if the reply exceeds the size limit.
+  reply.bulk(value);
+  if (value === undefined) return;
+  if (word === 'persist') store.persist(key);
+  else if (expiry === PAST) strings.delete(key);
+  else if (expiry !== undefined) store.changeExpiry(key, expiry);
+}
+
+/** Errors: ERR if the last key has no value. */
+function checkPairs(request: Request): void {
+  if (request.count % 2 === 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
+}
+
+/** Reads KEY VALUE KEY VALUE …. */
+function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[]] {
+  const keys: string[] = [];
+  const texts: Uint8Array[] = [];
+  for (let i = 1; i < request.count; i += 2) {
+    keys.push(request.key(i));
+    texts.push(request.bytesAt(i + 1));
+  }
+  return [keys, texts];
+}
+
+/** Checks the permission to delete for each key that is not a string, because MSET would delete that key. */
+function checkReplacements({ strings, client }: Context, request: Request): void {
+  for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
+}
+
+/** Validates one part of a split MSET. All parts are validated first, so an invalid pair leaves all keys unchanged. */
+function checkMsetPart(context: Context, request: Request): void {
+  checkKeys(request, PAIRS.step);
+  checkReplacements(context, request);
+  const firstValueAt = PAIRS.first + 1;
+  checkValues(request, firstValueAt, PAIRS.step);
+}
+
+/** INCR and its variants. @param amount reads the number to add */
+function add(amount: (request: Request) => bigint) {
+  return ({ strings, reply }: Context, request: Request): void =>
+    reply.integer(strings.add(request.key(1), amount(request)));
+}
+
+/** The part of a string from `start` to `end`, both included; negative positions count from its end. */
+function getRange({ strings, reply }: Context, request: Request): void {
+  const value = strings.bytes(request.key(1));
+  const [start, end] = [request.clamped(2), request.clamped(3)];
+  const from = start < 0 ? Math.max(0, value.length + start) : start;
+  const to = end < 0 ? Math.max(0, value.length + end) : end;
+  // A reversed range such as -100 -200 is empty. `to < from` misses that if both positions were clamped to 0.
+  const isReversed = end < start && start < 0;
+  reply.bulk(to < from || isReversed ? '' : value.subarray(from, to + 1));
+}
+
+/** SETRANGE KEY OFFSET VALUE. Pads the string with zeros up to the offset. */
+function setRange({ strings, reply }: Context, request: Request): void {
+  const key = request.key(1);
+  const offset = request.integer(2);
+  if (offset < 0) throw new RedisError('ERR offset is out of range');
+  const value = strings.bytes(key);
+  const part = request.bytesAt(3);
+  if (part.length === 0) return reply.integer(value.length);
+  if (offset + part.length > MAX_VALUE_BYTES) throw new RedisError('ERR string exceeds maximum allowed size');
+  const changed = editableCopy(value, offset + part.length);
+  changed.set(part, offset);
+  strings.setKeepingExpiry(key, changed);
+  reply.integer(changed.length);
+}

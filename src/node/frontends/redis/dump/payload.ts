@@ -1,0 +1,266 @@
+/**
+ * Reads and writes *payloads*: values in the format of DUMP and RESTORE, which is also that of Redis' RDB files.
+ *
+ *   form (1 byte), content, version of the format (2 bytes), checksum (8 bytes)
+ *
+ * Each data type has several forms, such as a set as a list of strings or as an intset. This file reads all forms of
+ * Redis 2.6 to 8. It writes only the plain ones, which every version since Redis 4 understands.
+ *
+ * Intsets, ziplists and listpacks are Redis' ways of packing many small items into one string (packed-lists.ts). A
+ * quicklist is a list of such strings.
+ *
+ * Values can be large, so the generators (`Steps`) pause at each `yield` to let other clients run. The callback
+ * `countMemory` receives the bytes that decoding allocates, and throws if memory is short.
+ *
+ * Sources: rdb.h and rdb.c in Valkey.
+ */
+import { finish, type Steps } from '../../../../base/steps.js';
+import { RedisError } from '../resp/redis-error.js';
+import { crc64 } from './crc64.js';
+import { intsetItems, listpackItems, ziplistItems } from './packed-lists.js';
+import { type CountMemory, lengthBytes, PayloadReader, scoreOf } from './payload-reader.js';
+import { readStream, STREAM, type StreamContent, writeStream } from './stream-payload.js';
+
+/** A value as Redis knows it. */
+export type Content =
+  | { readonly type: 'string'; readonly value: Buffer }
+  | { readonly type: 'list' | 'set'; readonly items: readonly Buffer[] }
+  | { readonly type: 'hash'; readonly fields: readonly (readonly [name: Buffer, value: Buffer])[] }
+  | { readonly type: 'zset'; readonly members: readonly (readonly [name: Buffer, score: number])[] }
+  | StreamContent;
+
+/** DUMP writes RDB version 8. RESTORE accepts versions up to 80, which Valkey 9 writes. */
+const [WRITTEN_VERSION, NEWEST_VERSION] = [8, 80];
+const [VERSION_BYTES, CHECKSUM_BYTES] = [2, 8];
+/** The forms that are written. */
+const STRING = 0;
+const LIST = 1;
+const SET = 2;
+const HASH = 4;
+const SORTED = 5;
+/** The forms that are only read. */
+const SORTED_WITH_TEXT_SCORES = 3;
+const LIST_ZIPLIST = 10;
+const SET_INTSET = 11;
+const SORTED_ZIPLIST = 12;
+const HASH_ZIPLIST = 13;
+const LIST_OF_ZIPLISTS = 14;
+const HASH_LISTPACK = 16;
+const SORTED_LISTPACK = 17;
+const LIST_QUICKLIST = 18;
+const SET_LISTPACK = 20;
+const STREAM_2 = 19;
+const STREAM_3 = 21;
+/** The first byte of a library of functions. */
+const LIBRARY = 0xf5;
+/** `payloadOf` pauses after this many small buffers, or after one buffer of this length. */
+const [PARTS_PER_STEP, LONG_PART_BYTES] = [256, 1024];
+/** `checksumInSteps` pauses after this many bytes. */
+const CHECKED_PER_STEP = 1 << 16;
+
+type FormReader = (reader: PayloadReader) => Steps<Content>;
+
+/** The reader for each form except STRING, which `contentIn` handles. The types of Redis modules are not supported. */
+const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
+  [LIST, (reader) => collectItems(reader, 'list', reader.readStrings())],
+  [SET, (reader) => collectItems(reader, 'set', reader.readStrings())],
+  [
+    SORTED_WITH_TEXT_SCORES,
+    (reader) =>
+      collectZset(
+        reader,
+        reader.readPairs(() => reader.readTextScore()),
+      ),
+  ],
+  [
+    HASH,
+    (reader) =>
+      collectHash(
+        reader,
+        reader.readPairs(() => reader.readString()),
+      ),
+  ],
+  [
+    SORTED,
+    (reader) =>
+      collectZset(
+        reader,
+        reader.readPairs(() => reader.readScore()),
+      ),
+  ],
+  [LIST_ZIPLIST, (reader) => collectItems(reader, 'list', ziplistItems(reader.readString()))],
+  [SET_INTSET, (reader) => collectItems(reader, 'set', intsetItems(reader.readString()))],
+  [SORTED_ZIPLIST, (reader) => collectZset(reader, scoresIn(ziplistItems(reader.readString())))],
+  [HASH_ZIPLIST, (reader) => collectHash(reader, pairsIn(ziplistItems(reader.readString())))],
+  [LIST_OF_ZIPLISTS, (reader) => collectItems(reader, 'list', itemsOfZiplists(reader.readStrings()))],
+  [HASH_LISTPACK, (reader) => collectHash(reader, pairsIn(listpackItems(reader.readString())))],
+  [SORTED_LISTPACK, (reader) => collectZset(reader, scoresIn(listpackItems(reader.readString())))],
+  [LIST_QUICKLIST, (reader) => collectItems(reader, 'list', reader.readQuicklist())],
+  [SET_LISTPACK, (reader) => collectItems(reader, 'set', listpackItems(reader.readString()))],
+  // The second argument is the version of the stream format.
+  [STREAM, (reader) => readStream(reader, 1)],
+  [STREAM_2, (reader) => readStream(reader, 2)],
+  [STREAM_3, (reader) => readStream(reader, 3)],
+]);
+
+/** Decodes a payload. Errors: ERR if it is damaged or has an unsupported type; any error of `countMemory`. */
+export function contentIn(payload: Buffer, countMemory: CountMemory): Steps<Content> {
+  return readCompletely(payload, countMemory, function* (reader): Steps<Content> {
+    const form = reader.readByte();
+    if (form === STRING) return { type: 'string', value: reader.readString() };
+    const read = READERS_BY_FORM.get(form);
+    if (read === undefined) throw new RedisError(`ERR Bad data format: the type ${form} is not supported`);
+    return yield* read(reader);
+  });
+}
+
+/**
+ * Serializes a value. Joins its many small parts into one block per step, and returns the blocks.
+ * @param checkSize receives the length so far, and throws if it is too large
+ */
+export function* payloadOf(content: Content, checkSize: (bytes: number) => void): Steps<Buffer[]> {
+  const blocks: Buffer[] = [];
+  let parts: Buffer[] = [];
+  let bytes = 0;
+  let checksum: Buffer | undefined;
+  for (const part of partsOf(content)) {
+    bytes += part.length;
+    checkSize(bytes);
+    parts.push(part);
+    const endsStep = parts.length >= PARTS_PER_STEP || part.length >= LONG_PART_BYTES;
+    if (!endsStep) continue;
+    const block = Buffer.concat(parts);
+    checksum = yield* checksumInSteps(block, checksum);
+    blocks.push(block);
+    parts = [];
+    yield;
+  }
+  return [...blocks, withTrailer(parts, checksum)];
+}
+
+/** Like `crc64`, with pauses. @param before the checksum of the preceding bytes */
+function* checksumInSteps(bytes: Buffer, before: Buffer = Buffer.alloc(CHECKSUM_BYTES)): Steps<Buffer> {
+  let checksum = before;
+  for (let at = 0; at < bytes.length; at += CHECKED_PER_STEP) {
+    if (at > 0) yield;
+    checksum = crc64(bytes.subarray(at, at + CHECKED_PER_STEP), checksum);
+  }
+  return checksum;
+}
+
+/** The form and the content of a payload, as a sequence of small buffers. */
+function* partsOf(content: Content): Generator<Buffer, void> {
+  if (content.type === 'string') yield* [Buffer.of(STRING), ...textParts(content.value)];
+  else if (content.type === 'hash') {
+    yield* [Buffer.of(HASH), lengthBytes(content.fields.length)];
+    for (const field of content.fields) yield* field.flatMap(textParts);
+  } else if (content.type === 'zset') {
+    yield* [Buffer.of(SORTED), lengthBytes(content.members.length)];
+    for (const [name, score] of content.members) {
+      const number = Buffer.alloc(8);
+      number.writeDoubleLE(score);
+      yield* [...textParts(name), number];
+    }
+  } else if (content.type === 'stream') {
+    yield Buffer.of(STREAM);
+    yield* writeStream(content);
+  } else {
+    yield* [Buffer.of(content.type === 'list' ? LIST : SET), lengthBytes(content.items.length)];
+    for (const item of content.items) yield* textParts(item);
+  }
+}
+
+function textParts(bytes: Buffer): Buffer[] {
+  return [lengthBytes(bytes.length), bytes];
+}
+
+/** Decodes a payload of FUNCTION DUMP into the source of each library. Errors: ERR; any error of `countMemory`. */
+export function librariesIn(payload: Buffer, countMemory: CountMemory): Buffer[] {
+  return finish(readCompletely(payload, countMemory, (reader) => reader.collect(sourcesIn(reader))));
+}
+
+function* sourcesIn(reader: PayloadReader): Generator<Buffer, void> {
+  while (!reader.isAtEnd) {
+    if (reader.readByte() !== LIBRARY) throw new RedisError('ERR given type is not a function');
+    yield reader.readString();
+  }
+}
+
+export function payloadOfLibraries(sources: readonly Buffer[]): Buffer {
+  return withTrailer(sources.flatMap((source) => [Buffer.of(LIBRARY), lengthBytes(source.length), source]));
+}
+
+/**
+ * Joins the last parts of a payload, and appends the version and the checksum.
+ * @param before the checksum of the bytes that precede these parts
+ */
+function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
+  // The version has two bytes, in little-endian order.
+  const content = Buffer.concat([...parts, Buffer.of(WRITTEN_VERSION, 0)]);
+  return Buffer.concat([content, crc64(content, before)]);
+}
+
+/** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
+function* verifiedReader(payload: Buffer, countMemory: CountMemory): Steps<PayloadReader> {
+  const end = payload.length - CHECKSUM_BYTES;
+  const checksum = yield* checksumInSteps(payload.subarray(0, end));
+  const isValid =
+    end >= VERSION_BYTES &&
+    payload.readUInt16LE(end - VERSION_BYTES) <= NEWEST_VERSION &&
+    checksum.equals(payload.subarray(end));
+  if (!isValid) throw new RedisError('ERR DUMP payload version or checksum are wrong');
+  return new PayloadReader(payload.subarray(0, end - VERSION_BYTES), countMemory);
+}
+
+/**
+ * Verifies a payload and decodes it with `read`, which must consume all of it. Errors: ERR for a wrong version or
+ * checksum, damaged content, or leftover bytes.
+ */
+function* readCompletely<T>(
+  payload: Buffer,
+  countMemory: CountMemory,
+  read: (reader: PayloadReader) => Steps<T>,
+): Steps<T> {
+  const reader = yield* verifiedReader(payload, countMemory);
+  try {
+    const result = yield* read(reader);
+    if (reader.isAtEnd) return result;
+  } catch (error) {
+    // The readers throw a `RangeError` for damaged content. It is reported below, like leftover bytes.
+    if (!(error instanceof RangeError)) throw error;
+  }
+  throw new RedisError('ERR Bad data format');
+}
+
+function* collectItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
+  return { type, items: yield* reader.collect(items) };
+}
+
+function* collectHash(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
+  return { type: 'hash', fields: yield* reader.collect(fields) };
+}
+
+function* collectZset(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Steps<Content> {
+  return { type: 'zset', members: yield* reader.collect(members) };
+}
+
+function* itemsOfZiplists(ziplists: Iterable<Buffer>): Generator<Buffer, void> {
+  for (const ziplist of ziplists) yield* ziplistItems(ziplist);
+}
+
+/** Groups the items two by two: a name and its value. */
+function* pairsIn(items: Iterable<Buffer>): Generator<readonly [Buffer, Buffer], void> {
+  let name: Buffer | undefined;
+  for (const item of items) {
+    if (name === undefined) name = item;
+    else {
+      yield [name, item];
+      name = undefined;
+    }
+  }
+  if (name !== undefined) throw new RangeError('a name without a value');
+}
+
+function* scoresIn(items: Iterable<Buffer>): Generator<readonly [Buffer, number], void> {
+  for (const [name, score] of pairsIn(items)) yield [name, scoreOf(score.toString('latin1'))];
+}

@@ -1,0 +1,83 @@
+/**
+ * Reports the commands that execution.ts runs to their observers: monitors, blocked clients, subscribers of keyspace
+ * notifications, and the slow log.
+ */
+import { type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
+import type { NamedCommand } from './command-table.js';
+import type { Request } from '../resp/request.js';
+import { keyPositionsIn } from './request-keys.js';
+
+/**
+ * Shows a request to the clients that have sent MONITOR. Omits administrative commands. Also omits the commands that
+ * are allowed before authentication, such as AUTH, because they can contain credentials. The commands of a transaction
+ * are shown when EXEC runs them.
+ */
+export function showMonitors({ server, client }: Context, command: Command, request: Request): void {
+  const isSecret = command.isAdministrative === true || command.allowsAnonymous === true;
+  if (!server.monitors.isEmpty && !isSecret && client.queue === undefined) server.monitors.show(client, request);
+}
+
+/**
+ * Must be called before a command. Returns a function to call after it, which tells blocked clients and subscribers
+ * which keys have changed. Undefined if there are no such clients, or if the command only reads.
+ */
+export function observeChanges(
+  { keyspace }: Context,
+  { name, command }: NamedCommand,
+  request: Request,
+): (() => void) | undefined {
+  const { keyEvents, waiting } = keyspace;
+  if (!keyEvents.isEnabled && waiting.count === 0) return undefined;
+  if (command.keys === undefined || !changesData(command)) return undefined;
+  const positions = keyPositionsIn(request, command.keys);
+  const keys = positions.map((i) => request.key(i));
+  const noteEvents = keyEvents.isEnabled ? keyEvents.observe(name, request, positions) : undefined;
+  return () => {
+    for (const key of keys) waiting.noteChange(key);
+    noteEvents?.();
+  };
+}
+
+/** Applies `observeChanges` to a blocked command: the attempt that succeeds may change keys. */
+export function withObservedChanges(
+  blocked: Blocked,
+  context: Context,
+  named: NamedCommand,
+  request: Request,
+): Blocked {
+  return {
+    ...blocked,
+    attempt() {
+      const noteChanges = observeChanges(context, named, request);
+      const outcome = blocked.attempt();
+      if (outcome !== false) noteChanges?.();
+      return outcome;
+    },
+  };
+}
+
+/**
+ * Whether the slow log can skip a command. A command with one key and a fixed arity takes less than a millisecond,
+ * unless it returns steps. It is timed only if the threshold of the slow log is very low (`timesSmallWrites`).
+ */
+export function isUntimed({ server }: Context, command: Command): boolean {
+  const hasFixedArity = command.arity > 0;
+  return hasFixedArity && hasOneKey(command) && !server.gateway.slowLog.timesSmallWrites;
+}
+
+/** Returns a function to call when the command ends, which adds the command to the slow log if it was slow. */
+export function startTiming(
+  { client, server }: Context,
+  { name, command }: NamedCommand,
+  request: Request,
+): () => void {
+  const { slowLog } = server.gateway;
+  const began = performance.now();
+  const keyPosition = command.keys?.first ?? 0;
+  const hasKey = keyPosition > 0 && keyPosition < request.count;
+  const key = hasKey ? request.key(keyPosition) : '';
+  return () => {
+    const entry = { type: 'redis', method: name, key, from: client.connection.address };
+    slowLog.noteCommand(entry, performance.now() - began);
+  };
+}

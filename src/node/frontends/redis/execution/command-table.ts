@@ -1,0 +1,116 @@
+/**
+ * The table of all commands, and the lookup of a request's command. To add a family of commands, add its table here.
+ */
+import { type Command, type Commands, subcommandOf } from './command.js';
+import { BITMAPS } from '../commands/bitmaps.js';
+import { CLIENTS } from '../commands/clients.js';
+import { CLUSTER } from '../commands/cluster.js';
+import { COMMON_TEXT } from '../commands/common-text.js';
+import { CONNECTION } from '../commands/connection.js';
+import { DATABASE_COMMANDS } from '../commands/databases.js';
+import { DUMP } from '../commands/dump.js';
+import { EXPIRY } from '../commands/expiry.js';
+import { FUNCTIONS } from '../commands/functions.js';
+import { GEO } from '../commands/geo.js';
+import { HASHES } from '../commands/hashes.js';
+import { HYPERLOGLOGS } from '../commands/hyperloglogs.js';
+import { KEYS } from '../commands/keys.js';
+import { LIVE_TYPES } from '../commands/live-types.js';
+import { LISTS } from '../commands/lists.js';
+import { MEMORY } from '../commands/memory.js';
+import { PUBSUB } from '../commands/pubsub.js';
+import { SCRIPTS } from '../commands/scripts.js';
+import { SERVER } from '../commands/server.js';
+import { SETS } from '../commands/sets.js';
+import { SORT } from '../commands/sort.js';
+import { SORTED_SET_ALGEBRA } from '../commands/sorted-set-algebra.js';
+import { SORTED_SETS } from '../commands/sorted-sets.js';
+import { STREAM_CLAIMS } from '../commands/stream-claims.js';
+import { STREAM_GROUPS } from '../commands/stream-groups.js';
+import { STREAM_INFO } from '../commands/stream-info.js';
+import { STREAMS } from '../commands/streams.js';
+import { STRINGS } from '../commands/strings.js';
+import { TRANSACTIONS } from '../commands/transactions.js';
+import type { Request } from '../resp/request.js';
+
+/** The families, in the order of the documentation. */
+export const FAMILIES: Readonly<Record<string, Commands>> = {
+  strings: { ...STRINGS, ...COMMON_TEXT },
+  bitmaps: BITMAPS,
+  hashes: HASHES,
+  lists: LISTS,
+  sets: SETS,
+  'sorted sets': { ...SORTED_SETS, ...SORTED_SET_ALGEBRA },
+  streams: { ...STREAMS, ...STREAM_GROUPS, ...STREAM_CLAIMS, ...STREAM_INFO },
+  positions: GEO,
+  'estimates (HyperLogLog)': HYPERLOGLOGS,
+  'gauges, presences, bounded counters and windows': LIVE_TYPES,
+  keys: { ...KEYS, ...SORT, ...DUMP, ...DATABASE_COMMANDS },
+  expiry: EXPIRY,
+  transactions: TRANSACTIONS,
+  scripts: { ...SCRIPTS, ...FUNCTIONS },
+  messages: PUBSUB,
+  connection: { ...CONNECTION, ...CLIENTS },
+  server: { ...SERVER, ...MEMORY, ...CLUSTER },
+};
+
+export interface NamedCommand {
+  /** In lower case; a subcommand is called `client|list`. */
+  readonly name: string;
+  readonly command: Command;
+}
+
+/** Longer names belong to no command. */
+const MAX_NAME_BYTES = 32;
+/** The bit that distinguishes a small letter from a capital. */
+const LOWER_CASE_BIT = 0x20;
+const CAPITAL_A = 0x41;
+const CAPITAL_Z = 0x5a;
+
+/** All commands by name. */
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(Object.values(FAMILIES).flatMap(Object.entries<Command>));
+
+/** The commands by the hash of their name. No two of them have the same hash: a test checks it. */
+const BY_HASH = new Map<number, NamedCommand>();
+for (const [name, command] of COMMANDS) BY_HASH.set(hashOf(Buffer.from(name), 0, name.length), { name, command });
+
+/** The result of the last lookup. Clients often repeat a command, which then needs no hash. */
+let lastFound: NamedCommand = { name: 'get', command: STRINGS.get as Command };
+
+/** The command that a request names; undefined if there is none. Creates no string. */
+export function findCommand(request: Request): NamedCommand | undefined {
+  const { bytes, base } = request;
+  const start = base + (request.starts[0] as number);
+  const end = base + (request.ends[0] as number);
+  if (end - start > MAX_NAME_BYTES) return undefined;
+  if (isNamed(lastFound.name, bytes, start, end)) return lastFound;
+  const found = BY_HASH.get(hashOf(bytes, start, end));
+  if (found === undefined || !isNamed(found.name, bytes, start, end)) return undefined;
+  lastFound = found;
+  return found;
+}
+
+/** The subcommand that the second argument names. */
+export function findSubcommand({ name, command }: NamedCommand, request: Request): NamedCommand | undefined {
+  const word = request.word(1);
+  const found = subcommandOf(command, word);
+  return found && { name: `${name}|${word}`, command: found };
+}
+
+/** A hash of the bytes in [start, end) that ignores the case of letters. */
+function hashOf(bytes: Uint8Array, start: number, end: number): number {
+  let hash = end - start;
+  for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + ((bytes[i] as number) | LOWER_CASE_BIT)) | 0;
+  return hash;
+}
+
+/** Whether the bytes in [start, end) spell `name`, in any case. `name` must be in lower case. */
+function isNamed(name: string, bytes: Uint8Array, start: number, end: number): boolean {
+  if (name.length !== end - start) return false;
+  for (let i = 0; i < name.length; i++) {
+    const byte = bytes[start + i] as number;
+    const lowerCase = byte >= CAPITAL_A && byte <= CAPITAL_Z ? byte | LOWER_CASE_BIT : byte;
+    if (name.charCodeAt(i) !== lowerCase) return false;
+  }
+  return true;
+}

@@ -1,0 +1,67 @@
+/** Checks and executes the commands that a script sends with `redis.call`. */
+import { isSteps } from '../../../../base/steps.js';
+import { acceptsCount, type Command, type Context, subcommandOf } from './command.js';
+import { ScriptWrites } from './full-memory.js';
+import { RedisError } from '../resp/redis-error.js';
+import type { Request } from '../resp/request.js';
+import type { ScriptCall } from '../scripts/interpreter.js';
+
+/**
+ * Returns the callback behind `redis.call`. It runs one command, which writes to the client's reply writer as usual.
+ * The callback then cuts that reply out of the writer, and returns the bytes to the script.
+ */
+export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
+  const { store, server, reply, client, commands, call } = context;
+  // Lets a script that has removed data finish its writes even if memory is full.
+  const writes = new ScriptWrites(store);
+  return (request, scriptRespVersion, checkTime) => {
+    const { respVersion, size: replyStart, errorCounts } = reply;
+    reply.respVersion = scriptRespVersion;
+    // Disable the error statistics. An error counts only if the script passes it on to its client.
+    reply.errorCounts = undefined;
+    client.isInScript = true;
+    try {
+      checkCommand(commands, request, isReadOnly);
+      const run = (): void => {
+        const unfinished = call(request);
+        // `call` returns steps for a long command, a `Blocked` for a blocking one, and otherwise undefined. A script
+        // cannot wait: steps run without pauses, and a blocked command times out at once.
+        if (isSteps(unfinished)) for (const _ of unfinished) checkTime();
+        else unfinished?.replyTimeout();
+      };
+      // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
+      reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+      reply.error(error.message);
+    } finally {
+      client.isInScript = false;
+      reply.respVersion = respVersion;
+      reply.errorCounts = errorCounts;
+    }
+    return reply.cut(replyStart);
+  };
+}
+
+/** Scripts cannot use commands that change the state of the connection, or that concern scripts. */
+function isAllowedInScript(name: string, command: Command): boolean {
+  // `allowsAnonymous` marks commands such as AUTH and HELLO, and `isNeverQueued` commands such as EXEC.
+  const changesConnection = command.allowsAnonymous === true || command.isNeverQueued === true || name === 'client';
+  const changesSubscriptions = command.isForSubscribers === true && name !== 'ping';
+  // Only the commands for scripts and functions have `isReady`.
+  const concernsScripts = command.isReady !== undefined;
+  return !changesConnection && !changesSubscriptions && !concernsScripts && command.mustRunAlone !== true;
+}
+
+/** Errors: ERR if the script may not send this request. */
+function checkCommand(commands: Context['commands'], request: Request, isReadOnly: boolean): void {
+  const name = request.word(0);
+  const command = commands.get(name);
+  if (command === undefined) throw new RedisError('ERR Unknown command called from script');
+  if (!isAllowedInScript(name, command)) throw new RedisError('ERR This Redis command is not allowed from script');
+  if (!acceptsCount(command, request.count))
+    throw new RedisError('ERR Wrong number of args calling command from script');
+  const { effects = [] } = subcommandOf(command, request.word(1)) ?? command;
+  if (isReadOnly && effects.some((effect) => effect !== 'read'))
+    throw new RedisError('ERR Write commands are not allowed from read-only scripts.');
+}

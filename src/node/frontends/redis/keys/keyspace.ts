@@ -1,0 +1,38 @@
+/** One store, with the state that Redis commands keep about its keys. A node with partitions has one for each copy. */
+import type { Engine } from '../../../../store/engine.js';
+import type { Gateway } from '../../sdk/gateway.js';
+import type { KeyEvents } from '../pubsub/key-events.js';
+import { Strings } from '../strings/strings.js';
+import { WaitingClients } from '../connections/waiting-clients.js';
+
+export class Keyspace {
+  readonly gateway: Gateway;
+  readonly store: Engine;
+  /** Maps Redis strings to the registers and counters of the store. */
+  readonly strings: Strings;
+  /** The clients that are blocked in commands such as BLPOP. */
+  readonly waiting: WaitingClients;
+  readonly keyEvents: KeyEvents;
+  /** Whether this copy has the role of master. */
+  isMaster = false;
+  /** Whether commands wait, because the partition is getting another master (partitions/redis/master-changes.ts). */
+  isPaused = false;
+  /** Clients up to this ID get MOVED, because they have connected before this copy ceased to be the master. */
+  lastRedirectedClient = 0;
+  /** Whether a Redis client has used this copy of a partition. */
+  wasUsed = false;
+  /** Ends a member that a client with this identity has announced at a previous master. */
+  supersedeMember: ((key: string, member: string, client: string) => void) | undefined;
+
+  constructor(gateway: Gateway, keyEvents: KeyEvents) {
+    this.gateway = gateway;
+    this.store = gateway.store;
+    this.strings = new Strings(gateway.store);
+    this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
+    this.keyEvents = keyEvents;
+  }
+}
+
+export function sumOver(keyspaces: readonly Keyspace[], count: (keyspace: Keyspace) => number): number {
+  return keyspaces.reduce((sum, keyspace) => sum + count(keyspace), 0);
+}

@@ -1,0 +1,110 @@
+/**
+ * Converts keys, elements and fields between Redis, where they are bytes, and the store, where they are texts
+ * (*names*). Different bytes always have different names.
+ *
+ * Valid UTF-8 stays as it is, so other clients see the same name. Any other byte is *escaped*: it becomes the private
+ * character U+10FE00 plus the byte. Example: the key `a\xff` has the name `a\u{10feff}` in the SDK and over HTTP.
+ *
+ * These bytes are escaped although they are valid UTF-8:
+ *  - a zero byte at the beginning, which marks reserved keys in the store;
+ *  - the first byte of `__proto__`, which the store refuses as the name of a field;
+ *  - the bytes of the private characters that have a meaning here: the escapes, U+10FF00 for the empty name, and
+ *    U+10FF01 to U+10FF0F, the prefixes of databases (base/databases.ts).
+ *
+ * SDK and HTTP clients do not escape, so they can create a name that `nameOf` never returns, such as the key
+ * `__proto__`. Redis clients can list such a name, but cannot address it.
+ *
+ * Cost: names in ASCII are copied; an escaped byte takes four bytes in the store.
+ */
+import { withoutMark } from '../../../../base/databases.js';
+import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE } from '../../../../base/escaped-bytes.js';
+import { compareUtf16 } from '../../../../base/text-order.js';
+import { decodeShort, fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
+
+/** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
+const PRIVATE_SURROGATE = '\udbff';
+const SURROGATE = /[\ud800-\udfff]/;
+const ESCAPE = /[\u{10fe00}-\u{10feff}]/u;
+const PRIVATE_CHARACTER = /[\u{10fe00}-\u{10ff0f}]/u;
+
+const UNDERSCORE = 0x5f;
+
+/** The name of a key, an element or a field in the store. */
+export function nameOf(bytes: Buffer, start: number, end: number): string {
+  if (start === end) return EMPTY_NAME;
+  let allBits = 0;
+  for (let i = start; i < end; i++) allBits |= bytes[i] as number;
+  const isAscii = allBits < 128;
+  // `decodeShort` is a faster decoder for up to 12 bytes, and returns undefined for more.
+  const text = isAscii
+    ? (decodeShort(bytes, start, end) ?? bytes.toString('latin1', start, end))
+    : validText(bytes.subarray(start, end));
+  if (text === undefined) return escapedName(bytes.subarray(start, end));
+  const isReserved = text.charCodeAt(0) === 0 || text === '__proto__';
+  return isReserved ? escapeOf(bytes[start] as number) + text.slice(1) : text;
+}
+
+/** A quick test that these bytes need no conversion. It is conservative: false for all non-ASCII names, for example. */
+export function isPlainName(bytes: Uint8Array, start: number, end: number): boolean {
+  const first = bytes[start];
+  let allBits = 0;
+  for (let i = start; i < end; i++) allBits |= bytes[i] as number;
+  const isAscii = allBits < 128;
+  const mayBeReserved = first === 0 || first === UNDERSCORE;
+  return isAscii && !mayBeReserved && start < end;
+}
+
+/**
+ * The inverse of `nameOf`. If it returns a string, the bytes are the UTF-8 of that string. The prefix of a key's
+ * database is removed (`withoutMark`).
+ */
+export function bytesOfName(storedName: string): string | Uint8Array {
+  if (!storedName.includes(PRIVATE_SURROGATE)) return storedName;
+  const name = withoutMark(storedName);
+  if (name === EMPTY_NAME) return '';
+  const bytes: number[] = [];
+  for (const character of name) {
+    if (ESCAPE.test(character)) bytes.push((character.codePointAt(0) as number) - FIRST_ESCAPE);
+    else bytes.push(...utf8(character));
+  }
+  return Uint8Array.from(bytes);
+}
+
+/** Orders names by the bytes that Redis clients see. */
+export function compareAsBytes(a: string, b: string): number {
+  // Without surrogates, UTF-16 has the order of UTF-8.
+  if (!SURROGATE.test(a) && !SURROGATE.test(b)) return compareUtf16(a, b);
+  return compareUnescaped(Buffer.from(a), Buffer.from(b));
+}
+
+/** The text of these bytes; undefined if any of them must be escaped as invalid UTF-8 or as a private character. */
+function validText(bytes: Uint8Array): string | undefined {
+  if (!isUtf8(bytes)) return undefined;
+  const text = fromUtf8(bytes);
+  return text.includes(PRIVATE_SURROGATE) && PRIVATE_CHARACTER.test(text) ? undefined : text;
+}
+
+/** The slow path of `nameOf`: keeps each valid character, and escapes all other bytes one by one. */
+function escapedName(bytes: Uint8Array): string {
+  let name = '';
+  for (let at = 0; at < bytes.length;) {
+    const length = lengthOfCharacter(bytes[at] as number);
+    const character = validText(bytes.subarray(at, at + length));
+    const isLeadingZero = at === 0 && bytes[0] === 0;
+    const isKept = character !== undefined && at + length <= bytes.length && !isLeadingZero;
+    name += isKept ? character : escapeOf(bytes[at] as number);
+    at += isKept ? length : 1;
+  }
+  return name;
+}
+
+function escapeOf(byte: number): string {
+  return String.fromCodePoint(FIRST_ESCAPE + byte);
+}
+
+/** The length of a character in UTF-8 by its first byte. */
+function lengthOfCharacter(first: number): number {
+  if (first < 0xc0) return 1;
+  if (first < 0xe0) return 2;
+  return first < 0xf0 ? 3 : 4;
+}

@@ -1,0 +1,211 @@
+/**
+ * Lists keys and elements page by page, for SCAN, HSCAN, SSCAN and ZSCAN. The cursor is the position at which the next
+ * page begins, so a scan needs no memory between two pages:
+ *
+ *   - The position of a key is the hash of its name. It stays the same if the key gets another type, and on all nodes.
+ *   - The position of an element is the number of its *cell* in the store, which is valid only on this node.
+ *
+ * A key or element that exists from the first page to the last is listed exactly once; others may be missing.
+ *
+ * A page is built in three stages: `scanKeys` or `scanElements` collects candidates from the cursor on, `pageOf`
+ * applies MATCH and COUNT to them, and `replyPage` writes the reply.
+ *
+ * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
+ */
+import { LARGE_BYTES } from '../../../../base/encoded-items.js';
+import type { Steps } from '../../../../base/steps.js';
+import { type Cells, CHILD, INTERNAL, LIVE } from '../../../../store/cells.js';
+import type { Engine } from '../../../../store/engine.js';
+import { HASHES } from '../../../../store/indexes/key-index.js';
+import { Glob } from './glob.js';
+import { ITEMS_AT_ONCE, replyInParts } from '../execution/long-replies.js';
+import { bytesOfName } from './names.js';
+import { NOT_INTEGER, RedisError, syntaxError } from '../resp/redis-error.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+import type { Request } from '../resp/request.js';
+import { type Text, textInSteps } from '../strings/stored-text.js';
+
+const DEFAULT_COUNT = 10;
+const MAX_VISITED_ELEMENTS = 10_000;
+/** A page visits fewer keys than elements, because each key costs a CPU cache miss. */
+const MAX_VISITED_KEYS = 4000;
+/** `scanKeys` reads the hash index in ranges. Their size doubles from `FIRST_RANGE` up to `LARGEST_RANGE` cells. */
+const FIRST_RANGE = 16;
+const LARGEST_RANGE = 512;
+/** With a pattern, a page visits this many elements for each one that it may list. */
+const VISITED_PER_MATCH = 8;
+/**
+ * The minimum COUNT for elements, which ensures that a small key is listed in one page. A small key cannot be resumed
+ * at a cursor, because only larger keys keep their elements sorted by cell number.
+ */
+const SMALL_KEY_ELEMENTS = 64;
+/** Cell numbers begin with 1. In a lookup, this means no cell, or no parent. */
+const NO_CELL = 0;
+/** The cursor with which a scan begins and ends. */
+export const NO_CURSOR = 0;
+
+export interface ScanOptions {
+  /** The first position of the page; `NO_CURSOR` for the first page. */
+  readonly cursor: number;
+  readonly count: number;
+  readonly pattern: Glob | undefined;
+  /** The option TYPE: only keys of this Redis type are listed. */
+  readonly type: string | undefined;
+  /** Whether the reply contains no values or scores. */
+  readonly omitsValues: boolean;
+}
+
+/** The first page, without a condition. */
+export const FIRST_PAGE: ScanOptions = {
+  cursor: NO_CURSOR,
+  count: DEFAULT_COUNT,
+  pattern: undefined,
+  type: undefined,
+  omitsValues: false,
+};
+
+export interface Page {
+  /** The cursor of the next page; `NO_CURSOR` after the last page. */
+  readonly next: number;
+  readonly names: readonly string[];
+}
+
+/**
+ * Reads CURSOR [MATCH pattern] [COUNT n] [TYPE name] from argument `from` on. Errors: ERR.
+ * @param noValuesOption NOVALUES or NOSCORES in lower case, if the command has such an option
+ */
+export function scanOptions(request: Request, from: number, noValuesOption?: string): ScanOptions {
+  const cursor = request.integer(from, 'ERR invalid cursor');
+  // SCAN lists keys. The other commands have a key before the cursor, and list its elements.
+  const listsKeys = from === 1;
+  let count = DEFAULT_COUNT;
+  let pattern: Glob | undefined;
+  let type: string | undefined;
+  let omitsValues = false;
+  for (let i = from + 1; i < request.count; i++) {
+    const word = request.word(i);
+    if (word === noValuesOption) {
+      omitsValues = true;
+      continue;
+    }
+    // All other options have a value.
+    i++;
+    if (i >= request.count) throw syntaxError();
+    // `request.key` adds the prefix of the client's database, with which its keys are stored.
+    if (word === 'match') pattern = new Glob(listsKeys ? request.key(i) : request.name(i));
+    else if (word === 'count') count = request.clamped(i, NOT_INTEGER);
+    else if (word === 'type') type = request.word(i);
+    else throw syntaxError();
+  }
+  if (count < 1) throw syntaxError();
+  if (cursor < 0) throw new RedisError('ERR invalid cursor');
+  return { cursor, count, pattern, type, omitsValues };
+}
+
+/**
+ * A page of the elements of a key. A small key returns all its elements at once, in the order of their creation.
+ * @param tag type of the key
+ */
+export function* scanElements({ replica }: Engine, tag: number, key: string, options: ScanOptions): Steps<Page> {
+  const { cells, containers } = replica;
+  // The container is the cell of the key itself. It has no parent, and the elements are its children.
+  const container = cells.find(tag, cells.encode(key, NO_CELL), NO_CELL);
+  // Large frames from other nodes are merged lazily, so bring this key up to date first.
+  replica.resolveTree(container);
+  const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
+  const maxVisited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
+  // Fetch one extra cell, which becomes the cursor of the next page. The list can include tombstones (not LIVE).
+  const elements = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, maxVisited + 1);
+  const candidates: Candidate[] = [];
+  for (const cell of elements.slice(0, maxVisited))
+    if ((cells.flags(cell) & LIVE) !== 0) candidates.push({ position: cell, name: cells.name(cell) });
+  return yield* pageOf(candidates, elements[maxVisited] ?? NO_CURSOR, { ...options, count });
+}
+
+/**
+ * A page of the keys of all databases.
+ * @param accepts whether to list the key with this cell
+ */
+export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Steps<Page> {
+  replica.finishMerging();
+  const { cells } = replica;
+  const candidates: Candidate[] = [];
+  // With a pattern, it is unknown how many keys `pageOf` needs for `count` matches.
+  const wanted = options.pattern === undefined ? options.count : Number.POSITIVE_INFINITY;
+  let next = options.cursor;
+  let rangeSize = FIRST_RANGE;
+  // Hashes run from 0 to HASHES − 1, so the scan is complete when `next` reaches HASHES.
+  for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && candidates.length <= wanted;) {
+    const range = cells.hashRange(next, rangeSize);
+    for (const { cell, hash } of range.cells)
+      if (isShownKey(cells, cell) && accepts(cell)) candidates.push({ position: hash, name: cells.name(cell) });
+    next = range.end;
+    visited += range.visited;
+    rangeSize = Math.min(2 * rangeSize, LARGEST_RANGE);
+  }
+  return yield* pageOf(candidates, next < HASHES ? next : NO_CURSOR, options);
+}
+
+/**
+ * Replies with the next cursor and the names of a page.
+ * @param readValue if given, each name is followed by its value, which may still be encoded
+ */
+export function* replyPage(
+  reply: ReplyWriter,
+  { next, names }: Page,
+  readValue?: (name: string) => unknown,
+): Steps<void> {
+  const texts: Text[] = [];
+  let bytes = 0;
+  for (const [i, name] of names.entries()) {
+    let length = 0;
+    if (readValue === undefined) texts.push(bytesOfName(name));
+    else {
+      const value = yield* textInSteps(readValue(name));
+      // Another client may have removed the element during a pause.
+      if (value !== undefined) texts.push(bytesOfName(name), value);
+      length = value?.length ?? 0;
+    }
+    bytes += length;
+    // Throws as soon as the values exceed the size limit for a reply.
+    reply.checkRoom(bytes);
+    if (length > LARGE_BYTES || (i + 1) % ITEMS_AT_ONCE === 0) yield;
+  }
+  const begin = (): void => {
+    reply.array(2);
+    reply.bulk(`${next}`);
+    reply.array(texts.length);
+  };
+  yield* replyInParts(reply, texts, begin, (text) => reply.bulk(text));
+}
+
+/** A key or an element that was visited. */
+interface Candidate {
+  readonly position: number;
+  readonly name: string;
+}
+
+/**
+ * Lists the first `count` names that match the pattern. Keys with the same hash share a position, and a cursor cannot
+ * point between them, so the page includes all of them even beyond `count`.
+ * @param next the cursor to return if the page uses up `candidates`
+ */
+function* pageOf(candidates: readonly Candidate[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
+  const names: string[] = [];
+  let lastListed = NO_CURSOR;
+  for (const { position, name } of candidates) {
+    // Continue at `lastListed + 1`. Returning `position` would reveal the hash of a key that the client may not read.
+    if (names.length >= count && position !== lastListed) return { next: lastListed + 1, names };
+    if (pattern === undefined || pattern.matches(name)) {
+      names.push(name);
+      lastListed = position;
+    }
+    if (pattern !== undefined) yield;
+  }
+  return { next, names };
+}
+
+/** Whether a cell is an existing key of a client: neither an element nor internal data of the store. */
+function isShownKey(cells: Cells, cell: number): boolean {
+  return (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE;
+}

@@ -1,0 +1,92 @@
+/**
+ * The reserved keys through which messages of PUBLISH reach other nodes. They replicate like all data.
+ *
+ *   subscribers   a presence of the nodes that have subscribers
+ *   logs          one for each node, with the messages that were published there (message-outbox.ts)
+ *   receipts      a presence for each log. Each subscribed node reports in it the position of the last entry that it
+ *                 has delivered (message-inbox.ts), so that the publishing node can trim its log
+ *
+ * A *presence* is a set whose members can carry metadata, and disappear when their node ends.
+ *
+ * Only one node appends to a log, so the messages of a busy node cannot displace those of another. A log is cleared
+ * after a minute without a new entry. The reading nodes clear it too, because the publishing node may have ended.
+ */
+import type { Engine } from '../../../../store/engine.js';
+import type { ReservedLog } from '../../../../store/handles/log.js';
+import type { Presence } from '../../../../store/handles/presence.js';
+import type { Timers } from '../../../runtime/timers.js';
+import type { Text } from '../strings/stored-text.js';
+
+const SUBSCRIBERS = 'redis/subscribers';
+const LOGS = 'redis/messages/';
+const RECEIPTS = 'redis/receipts/';
+/** The largest capacity that a log can have. It is not meant to be reached: the outbox trims its log by bytes. */
+const MAX_MESSAGES = 1_000_000;
+const IDLE_MS = 60_000;
+/** Memory for a message, besides its channel and content. */
+export const MESSAGE_BYTES = 200;
+/** A node reports a receipt whenever it has delivered this much of a log. */
+export const RECEIPT_BYTES: number = 256 << 10;
+
+/** The kind is 'channel' for PUBLISH, and 'shard' for SPUBLISH. */
+export type Message = readonly [kind: 'channel' | 'shard', channel: string, content: Text];
+
+export class MessageLogs {
+  readonly store: Engine;
+  readonly subscribers: Presence;
+  readonly #timers: Timers;
+  /** The nodes for whose logs `clearWhenIdle` has started a timer. */
+  readonly #scheduled = new Set<string>();
+
+  constructor(store: Engine, timers: Timers) {
+    this.store = store;
+    this.subscribers = store.reservedPresence(SUBSCRIBERS);
+    this.#timers = timers;
+  }
+
+  logOf(node: string): ReservedLog {
+    return this.store.reservedLog(LOGS + node, MAX_MESSAGES);
+  }
+
+  receiptsOf(node: string): Presence {
+    return this.store.reservedPresence(RECEIPTS + node);
+  }
+
+  /** The nodes whose logs have entries. */
+  publishers(): string[] {
+    return this.store.reservedNames(LOGS).map((name) => name.slice(LOGS.length));
+  }
+
+  /** Calls `changed` with the node of each log that changes. The store must not be used within the call. */
+  watch(changed: (node: string) => void): void {
+    // The store filters by exactly three leading characters, so the callback checks the whole prefix.
+    this.store.watchReservedNames(LOGS.slice(0, 3), (name) => {
+      if (name.startsWith(LOGS)) changed(name.slice(LOGS.length));
+    });
+  }
+
+  /** Checks the log of a node every IDLE_MS, and clears it once no message was added between two checks. */
+  clearWhenIdle(node: string): void {
+    if (this.#scheduled.has(node)) return;
+    this.#scheduled.add(node);
+    let previousAt: number | undefined;
+    const check = (): void => {
+      // A fenced (evicted or stopping) node cannot write, so it leaves the clearing to the other nodes.
+      const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
+      // Compare with the previous check instead of computing the message's age, because either node's clock may be
+      // wrong.
+      const isActive = newest !== undefined && newest.at !== previousAt;
+      previousAt = newest?.at;
+      if (isActive) return void this.#timers.after(IDLE_MS, check);
+      this.#scheduled.delete(node);
+      if (newest !== undefined) this.logOf(node).clear();
+      return undefined;
+    };
+    this.#timers.after(IDLE_MS, check);
+  }
+}
+
+/** Approximate memory of a message. All nodes compute the same number. */
+export function bytesOfMessage([, channel, content]: Message): number {
+  return MESSAGE_BYTES + channel.length + content.length;
+}

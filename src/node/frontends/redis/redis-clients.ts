@@ -1,0 +1,110 @@
+/**
+ * Accepts the connections of Redis clients on all ports of a node, and closes them when the node stops. Each socket
+ * gets a `RedisConnection`, which parses and executes its commands. This class owns the objects that all connections
+ * share, and registers each connection with the node's memory budget.
+ */
+import type { Socket } from 'node:net';
+import type { Gateway } from '../sdk/gateway.js';
+import { inlineMoreCalls } from '../../runtime/compiler.js';
+import type { ConnectionMemory, Consumer } from '../../memory/connection-memory.js';
+import { type ConnectionHost, RedisConnection } from './connections/connection.js';
+import { Outputs } from './connections/output.js';
+import { textOfError } from './resp/redis-error.js';
+import { ReplyWriter } from './resp/reply-writer.js';
+import { Server } from './server/server.js';
+
+/** How long a refused client may take to close its half of the connection. */
+const REFUSED_MS = 10_000;
+
+export class RedisClients {
+  /** The node-wide state that commands use: clients, channels, scripts and settings. */
+  readonly #server: Server;
+  /** Creates the route of a connection; undefined without partitions. */
+  #newRoute: ConnectionHost['newRoute'];
+  /** Encodes the replies of all connections. */
+  readonly #replies = new ReplyWriter();
+  /** Encodes pushed messages, as for PUBLISH. They need their own writer, as `#replies` may hold a partial reply. */
+  readonly #messages = new ReplyWriter();
+  /** Batches the pushed messages of each client into one system call per turn of the event loop. */
+  readonly #outputs = new Outputs();
+  readonly #memory: ConnectionMemory;
+  readonly #connections = new Set<RedisConnection>();
+
+  /**
+   * @param gateway the store, the access control and the other services that the clients of this node share
+   * @param memory the budget for the number and the memory of all connections
+   * @param maxMemory the node's memory limit, from which the budgets for scripts and notifications are derived
+   */
+  constructor(gateway: Gateway, memory: ConnectionMemory, maxMemory: number) {
+    this.#server = new Server(gateway, memory, maxMemory);
+    // Let the writer count its error replies in the server's statistics.
+    this.#replies.errorCounts = this.#server.errorCounts;
+    this.#memory = memory;
+  }
+
+  /** Makes this a node of a Redis Cluster. Must be called before the first connection. */
+  useCluster(create: (server: Server) => ConnectionHost['newRoute']): void {
+    this.#newRoute = create(this.#server);
+  }
+
+  /** Serves a connection, from which nothing was read yet. */
+  accept(socket: Socket): void {
+    const server = this.#server;
+    const { refusal } = this.#memory;
+    // A lost connection is normal, so it is not reported as an error of the node.
+    socket.on('error', () => socket.destroy());
+    if (refusal !== undefined) {
+      // The node has too many connections. Send a RESP error, and close.
+      socket.end(`-${textOfError(refusal)}\r\n`);
+      server.gateway.access.timers.after(REFUSED_MS, () => socket.destroy());
+      return;
+    }
+    // Raise V8's inlining limit for speed. Only the first call has an effect.
+    inlineMoreCalls();
+    const shared = {
+      server,
+      newRoute: this.#newRoute,
+      replies: this.#replies,
+      messages: this.#messages,
+      outputs: this.#outputs,
+      // The connection calls this when its memory grows, so that the budget is checked. `consumer` is defined below.
+      noteGrowth: (): void => this.#memory.noteGrowth(consumer),
+    };
+    server.connectionCount++;
+    server.lastClientId++;
+    const connection = new RedisConnection(shared, socket, server.lastClientId);
+    const { client } = connection;
+    // Register with the memory budget for connections, which calls `release` if it must free this client's memory.
+    const consumer: Consumer = {
+      purpose: 'clients',
+      name: `Redis client ${connection.address}`,
+      connection: socket,
+      usedBytes: () => (socket.destroyed ? 0 : connection.usedBytes()),
+      release: (reason) => connection.release(reason),
+    };
+    const removeConsumer = this.#memory.add(consumer);
+    this.#connections.add(connection);
+    server.clients.set(client.id, client);
+    socket.once('close', () => {
+      removeConsumer();
+      this.#connections.delete(connection);
+      server.clients.delete(client.id);
+    });
+  }
+
+  /** Whether a command that changes data has begun and not ended. */
+  get isWriting(): boolean {
+    // A `departed` client has disconnected, but its write is still running.
+    return this.#server.departed.size > 0 || [...this.#connections].some(({ isWriting }) => isWriting);
+  }
+
+  /** Closes all connections, because the node stops. */
+  stop(): void {
+    for (const connection of this.#connections) connection.end();
+  }
+
+  /** Closes the remaining connections at once, without waiting for the clients. */
+  destroy(): void {
+    for (const connection of this.#connections) connection.abort();
+  }
+}

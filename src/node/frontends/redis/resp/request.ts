@@ -1,0 +1,209 @@
+/**
+ * One request of a Redis client: the name of a command (argument 0) and its other arguments, as positions in the
+ * received bytes. Commands read each argument in the form that they need, so an argument becomes a string only where
+ * the store needs one.
+ *
+ * Reading an argument that the request lacks throws a syntax error, so a command need not check that an option is
+ * followed by its value. Only `start`, `end` and `isPlainKey` skip this check, because the fast paths call them.
+ *
+ * The reader of a connection reuses one `Request`, so it is valid only until the next request is read; `copy` returns
+ * one that stays valid.
+ */
+import { decodeShort } from '../../../../base/text.js';
+import { isPlainName, nameOf } from '../keys/names.js';
+import { NOT_FLOAT, NOT_INTEGER, RedisError, syntaxError } from './redis-error.js';
+
+/** An integer with at most this many digits is exact as a `number`. */
+const SAFE_DIGITS = 15;
+/** The longest text of an integer with 64 bits: a minus sign and 19 digits. */
+const MAX_INT64_CHARACTERS = 20;
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
+const FLOAT = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+const INFINITY = /^[+-]?inf(?:inity)?$/i;
+/** The range of Redis' integers. */
+export const MIN_INT64: bigint = -(2n ** 63n);
+export const MAX_INT64: bigint = 2n ** 63n - 1n;
+
+/** Memory for a request without arguments, and for each argument besides its content. */
+const REQUEST_BYTES = 600;
+const ARGUMENT_BYTES = 16;
+
+export class Request {
+  /** The received bytes. The connection's reader sets this field and the next four for each request. */
+  bytes: Buffer = Buffer.alloc(0);
+  /** The position in `bytes` to which `starts` and `ends` are relative. */
+  base = 0;
+  /** Number of arguments, with the name of the command. */
+  count = 0;
+  /** Where each argument begins and ends. Entries from `count` on are left over from earlier requests. */
+  readonly starts: number[] = [];
+  readonly ends: number[] = [];
+  /** The prefix that the store gives the keys of the client's database (base/databases.ts); empty for database 0. */
+  keyPrefix = '';
+  /** Whether the fast path of the command (`runQuickly`) has executed the request. */
+  wasQuick = false;
+
+  /** Approximate memory of a copy, in bytes. */
+  get usedBytes(): number {
+    return REQUEST_BYTES + ARGUMENT_BYTES * this.count + (this.ends[this.count - 1] ?? 0);
+  }
+
+  /** Length of an argument in bytes. */
+  length(i: number): number {
+    this.#checkPresent(i);
+    return (this.ends[i] as number) - (this.starts[i] as number);
+  }
+
+  /** The bytes of an argument, not copied. */
+  bytesAt(i: number): Buffer {
+    this.#checkPresent(i);
+    return this.bytes.subarray(this.start(i), this.end(i));
+  }
+
+  /** An argument decoded as UTF-8. Invalid bytes are lost, so use `name` or `key` for identifiers. */
+  text(i: number): string {
+    this.#checkPresent(i);
+    const start = this.start(i);
+    const end = this.end(i);
+    return decodeShort(this.bytes, start, end) ?? this.bytes.toString('utf8', start, end);
+  }
+
+  /** An argument that names an option or a subcommand, in lower case; empty if the request has no argument `i`. */
+  word(i: number): string {
+    return i < this.count ? this.text(i).toLowerCase() : '';
+  }
+
+  /** Whether this word is among the arguments from `first` on. */
+  hasWord(word: string, first: number): boolean {
+    for (let i = first; i < this.count; i++)
+      if (this.end(i) - this.start(i) === word.length && this.word(i) === word) return true;
+    return false;
+  }
+
+  /**
+   * Checks an optional last argument at position `i`: it must be absent or one of `words`, and nothing may follow it.
+   */
+  endsWithOptional(i: number, ...words: readonly string[]): boolean {
+    return this.count === i || (this.count === i + 1 && words.includes(this.word(i)));
+  }
+
+  /** A key in the client's database, as the store names it. */
+  key(i: number): string {
+    return this.keyPrefix === '' ? this.name(i) : this.keyPrefix + this.name(i);
+  }
+
+  /** Whether the argument needs neither a prefix nor escapes, so that its bytes are the key in the store. */
+  isPlainKey(i: number): boolean {
+    return this.keyPrefix === '' && isPlainName(this.bytes, this.start(i), this.end(i));
+  }
+
+  /** Where an argument begins in `bytes`. */
+  start(i: number): number {
+    return this.base + (this.starts[i] as number);
+  }
+
+  /** Where an argument ends in `bytes`. */
+  end(i: number): number {
+    return this.base + (this.ends[i] as number);
+  }
+
+  /** The arguments in [from, to) as keys. */
+  keys(from: number, to: number = this.count): string[] {
+    return Array.from({ length: to - from }, (_, i) => this.key(from + i));
+  }
+
+  /**
+   * An element, a field or a channel as a *name*. Redis allows any bytes there, but the store needs text. So bytes that
+   * are not valid UTF-8 are escaped, and different arguments always give different names (names.ts).
+   */
+  name(i: number): string {
+    this.#checkPresent(i);
+    return nameOf(this.bytes, this.start(i), this.end(i));
+  }
+
+  /** The arguments in [from, to) as names. */
+  names(from: number, to: number = this.count): string[] {
+    return Array.from({ length: to - from }, (_, i) => this.name(from + i));
+  }
+
+  /** An integer that JavaScript represents exactly. Errors: the reply `error` for any other argument. */
+  integer(i: number, error: string = NOT_INTEGER): number {
+    const n = Number(this.bigint(i, error));
+    if (!Number.isSafeInteger(n)) throw new RedisError(error);
+    return n;
+  }
+
+  /**
+   * A 64-bit index or count, clamped to the safe integers of JavaScript. Clients send the largest 64-bit integer to
+   * mean "all", and clamping keeps that meaning. Errors: as `bigint`.
+   */
+  clamped(i: number, error: string = NOT_INTEGER): number {
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(this.bigint(i, error)), Number.MAX_SAFE_INTEGER));
+  }
+
+  /** A signed integer with 64 bits. Errors: the reply `error` for any other argument. */
+  bigint(i: number, error: string = NOT_INTEGER): bigint {
+    const n = this.length(i) > MAX_INT64_CHARACTERS ? undefined : integerIn(this.text(i));
+    if (n === undefined) throw new RedisError(error);
+    return n;
+  }
+
+  /** A number, which can be infinite. Errors: the reply `error` for any other argument. */
+  float(i: number, error: string = NOT_FLOAT): number {
+    const n = floatIn(this.text(i));
+    if (n === undefined) throw new RedisError(error);
+    return n;
+  }
+
+  /**
+   * A request with the first `keptCount` arguments, followed by the arguments in [from, to). Shares `bytes`. Example:
+   * for SADD k a b c, `subrequest(2, 3, 5)` is SADD k b c.
+   */
+  subrequest(keptCount: number, from: number, to: number): Request {
+    const part = new Request();
+    part.bytes = this.bytes;
+    part.base = this.base;
+    part.keyPrefix = this.keyPrefix;
+    part.#appendPositions(this, 0, keptCount);
+    part.#appendPositions(this, from, to);
+    return part;
+  }
+
+  /** A request with the same arguments that stays valid. */
+  copy(): Request {
+    const copy = new Request();
+    const end = this.ends[this.count - 1] ?? 0;
+    copy.bytes = Buffer.from(this.bytes.subarray(this.base, this.base + end));
+    copy.keyPrefix = this.keyPrefix;
+    copy.#appendPositions(this, 0, this.count);
+    return copy;
+  }
+
+  #checkPresent(i: number): void {
+    if (i >= this.count) throw syntaxError();
+  }
+
+  /** Appends the arguments in [from, to) of another request to this new one. */
+  #appendPositions(source: Request, from: number, to: number): void {
+    for (let i = from; i < to; i++) {
+      this.starts.push(source.starts[i] as number);
+      this.ends.push(source.ends[i] as number);
+    }
+    this.count = this.starts.length;
+  }
+}
+
+/** Parses an integer as Redis does: signed, with 64 bits, without `+` or leading zeros. Undefined for other texts. */
+export function integerIn(text: string): bigint | undefined {
+  if (!INTEGER.test(text)) return undefined;
+  if (text.length <= SAFE_DIGITS) return BigInt(Number(text));
+  const n = BigInt(text);
+  return n >= MIN_INT64 && n <= MAX_INT64 ? n : undefined;
+}
+
+/** Parses a decimal number, `inf` or `-inf`. Undefined for other texts. */
+export function floatIn(text: string): number | undefined {
+  if (FLOAT.test(text)) return Number(text);
+  if (!INFINITY.test(text)) return undefined;
+  return text.startsWith('-') ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,155 @@
+/**
+ * Implements `cjson.encode` and `cjson.decode` for scripts, on top of `JSON.stringify` and `JSON.parse`. Lua strings
+ * are bytes, so each character of a string here is one byte (Latin-1).
+ *
+ * A `Plain` is a Lua value in JavaScript: a table is an array if it is a dense list, and otherwise a Map.
+ *
+ * Lua's own limits do not apply while this code runs, so it reports its work to a `CopyBudget`. `countValue` charges
+ * the memory of one value plus the given bytes. `countStep` only checks the script's time limit: now and then, or at
+ * once if it is given a large length. Both throw when a limit is exceeded.
+ */
+import { RedisError } from '../resp/redis-error.js';
+import type { CopyBudget } from './copy-budget.js';
+import { ScriptTimeout } from './lua.js';
+import { MAX_DEPTH, type Plain } from './plain-values.js';
+
+/** The settings that a script can change through the functions of `cjson`. */
+export interface JsonSettings {
+  /** The maximum nesting depth of tables. */
+  encodeDepth: number;
+  decodeDepth: number;
+  /** Numbers are written with this many significant digits. */
+  digits: number;
+  /** How NaN and the infinities are encoded: as an error, as the bare words `nan` and `inf`, or as `null`. */
+  invalidNumbers: 'error' | 'text' | 'null';
+}
+
+/** The settings at the start of each script. 14 digits is the precision with which Lua prints numbers. */
+export const JSON_DEFAULTS: Readonly<JsonSettings> = {
+  encodeDepth: MAX_DEPTH,
+  decodeDepth: MAX_DEPTH,
+  digits: 14,
+  invalidNumbers: 'error',
+};
+
+/**
+ * `JSON.stringify` cannot write a bare `nan` or `inf`. So they are encoded as strings with this prefix, and the quotes
+ * and the prefix are stripped afterwards. The prefix is above 0xff, so it cannot occur in a Lua string.
+ */
+const UNQUOTED = '\u0100';
+const UNQUOTED_TEXTS = /"\u0100([a-z-]+)"/g;
+/** A table with gaps becomes an array if it has at most one gap per item, plus this many. The gaps become `null`. */
+const MAX_GAPS = 10;
+/** An escape sequence. For `\uXXXX`, captures the code, and the low half if a surrogate pair follows. */
+const ESCAPES = /\\(?:u(?<code>[\da-f]{4})(?:\\u(?<low>d[c-f][\da-f]{2}))?|.)/gis;
+
+/** The length of `\uXXXX`, the longest escape sequence for one byte. */
+const ESCAPE_BYTES = 6;
+/** Matches a slash, or a control character other than tab, line feed and carriage return. */
+const COSTLY_ESCAPE = /[^\t\n\r -.0-~\x80-\xff]/;
+
+/**
+ * V8 hashes longer strings only by their length, so long object keys of equal length all collide and make parsing slow.
+ * To limit their number, each such key is charged `LONG_NAME_BYTES` in the budget.
+ */
+const MAX_HASHED_CHARACTERS = 16_383;
+const LONG_NAME_BYTES = 1 << 20;
+
+/** Errors: ERR; `ScriptTimeout`. */
+export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: JsonSettings = JSON_DEFAULTS): Plain {
+  chargeBeforeParsing(text, budget, decodeDepth);
+  const revive = (_key: string, value: unknown): unknown => {
+    budget.countStep();
+    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+    return isObject ? new Map(Object.entries(value)) : value;
+  };
+  const unescape = (escape: string, code?: string, low?: string): string => {
+    budget.countStep();
+    return escapeToUtf8(escape, code, low);
+  };
+  try {
+    return JSON.parse(text.replaceAll(ESCAPES, unescape), revive) as Plain;
+  } catch (error) {
+    if (error instanceof ScriptTimeout) throw error;
+    throw new RedisError('Expected value but found invalid token');
+  }
+}
+
+/**
+ * Charges the values and escape sequences of a JSON text to the budget, and checks its nesting depth. This is a
+ * separate pass before `JSON.parse`, which cannot be interrupted.
+ */
+function chargeBeforeParsing(text: string, budget: CopyBudget, maxDepth: number): void {
+  let depth = 0;
+  let isInString = false;
+  // The position of the comma or opening bracket before the current item.
+  let valueStart = 0;
+  for (let i = 0; i < text.length; i++) {
+    const character = text[i];
+    // Check the time limit regularly, even within one long string.
+    if (i % MAX_HASHED_CHARACTERS === 0) budget.countStep(i);
+    if (character === '"') isInString = !isInString;
+    else if (character === '\\') {
+      budget.countValue();
+      // Skip the escaped character, which may be a quote.
+      i++;
+    } else if (isInString) continue;
+    else if (character === ':') {
+      const keyLength = i - valueStart;
+      if (keyLength > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
+    } else if (character === ']' || character === '}') depth--;
+    else if (character === ',' || character === '[' || character === '{') {
+      if (character !== ',') {
+        depth++;
+        if (depth > maxDepth) throw new RedisError('too many nested tables');
+      }
+      budget.countValue();
+      valueStart = i;
+    }
+  }
+}
+
+/** Replaces an escaped character beyond ASCII by its bytes in UTF-8. Other escapes are left to `JSON.parse`. */
+function escapeToUtf8(escape: string, code?: string, low = ''): string {
+  if (code === undefined || Number.parseInt(code, 16) < 0x80) return escape;
+  const units = [code, low].filter((unit) => unit !== '').map((unit) => Number.parseInt(unit, 16));
+  return Buffer.from(String.fromCharCode(...units)).toString('latin1');
+}
+
+/** Errors: ERR for a number that JSON lacks, or if the text may become too long. */
+export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSettings = JSON_DEFAULTS): string {
+  const text = JSON.stringify(value, (key, item: unknown) => {
+    budget.countValue(escapedBytes(key) + escapedBytes(item));
+    if (typeof item === 'string') budget.countStep(item.length);
+    if (typeof item === 'number') return jsonNumber(item, settings);
+    return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
+  });
+  // Escape exactly as Redis does. A script may look up an element by its JSON text, which Redis may have written.
+  const escaped = text.replaceAll('/', String.raw`\/`).replaceAll('\x7f', String.raw`\u007f`);
+  return settings.invalidNumbers === 'text' ? escaped.replaceAll(UNQUOTED_TEXTS, '$1') : escaped;
+}
+
+/** The bytes to charge for escaping: the worst case for a string that matches COSTLY_ESCAPE, otherwise 0. */
+function escapedBytes(item: unknown): number {
+  return typeof item === 'string' && COSTLY_ESCAPE.test(item) ? ESCAPE_BYTES * item.length : 0;
+}
+
+function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number | string | null {
+  if (Number.isFinite(n)) return Number(n.toPrecision(digits));
+  if (invalidNumbers === 'error') throw new RedisError('Cannot serialise number: must not be NaN or Inf');
+  if (invalidNumbers === 'null') return null;
+  return UNQUOTED + (Number.isNaN(n) ? 'nan' : `${n < 0 ? '-' : ''}inf`);
+}
+
+/** Converts a table that is not a dense list. Positive integer keys with few gaps give an array, others an object. */
+function objectOrArray(fields: ReadonlyMap<string | number, Plain>): object {
+  const keys = [...fields.keys()];
+  const last = keys.every(isArrayIndex) ? keys.reduce((a, b) => Math.max(a, b), 0) : Number.POSITIVE_INFINITY;
+  const isNearlyDense = fields.size > 0 && last <= 2 * fields.size + MAX_GAPS;
+  if (isNearlyDense) return Array.from({ length: last }, (_, i) => fields.get(i + 1) ?? null);
+  return Object.fromEntries(fields);
+}
+
+function isArrayIndex(key: string | number): key is number {
+  return Number.isInteger(key) && (key as number) > 0;
+}

@@ -1,0 +1,187 @@
+/**
+ * A Lua interpreter with limits for the time and memory of scripts. Only this file and lua-stack.ts call the C
+ * interface of Lua.
+ *
+ * An endless script is ended by a JavaScript exception, which no `pcall` of the script catches. The exception leaves
+ * the interpreter in an undefined state, so the caller must create another one. The clock is read in all loops of the
+ * interpreter (metered-loops.ts), and before each call of a *host function*: a JavaScript function that scripts can
+ * call, such as `redis.call`. The *prelude* (prelude.ts) is the Lua code that builds the sandbox from these functions.
+ *
+ * Cost: 10 ms and 1 MB. The memory grows up to `maxBytes` and is freed only with the interpreter.
+ */
+import { randomInt } from 'node:crypto';
+import { RedisError } from '../resp/redis-error.js';
+import { type CompiledLua, LuaInstance } from './lua-module.js';
+import { type LuaFunction, LuaStack, SCRATCH_BYTES } from './lua-stack.js';
+import { PRELUDE } from './prelude.js';
+import type { TimeLimit } from './time-limit.js';
+
+/**
+ * The pseudo-index "lua_upvalueindex(1)". It addresses the first *upvalue*, a value that the running closure has
+ * captured. The closure of a host function keeps its index in `#hostFunctions` there.
+ */
+const FIRST_UPVALUE = -10_003;
+const NO_ERROR_HANDLER = 0;
+
+/** Thrown through the interpreter when a script has used its time. */
+export class ScriptTimeout extends Error {}
+
+export class Lua {
+  readonly stack: LuaStack;
+  /** The most memory that scripts can use. */
+  readonly maxBytes: number;
+  readonly #instance: LuaInstance;
+  /** A pointer to the "lua_State", which every function of the C interface takes. */
+  readonly #state: number;
+  readonly #scratch: number;
+  /** A C pointer to `#dispatchHostCall`, through which Lua calls all host functions. */
+  readonly #dispatchPointer: number;
+  readonly #hostFunctions: LuaFunction[] = [];
+  #usedBytes = 0;
+  #peakBytes = 0;
+  /**
+   * Whether the allocator enforces `maxBytes`. True only within `compile` and `call`, because Lua can report a failed
+   * allocation only in such a protected call.
+   */
+  #enforcesMaxBytes = false;
+  #timeLimit: Pick<TimeLimit, 'isOver'> | undefined;
+
+  /**
+   * The stack of a new interpreter contains the function that executes a script.
+   * @param functions for the prelude, which passes them on to scripts
+   */
+  constructor(compiled: CompiledLua, functions: Readonly<Record<string, LuaFunction>>, maxBytes: number) {
+    this.maxBytes = maxBytes;
+    const instance = (this.#instance = new LuaInstance(compiled, () => this.checkTime()));
+    const lua = instance.functions;
+    this.#scratch = lua.malloc(SCRATCH_BYTES);
+    const allocate = instance.pointerTo((_, pointer, before, after) => this.#allocate(pointer, before, after), {
+      parameters: 4,
+      results: 1,
+    });
+    this.#dispatchPointer = instance.pointerTo((state) => this.#dispatchHostCall(state), { parameters: 1, results: 1 });
+    this.#state = lua.lua_newstate(allocate, 0);
+    this.stack = new LuaStack(instance, this.#state, this.#scratch, this);
+    lua.luaL_openlibs(this.#state);
+    this.#runPrelude(functions);
+  }
+
+  /** Calls the prelude with a table of the host functions, and a random seed. Its result stays on the stack. */
+  #runPrelude(functions: Readonly<Record<string, LuaFunction>>): void {
+    this.compile(Buffer.from(PRELUDE), 'prelude');
+    this.stack.pushTable();
+    for (const [name, work] of Object.entries(functions)) {
+      this.stack.pushText(name);
+      this.#pushHostFunction(work);
+      this.stack.setField();
+    }
+    this.stack.pushNumber(randomInt(2 ** 31));
+    const [parameterCount, resultCount] = [2, 1];
+    this.#instance.functions.lua_pcall(this.#state, parameterCount, resultCount, NO_ERROR_HANDLER);
+  }
+
+  /** The peak memory usage. The interpreter still occupies that much, because WebAssembly memory never shrinks. */
+  get peakBytes(): number {
+    return this.#peakBytes;
+  }
+
+  /**
+   * Whether garbage could make the next script fail. Lua collects garbage when its memory usage has doubled, but not
+   * when an allocation fails. Above half of the limit, a script could therefore hit the limit before the next
+   * collection.
+   */
+  get isCrowded(): boolean {
+    return this.#usedBytes > this.maxBytes / 2;
+  }
+
+  /**
+   * Compiles a script, and pushes it as a function. If it is invalid, pushes the text of the error and returns false.
+   * Errors: `ScriptTimeout`.
+   */
+  compile(source: Uint8Array, name: string): boolean {
+    const { functions } = this.#instance;
+    // One allocation holds the source, followed by the name as a C string. `@` makes Lua show the name as it is.
+    const start = functions.malloc(source.length + name.length + 2);
+    this.#instance.bytes.set(source, start);
+    this.#instance.bytes.set(Buffer.from(`@${name}\0`), start + source.length);
+    this.#enforcesMaxBytes = true;
+    const error = functions.luaL_loadbuffer(this.#state, start, source.length, start + source.length);
+    this.#enforcesMaxBytes = false;
+    functions.free(start);
+    return error === 0;
+  }
+
+  /** Runs `work` under a time limit. Lua code within it throws `ScriptTimeout` when the time is up. */
+  withTimeLimit<T>(timeLimit: Pick<TimeLimit, 'isOver'>, work: () => T): T {
+    this.#timeLimit = timeLimit;
+    try {
+      return work();
+    } finally {
+      this.#timeLimit = undefined;
+    }
+  }
+
+  /**
+   * Calls the function on the stack below its parameters. Pushes its results and returns true, or pushes an error and
+   * returns false. Errors: `ScriptTimeout`, or `RangeError` if a pattern needs too much stack. After any exception, the
+   * interpreter cannot be used any more.
+   */
+  call(parameters: number, results: number): boolean {
+    this.#enforcesMaxBytes = true;
+    try {
+      return this.#instance.functions.lua_pcall(this.#state, parameters, results, NO_ERROR_HANDLER) === 0;
+    } finally {
+      this.#enforcesMaxBytes = false;
+    }
+  }
+
+  /** Errors: `ScriptTimeout` if the script has used its time. */
+  checkTime(): void {
+    if (this.#timeLimit?.isOver() === true) throw new ScriptTimeout();
+  }
+
+  /**
+   * Pushes a Lua closure for `work`. Like `pcall`, the closure returns true and the results, or false and an error
+   * text.
+   */
+  #pushHostFunction(work: LuaFunction): void {
+    this.stack.pushNumber(this.#hostFunctions.length);
+    this.#hostFunctions.push(work);
+    // The closure takes that number as its one upvalue.
+    this.#instance.functions.lua_pushcclosure(this.#state, this.#dispatchPointer, 1);
+  }
+
+  /** Lua calls this for every host function. Dispatches by the upvalue, and returns the number of results. */
+  #dispatchHostCall(state: number): number {
+    this.checkTime();
+    // A coroutine has a stack of its own.
+    const stack = state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#scratch, this);
+    const work = this.#hostFunctions[stack.number(FIRST_UPVALUE)] as LuaFunction;
+    try {
+      const count = work(stack);
+      // Puts true before the results.
+      stack.pushBoolean(true);
+      this.#instance.functions.lua_insert(state, -1 - count);
+      return count + 1;
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+      stack.pushBoolean(false);
+      stack.pushText(error.message);
+      return 2;
+    }
+  }
+
+  /**
+   * Lua's allocator: changes the size of an allocation from `before` to `after` bytes. The pointer 0 asks for a new
+   * one, and the size 0 frees it. Returns the new pointer, or 0 if there is not enough memory.
+   */
+  #allocate(pointer: number, before: number, after: number): number {
+    const added = after - (pointer === 0 ? 0 : before);
+    if (this.#enforcesMaxBytes && added > 0 && this.#usedBytes + added > this.maxBytes) return 0;
+    this.#usedBytes += added;
+    this.#peakBytes = Math.max(this.#peakBytes, this.#usedBytes);
+    if (after > 0) return this.#instance.functions.realloc(pointer, after);
+    this.#instance.functions.free(pointer);
+    return 0;
+  }
+}

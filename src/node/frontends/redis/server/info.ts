@@ -1,0 +1,104 @@
+/**
+ * The text of INFO: sections of lines with a name and a value, which clients and exporters read.
+ *
+ * A node presents itself as a Redis master. Fields for features of Redis that it lacks, such as RDB files,
+ * have fixed values.
+ */
+import { DATABASES } from '../../../../base/databases.js';
+import { sumOver } from '../keys/keyspace.js';
+import type { Server } from './server.js';
+
+type Section = Readonly<Record<string, string | number>>;
+
+const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) => Section>> = {
+  Server: ({ gateway, startedAt, mode }, redisVersion) => ({
+    redis_version: redisVersion,
+    server_name: 'merganser',
+    redis_mode: mode,
+    os: `${process.platform} ${process.arch}`,
+    arch_bits: 64,
+    process_id: process.pid,
+    run_id: `${gateway.identity.node}@${gateway.identity.incarnation}`,
+    uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
+    uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
+  }),
+  Clients: ({ clients, keyspaces }) => ({
+    connected_clients: clients.size,
+    blocked_clients: sumOver(keyspaces, ({ waiting }) => waiting.count),
+    total_blocking_keys: sumOver(keyspaces, ({ waiting }) => waiting.keyCount),
+    // The keys that would unblock a client by being deleted.
+    total_blocking_keys_on_nokey: sumOver(keyspaces, ({ waiting }) => waiting.neededKeyCount),
+  }),
+  Memory: ({ keyspaces, scripts, settings }) => ({
+    used_memory: sumOver(keyspaces, ({ store }) => store.bytes),
+    used_memory_rss: process.memoryUsage.rss(),
+    number_of_cached_scripts: scripts.size,
+    maxmemory: settings.maxMemory,
+    maxmemory_policy: 'noeviction',
+  }),
+  Persistence: ({ cluster, refusal }) => ({
+    // `refusal` is set while the node serves no clients, for any reason.
+    // Clients wait while this is 1, so a cluster node that stops could not redirect them.
+    loading: refusal === undefined || (cluster !== undefined && refusal.code === 'SHUTTING_DOWN') ? 0 : 1,
+    rdb_changes_since_last_save: 0,
+    rdb_last_save_time: 0,
+  }),
+  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces }) => ({
+    total_connections_received: connectionCount,
+    total_commands_processed: commandCount,
+    instantaneous_ops_per_sec: commandRate.perSecond(commandCount, performance.now()),
+    expired_keys: sumOver(keyspaces, ({ store }) => store.replica.expiryIndex.expired),
+    total_error_replies: errorCounts.total,
+  }),
+  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU(): Section {
+    const { system, user } = process.cpuUsage();
+    const seconds = (microseconds: number): string => (microseconds / 1e6).toFixed(6);
+    return { used_cpu_sys: seconds(system), used_cpu_user: seconds(user) };
+  },
+  Errorstats: ({ errorCounts }) =>
+    Object.fromEntries([...errorCounts.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`])),
+  Cluster: ({ cluster }) => ({ cluster_enabled: cluster === undefined ? 0 : 1 }),
+  Keyspace({ cluster, keyspace }): Section {
+    const listed = cluster === undefined ? [keyspace] : [...cluster.mastered().values()];
+    const expiring = sumOver(listed, ({ store }) => store.replica.expiryIndex.count);
+    // The store counts the keys with an expiry only for all databases together, so database 0 reports them.
+    const section: Record<string, string> = {};
+    for (let database = 0; database < DATABASES; database++) {
+      const keys = sumOver(listed, ({ store }) => store.replica.keyCounts.ofDatabase[database] as number);
+      const expires = database === 0 ? Math.min(keys, expiring) : 0;
+      if (keys !== 0) section[`db${database}`] = `keys=${keys},expires=${expires},avg_ttl=0`;
+    }
+    return section;
+  },
+};
+
+/** Fields that clients use when they connect. All others need the permission `monitor`. */
+const PUBLIC_FIELDS: ReadonlySet<string> = new Set([
+  'redis_version',
+  'server_name',
+  'redis_mode',
+  'maxmemory_policy',
+  'loading',
+  'role',
+  'cluster_enabled',
+]);
+
+interface InfoOptions {
+  /** Names of sections in lower case; an empty list stands for all sections. */
+  readonly wanted: readonly string[];
+  /** Whether the client has the permission `monitor`. */
+  readonly mayMonitor: boolean;
+}
+
+export function infoText(server: Server, redisVersion: string, { wanted, mayMonitor }: InfoOptions): string {
+  const wantsAll = wanted.length === 0 || wanted.some((name) => ['all', 'default', 'everything'].includes(name));
+  return Object.entries(SECTIONS)
+    .filter(([name]) => wantsAll || wanted.includes(name.toLowerCase()))
+    .map(([name, read]) => {
+      const fields = Object.entries(read(server, redisVersion)).filter(([key]) => mayMonitor || PUBLIC_FIELDS.has(key));
+      const lines = fields.map(([key, value]) => `${key}:${value}\r\n`);
+      return `# ${name}\r\n${lines.join('')}`;
+    })
+    .join('\r\n');
+}

@@ -1,0 +1,95 @@
+/** The state that all Redis clients of a node share, and that commands use. */
+import type { MerganserError } from '../../../../base/error.js';
+import type { Gateway } from '../../sdk/gateway.js';
+import { notificationBudget, scriptBudget } from '../../../memory/budgets.js';
+import type { ConnectionMemory } from '../../../memory/connection-memory.js';
+import { Channels } from '../pubsub/channels.js';
+import type { Client } from '../connections/client.js';
+import type { ClusterView } from './cluster-ports.js';
+import { CommandRate } from './command-rate.js';
+import { ErrorCounts } from './error-counts.js';
+import { HeldKeys } from '../execution/held-keys.js';
+import { KeyEvents } from '../pubsub/key-events.js';
+import { Keyspace } from '../keys/keyspace.js';
+import { Monitors } from './monitors.js';
+import { Functions } from '../scripts/functions.js';
+import { Scripts } from '../scripts/scripts.js';
+import { Settings } from './settings.js';
+
+export class Server {
+  /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
+  readonly gateway: Gateway;
+  /** The memory budget for the buffers of connections. */
+  readonly connectionMemory: ConnectionMemory;
+  /** Pub/sub. */
+  readonly channels: Channels;
+  /** Lua scripts (EVAL). */
+  readonly scripts: Scripts;
+  /** Lua libraries (FUNCTION LOAD). */
+  readonly functions: Functions;
+  /** Keyspace notifications. */
+  readonly keyEvents: KeyEvents;
+  /** CONFIG GET and CONFIG SET. */
+  readonly settings: Settings;
+  /** The connected clients, by number. */
+  readonly clients: Map<number, Client> = new Map();
+  readonly startedAt: number = Date.now();
+  /** The reason why the node serves no clients now. A connection updates this before it executes requests. */
+  refusal: MerganserError | undefined;
+  /**
+   * Whether a SET in the current batch of requests has read the wall clock. Later ones in the batch reuse that time.
+   */
+  hasReadClock = false;
+  /** Only one command at a time may use much memory. This is its client, if there is one (large-reads.ts). */
+  largeReader: Client | undefined;
+  /** Clients whose connection has closed while their command, which changes data, is still running. */
+  readonly departed: Set<Client> = new Set();
+  /** The node's own store. With partitions, it has no keys, and only commands without keys run in it. */
+  readonly keyspace: Keyspace;
+  /** Undefined without partitions. */
+  cluster: ClusterView | undefined;
+  /** The write lock of long commands such as RENAME. */
+  readonly heldKeys: HeldKeys = new HeldKeys();
+  /** The clients that have sent MONITOR. */
+  readonly monitors: Monitors = new Monitors();
+  /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */
+  lastClientId = 0;
+  /** Totals for INFO, since the start or CONFIG RESETSTAT. */
+  connectionCount = 0;
+  commandCount = 0;
+  commandRate: CommandRate = new CommandRate(performance.now());
+  readonly errorCounts: ErrorCounts = new ErrorCounts();
+
+  constructor(gateway: Gateway, connectionMemory: ConnectionMemory, maxMemory: number) {
+    this.gateway = gateway;
+    this.connectionMemory = connectionMemory;
+    this.channels = new Channels(
+      gateway.store,
+      gateway.access.timers,
+      gateway.turns,
+      gateway.internalErrors,
+      notificationBudget(maxMemory),
+    );
+    this.keyEvents = new KeyEvents(gateway.store, this.channels);
+    this.keyspace = new Keyspace(gateway, this.keyEvents);
+    this.settings = new Settings(this.keyEvents, gateway.slowLog);
+    this.scripts = new Scripts(gateway.log, scriptBudget(maxMemory));
+    this.functions = new Functions(gateway.store, this.scripts);
+  }
+
+  /** The node's own keyspace, and those of its copies. */
+  get keyspaces(): Keyspace[] {
+    return [this.keyspace, ...(this.cluster?.served() ?? [])];
+  }
+
+  get mode(): 'standalone' | 'cluster' {
+    return this.cluster === undefined ? 'standalone' : 'cluster';
+  }
+
+  resetStatistics(): void {
+    this.connectionCount = 0;
+    this.commandCount = 0;
+    this.errorCounts.clear();
+    this.commandRate = new CommandRate(performance.now());
+  }
+}

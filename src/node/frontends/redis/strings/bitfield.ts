@@ -1,0 +1,156 @@
+/** BITFIELD and BITFIELD_RO, which read and write integers of 1 to 64 bits at any bit offset of a string. */
+import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
+import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from './bits.js';
+import { atLeast, type Command, ONE_KEY } from '../execution/command.js';
+import { replyInParts } from '../execution/long-replies.js';
+import { RedisError, syntaxError } from '../resp/redis-error.js';
+import { checkArgumentCount } from '../execution/request-limits.js';
+import type { Request } from '../resp/request.js';
+
+const BAD_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.';
+
+/** An integer of `size` bits. */
+interface IntegerType {
+  readonly isSigned: boolean;
+  readonly size: number;
+}
+
+/** One GET, SET or INCRBY of BITFIELD. */
+interface FieldOperation {
+  readonly name: string;
+  readonly type: IntegerType;
+  readonly offset: number;
+  /** The value of SET, or the amount of INCRBY. */
+  readonly operand: bigint;
+  /** The last OVERFLOW before the operation: `wrap`, `sat` or `fail`. */
+  readonly overflow: string;
+}
+
+/** BITFIELD KEY [GET type offset | SET type offset value | INCRBY type offset n | OVERFLOW WRAP|SAT|FAIL] … */
+export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
+  return {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: isReadOnly ? ['read'] : ['read', 'write'],
+    // `handsOutData` marks a write that also returns stored data. EXEC needs to know that if the command lacks memory.
+    ...(!isReadOnly && { mergeNote: LAST_WINS, handsOutData: (request) => request.hasWord('get', 2) }),
+    *run({ strings, reply }, request) {
+      checkArgumentCount(request);
+      const key = request.key(1);
+      const operations = yield* operationsIn(request, isReadOnly);
+      // All operations take effect in one step, so that no other client changes the string in between.
+      const { results, changed } = applyAll(operations, strings.bytes(key));
+      if (changed !== undefined) strings.setKeepingExpiry(key, changed);
+      const write = (result: bigint | undefined): void => (result === undefined ? reply.null() : reply.integer(result));
+      yield* replyInParts(reply, results, () => reply.array(results.length), write);
+    },
+  };
+}
+
+/** Returns the result of each operation, and a changed copy of the string if any operation has written. */
+function applyAll(
+  operations: readonly FieldOperation[],
+  before: Buffer,
+): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined } {
+  const writes = operations.filter(({ name }) => name !== 'get');
+  const bytes = writes.length === 0 ? before : copyWithRoomFor(before, Math.max(...writes.map(endOf)));
+  // A write that OVERFLOW FAIL prevents must not make the string longer, so only the others count.
+  let writtenEnd = 0;
+  const results = operations.map((operation) => {
+    const result = apply(operation, bytes);
+    if (operation.name !== 'get' && result !== undefined) writtenEnd = Math.max(writtenEnd, endOf(operation));
+    return result;
+  });
+  const length = Math.max(before.length, Math.ceil(writtenEnd / 8));
+  return { results, changed: writtenEnd > 0 ? bytes.subarray(0, length) : undefined };
+}
+
+/** Reads the operations of BITFIELD. Errors: ERR. */
+function* operationsIn(request: Request, isReadOnly: boolean): Steps<FieldOperation[]> {
+  const operations: FieldOperation[] = [];
+  let overflow = 'wrap';
+  for (let i = 2; i < request.count;) {
+    const name = request.word(i);
+    if (name === 'overflow') {
+      overflow = request.word(i + 1);
+      if (!['wrap', 'sat', 'fail'].includes(overflow)) throw new RedisError('ERR Invalid OVERFLOW type specified');
+      i += 2;
+      continue;
+    }
+    const length = name === 'get' ? 3 : 4;
+    if (!['get', 'set', 'incrby'].includes(name) || i + length > request.count) throw syntaxError();
+    if (isReadOnly && name !== 'get') throw new RedisError('ERR BITFIELD_RO only supports the GET subcommand');
+    const type = typeIn(request.word(i + 1));
+    const offset = fieldOffset(request, i + 2, type);
+    const operand = name === 'get' ? 0n : request.bigint(i + 3);
+    operations.push({ name, type, offset, operand, overflow });
+    if (operations.length % ITEMS_PER_STEP === 0) yield;
+    i += length;
+  }
+  return operations;
+}
+
+/** The position of the first bit after the integer. */
+function endOf({ offset, type }: FieldOperation): number {
+  return offset + type.size;
+}
+
+/**
+ * Executes an operation. GET and SET return the old value, INCRBY the new one. Returns undefined if OVERFLOW FAIL
+ * prevents the write.
+ */
+function apply({ name, type, offset, operand, overflow }: FieldOperation, bytes: Uint8Array): bigint | undefined {
+  const before = integerAt(bytes, offset, type);
+  if (name === 'get') return before;
+  const value = fitToType(name === 'incrby' ? before + operand : operand, type, overflow);
+  if (value === undefined) return undefined;
+  writeInteger(bytes, offset, type, value);
+  return name === 'set' ? before : value;
+}
+
+/** Parses a type such as `i16` (signed) or `u8` (unsigned). Errors: ERR. */
+function typeIn(text: string): IntegerType {
+  const [, kind, digits] = /^([iu])(\d{1,2})$/.exec(text) ?? [];
+  const size = Number(digits);
+  if (kind === undefined || size < 1 || size > (kind === 'i' ? 64 : 63)) throw new RedisError(BAD_TYPE);
+  return { isSigned: kind === 'i', size };
+}
+
+/**
+ * Reads an offset, and returns it in bits. An offset that begins with a number sign is a multiple of the type's size:
+ * with the type `u8`, offset 2 then means bit 16. Errors: ERR.
+ */
+function fieldOffset(request: Request, i: number, { size }: IntegerType): number {
+  const text = request.text(i);
+  const countsIntegers = text.startsWith('#');
+  const digits = countsIntegers ? text.slice(1) : text;
+  const offset = Number(digits) * (countsIntegers ? size : 1);
+  if (!/^\d{1,15}$/.test(digits) || offset + size > MAX_BITS) throw new RedisError(BAD_OFFSET);
+  return offset;
+}
+
+/** Converts between an integer and its 64 bits, because arithmetic on a `bigint` for each bit is slow. */
+const INTEGER = new DataView(new ArrayBuffer(8));
+const INTEGER_BYTES = new Uint8Array(INTEGER.buffer);
+
+function integerAt(bytes: Uint8Array, offset: number, { isSigned, size }: IntegerType): bigint {
+  INTEGER_BYTES.fill(0);
+  for (let bit = 0; bit < size; bit++) setBit(INTEGER_BYTES, 64 - size + bit, bitAt(bytes, offset + bit));
+  const n = INTEGER.getBigUint64(0);
+  return isSigned ? BigInt.asIntN(size, n) : n;
+}
+
+function writeInteger(bytes: Uint8Array, offset: number, { size }: IntegerType, value: bigint): void {
+  INTEGER.setBigUint64(0, value);
+  for (let bit = 0; bit < size; bit++) setBit(bytes, offset + bit, bitAt(INTEGER_BYTES, 64 - size + bit));
+}
+
+/** Fits a value into the range of a type. Beyond it, `wrap` wraps around, `sat` saturates, `fail` gives undefined. */
+function fitToType(value: bigint, { isSigned, size }: IntegerType, overflow: string): bigint | undefined {
+  const wrapped = isSigned ? BigInt.asIntN(size, value) : BigInt.asUintN(size, value);
+  if (wrapped === value || overflow === 'wrap') return wrapped;
+  if (overflow === 'fail') return undefined;
+  const most = 2n ** BigInt(isSigned ? size - 1 : size) - 1n;
+  const least = isSigned ? -most - 1n : 0n;
+  return value > most ? most : least;
+}

@@ -1,0 +1,177 @@
+/**
+ * Stores the strings of Redis. A Redis string is a text and a number at once, whereas the store has a type for each:
+ *
+ *   SET                      creates a register with a text, or with bytes if they are not valid UTF-8
+ *   INCR of an absent key    creates a counter
+ *
+ * GET, SET and INCR work on both types, and SDK clients can use the same keys. Increments of all regions add up; a
+ * concurrent SET wins over them. SET replaces a key of any type. If an SDK client has set a register to another JSON
+ * value, GET returns it as JSON text.
+ */
+import { LARGE_BYTES } from '../../../../base/encoded-items.js';
+import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
+import type { Steps } from '../../../../base/steps.js';
+import type { Move } from '../../../../store/moved-key.js';
+import type { Engine } from '../../../../store/engine.js';
+import type { ExpiryOptions } from '../../../../base/expiry-time.js';
+import type { Permissions } from '../../../access/permissions.js';
+import { addTo } from './increments.js';
+import { ITEMS_AT_ONCE } from '../execution/long-replies.js';
+import { wrongType } from '../resp/redis-error.js';
+import { bytesOf, checkSize, storedValueOf, type Text, textOf } from './stored-text.js';
+import { contentOf, encodedEdit } from './string-edits.js';
+
+/** Whether a key of this type of the store is a string for Redis. */
+export function isString(type: string | undefined): boolean {
+  return type === 'register' || type === 'counter';
+}
+
+export class Strings {
+  readonly #store: Engine;
+
+  constructor(store: Engine) {
+    this.#store = store;
+  }
+
+  /** The value of a key; undefined if there is none. Errors: WRONGTYPE. */
+  get(key: string): Text | undefined {
+    const type = this.#store.type(key);
+    if (type === undefined) return undefined;
+    if (type === 'register') return textOf(this.#store.register(key).getInSteps());
+    if (type === 'counter') return `${this.#store.counter(key).value()}`;
+    throw wrongType();
+  }
+
+  /** Like `get`, but a long value stays encoded; `textOf` converts it. */
+  lazyValue(key: string): unknown {
+    return this.#store.type(key) === 'register' ? this.#store.register(key).getInSteps() : this.get(key);
+  }
+
+  /** The value of a key as bytes, which must not be changed; empty if the key does not exist. Errors: WRONGTYPE. */
+  bytes(key: string): Buffer {
+    const value = this.lazyValue(key);
+    // `contentOf` returns the bytes of an encoded string without decoding or copying them.
+    return bytesOf(contentOf(value) ?? textOf(value) ?? '');
+  }
+
+  /** `set` deletes a key that is not a string, which requires the permission to delete. Errors: NOT_ALLOWED. */
+  checkReplacement(permissions: Permissions, key: string): void {
+    if (permissions.isAdmin) return;
+    const type = this.#store.type(key);
+    if (type !== undefined && !isString(type)) permissions.check('delete', key);
+  }
+
+  /** Replaces a key of any type. Without an expiry, the new value does not expire. Errors: those of the store. */
+  set(key: string, value: Uint8Array, expiry?: ExpiryOptions): void {
+    if (this.#hasOtherType(key)) this.setAll([key], [value], expiry);
+    else this.#store.register(key).set(storedValueOf(value), expiry);
+  }
+
+  /** Like `set`, for all keys or none. */
+  setAll(keys: readonly string[], values: readonly Uint8Array[], expiry?: ExpiryOptions): void {
+    this.#store.transaction(() => {
+      for (const [i, key] of keys.entries()) {
+        if (this.#hasOtherType(key)) this.delete(key);
+        this.#store.register(key).set(storedValueOf(values[i] as Uint8Array), expiry);
+      }
+    });
+  }
+
+  /** Whether the key exists as anything but a register. Regions may have created it with several types. */
+  #hasOtherType(key: string): boolean {
+    const type = this.#store.type(key);
+    return type === 'register' ? this.#store.replica.conflicts.has(key) : type !== undefined;
+  }
+
+  /**
+   * Calls `write`, which replaces or deletes keys of any type. If the keys have many elements, or an expired one is
+   * still to be removed, returns steps that remove the elements first and then call `write`. Other clients then see the
+   * elements vanish before the new strings appear.
+   * @param values the strings that `write` stores
+   */
+  replace(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> | undefined {
+    let elements = 0;
+    let isAnyExpired = false;
+    for (const key of keys) {
+      elements += this.#store.elementCount(key);
+      // This only tests for an expired key. The returned steps are not run.
+      isAnyExpired ||= this.#store.removeExpiredInSteps(key) !== undefined;
+    }
+    if (elements > ITEMS_AT_ONCE || isAnyExpired) return this.#replaceInSteps(keys, values, write);
+    write();
+    return undefined;
+  }
+
+  *#replaceInSteps(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> {
+    // Check the size of the values and the free memory first, so that a refused write leaves the old elements in place.
+    for (const value of values) checkSize(value);
+    if (values.length > 0) this.#store.checkMemory();
+    for (const key of keys) {
+      if (!isString(this.#store.type(key))) yield* this.deleteInSteps(key);
+      yield;
+    }
+    // The old content is gone, so let the write use the node's memory reserve if memory has become full meanwhile.
+    this.#store.withReplicationMemoryLimit(write);
+  }
+
+  /**
+   * Deletes a key of any type. A register can hide a counter that another region has created at the same time under the
+   * same name. This deletes both.
+   */
+  delete(key: string): void {
+    const type = this.#store.type(key);
+    this.#store.delete(key);
+    if (type === 'register' && this.#store.type(key) === 'counter') this.#store.delete(key);
+  }
+
+  /**
+   * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
+   * @param move given if the key was just copied, as by RENAME. Writes that are newer than the copy are then preserved,
+   *   except those to a counter that a register hides
+   */
+  *deleteInSteps(key: string, move?: Move): Steps<void> {
+    const store = this.#store;
+    yield* store.removeExpiredInSteps(key) ?? [];
+    const type = store.type(key);
+    yield* store.deleteInSteps(key, move);
+    // Delete a hidden counter without `move`, because deleting the register has itself been a write after the copy.
+    if (type === 'register' && store.type(key) === 'counter') store.delete(key);
+  }
+
+  /**
+   * Deletes a key that a command will fill with `size` new elements. Errors: OUT_OF_MEMORY, before the old content is
+   * lost.
+   */
+  *clearTargetInSteps(key: string, size: number): Steps<void> {
+    if (size > 0) this.#store.checkMemory();
+    yield* this.deleteInSteps(key);
+  }
+
+  /**
+   * Stores an edited string, and keeps the key's expiry. A long string stays encoded, so the next edit need not convert
+   * it.
+   */
+  setKeepingExpiry(key: string, value: Uint8Array): void {
+    const isLong = value.length >= LARGE_BYTES && value.length <= MAX_VALUE_BYTES;
+    if (isLong && !this.#hasOtherType(key)) this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
+    else this.set(key, value, this.expiryOf(key));
+  }
+
+  /** The options with which a write keeps the expiry of a key. */
+  expiryOf(key: string): ExpiryOptions | undefined {
+    const expireAt = this.#store.expiryTime(key);
+    return expireAt === undefined ? undefined : { expireAt };
+  }
+
+  /** Adds to a number, and returns the result. An absent one starts at 0. Errors: WRONGTYPE, ERR. */
+  add(key: string, n: bigint): bigint {
+    const store = this.#store;
+    return addTo(n, this.get(key), {
+      increment(amount) {
+        if (store.type(key) === 'register') store.register(key).increment(amount);
+        else store.counter(key).increment(amount);
+      },
+      replace: (sum) => this.setKeepingExpiry(key, sum),
+    });
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * The source of server-sent events (event-stream.ts) for the read `since` of a log. Its events are pages of new
+ * entries, and their ids are cursors. So a client that reconnects receives each entry once, at any node.
+ */
+import { listInSteps, type Batches, type Steps } from '../../../base/steps.js';
+import type { Operation } from '../../../protocol/operands.js';
+import type { Engine } from '../../../store/engine.js';
+import type { LogEntry, LogPage } from '../../../store/handles/log.js';
+import { performRead } from '../../service/operations.js';
+import type { Target } from '../../service/target.js';
+import type { ConnectionMemory } from '../../memory/connection-memory.js';
+import type { LiveEvent, LiveSource } from './event-stream.js';
+import { encodeJson } from './json-answer.js';
+
+/**
+ * Streams the new entries of a log. A reconnecting client passes the id of its last event as `cursor`, which overrides
+ * the cursor in `operation`. The constructor throws if the key is invalid.
+ */
+export class LiveLog implements LiveSource {
+  readonly #store: Engine;
+  readonly #memory: ConnectionMemory;
+  readonly #target: Target;
+  /** The read `since`. Its `value` is the cursor, which advances with each page. */
+  readonly #operation: Operation;
+  readonly #changed: () => void;
+  readonly #unwatch: () => void;
+
+  constructor(
+    store: Engine,
+    memory: ConnectionMemory,
+    target: Target,
+    operation: Operation,
+    changed: () => void,
+    cursor: string | undefined,
+  ) {
+    this.#store = store;
+    this.#memory = memory;
+    this.#target = target;
+    this.#operation = { ...operation, value: cursor ?? operation.value };
+    this.#changed = changed;
+    this.#unwatch = store.watch('log', target.name, changed);
+  }
+
+  /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
+  *next(): Steps<LiveEvent | undefined> {
+    const read = performRead(this.#store, this.#target, this.#operation) as Steps<
+      Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<LogEntry<unknown>> }
+    >;
+    const page = yield* read;
+    const entries = yield* listInSteps(page.entries);
+    // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.
+    if (entries.length === 0 && !page.missed) return undefined;
+    this.#operation.value = page.cursor;
+    // Schedule another event for the entries that did not fit into this page.
+    if (page.more === true) this.#changed();
+    return { id: page.cursor, json: yield* encodeJson(this.#memory, { ...page, entries }) };
+  }
+
+  end(): void {
+    this.#unwatch();
+  }
+}

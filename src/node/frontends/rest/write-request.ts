@@ -1,0 +1,338 @@
+/**
+ * Executes an HTTP request that writes data, in these stages:
+ *
+ *   `#parseBody`             decodes the body
+ *   `#executeIdempotently`   only with an `Idempotency-Key`: answers a retry, or opens a session for the next stages
+ *   `#checkedCommand`        translates the request to a *command*: a key and an operation, as an SDK would send them
+ *   `#writeAbortably`        applies the command to the store
+ *
+ * Parsing and writing may take long. They then return a generator (`Steps`), which the caller runs with pauses. The
+ * caller also waits for the requested durability (`copies`) before it sends the reply.
+ *
+ * A client that received no answer can repeat a request with the same `Idempotency-Key`. The node treats such a request
+ * like the session of an SDK client with a single write (service/sessions.ts). A session records which of its writes
+ * are done, and their results. That record replicates together with the change, so other nodes know it as well, and it
+ * is deleted after the time for which results are kept.
+ *
+ * Example: a request with `Idempotency-Key: 42` adds 1 to a counter, but its answer is lost. The client sends the
+ * request again. The node answers as the first time, and the counter keeps its value.
+ */
+import { createHash } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { EncodedValue } from '../../../base/encoded-value.js';
+import { MerganserError } from '../../../base/error.js';
+import { checkKnown } from '../../../base/known-options.js';
+import { isSteps, type Steps } from '../../../base/steps.js';
+import { compareUtf16 } from '../../../base/text-order.js';
+import type { TypeName } from '../../../crdt/crdt.js';
+import { isShare, Op } from '../../../protocol/methods.js';
+import type { Operation } from '../../../protocol/operands.js';
+import { ON_DISK } from '../../../protocol/request.js';
+import { checkOperation } from '../../access/operations.js';
+import type { Permissions } from '../../access/permissions.js';
+import { takeDocument } from '../../service/collections.js';
+import type { Gateway } from '../sdk/gateway.js';
+import { performTransaction, performWrite } from '../../service/operations.js';
+import type { ClientSession } from '../../service/session.js';
+import { VersionReader } from '../../../store/key-version.js';
+import { RIGHTS_MS } from '../../cluster/waits.js';
+import { type Address, addressIn } from '../../http/address.js';
+import { refuseTtl, ttlIn } from './cache-control.js';
+import { refuseNestedMerge } from './collections.js';
+import type { Command } from './command.js';
+import { preconditionOf, refuseConditions } from './preconditions.js';
+import { bodyValue } from './request-body.js';
+import { isVerb, MethodRefused, type Verb } from './resources.js';
+import { translateWrite, transactionOf, transactionCommand } from './store-commands.js';
+
+/** The answer to a write. */
+export interface Reply {
+  readonly status: 200 | 201 | 204;
+  readonly location?: string;
+  readonly json?: unknown;
+}
+
+const DONE: Reply = { status: 204 };
+/** The number of the only write in the session of a request. */
+const ONLY_WRITE = 1;
+/**
+ * A dummy connection. It is attached to the session while the request is in flight, so that a duplicate is detected.
+ */
+const IN_FLIGHT = { superseded: (): void => undefined };
+
+/** Asks only for the reply to an earlier request with the `Idempotency-Key` (partitions/http/fan-out.ts). */
+export const REPLAY_HEADER = 'merganser-replay';
+
+const MERGE_PATCH = /^application\/merge-patch\+json/i;
+
+export class WriteRequest {
+  /** The parameter `durable`: how many other regions must have the write before it is answered, or 'disk'. */
+  readonly copies: number | 'disk';
+  readonly #gateway: Gateway;
+  readonly #request: IncomingMessage;
+  readonly #permissions: Permissions;
+  readonly #body: Buffer;
+  /** The parsed URL: the resource, the key, and the query parameters. */
+  readonly #address: Address;
+
+  /** Errors: BAD_ARGUMENT. */
+  constructor(gateway: Gateway, request: IncomingMessage, permissions: Permissions, body: Buffer) {
+    this.#gateway = gateway;
+    this.#request = request;
+    this.#permissions = permissions;
+    this.#body = body;
+    this.#address = addressIn(request.url as string);
+    applyCacheControl(request, this.#address);
+    this.copies = takeDurable(this.#address);
+  }
+
+  /**
+   * Executes the write. Returns the reply, or for long work a generator that returns the reply. Throws, with nothing
+   * changed, if the URL, the body, a precondition, the requested durability or the write itself is refused.
+   */
+  execute(): Steps<Reply> | Reply {
+    const body = this.#parseBody();
+    return isSteps(body) ? this.#finishParsingAndDispatch(body as Steps<unknown>) : this.#dispatch(body);
+  }
+
+  *#finishParsingAndDispatch(body: Steps<unknown>): Steps<Reply> {
+    const reply = this.#dispatch(yield* body);
+    return isSteps(reply) ? yield* reply : reply;
+  }
+
+  #dispatch(body: unknown): Steps<Reply> | Reply {
+    this.#checkServing();
+    const key = idempotencyKeyOf(this.#request);
+    return key === undefined ? this.#writeAbortably(this.#checkedCommand(body)) : this.#executeIdempotently(key, body);
+  }
+
+  /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
+  #executeIdempotently(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
+    const { sessions } = this.#gateway;
+    const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
+    // `done` is the number of the session's last executed write.
+    if (session.done >= ONLY_WRITE) {
+      // This is a retry of a completed write. Only replies with content are saved, so no result means DONE.
+      const result = session.results.get(ONLY_WRITE, this.#permissions);
+      if (this.copies !== 0 && !wasServedHere) this.#adopt(session);
+      return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);
+    }
+    if (session.connection !== undefined)
+      throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
+    if (this.#request.headers[REPLAY_HEADER] !== undefined) return DONE;
+    // Translated first, because a refused request must not leave a session in the store.
+    const command = this.#checkedCommand(body);
+    // Store the session before the write. If storing failed after the write, a retry would execute the write twice.
+    session.ensureStored();
+    sessions.attach(session, IN_FLIGHT);
+    const detach = (): void => sessions.detach(session, IN_FLIGHT);
+    try {
+      const reply = this.#writeAbortably(command, session);
+      if (isSteps(reply)) return finishSession(reply, session, detach);
+      saveDone(session);
+      detach();
+      return reply;
+    } catch (error) {
+      detach();
+      throw error;
+    }
+  }
+
+  /**
+   * Makes `durable` work for a retry whose write was executed by another process. The wait for durability covers only
+   * this node's own writes, so save the session again, as a new local write. Writes replicate in causal order, so a
+   * replica that has the new write also has the original one.
+   */
+  #adopt(session: ClientSession): void {
+    const { sessions } = this.#gateway;
+    session.save();
+    // Attaching registers the session in this process, and detaching starts the grace period after which it ends.
+    sessions.attach(session, IN_FLIGHT);
+    sessions.detach(session, IN_FLIGHT);
+  }
+
+  /**
+   * Derives the session id from the idempotency key, the request and its sender, so that all retries share a session.
+   * The id does not depend on `durable`, on the order of the parameters, or on a rotation of the sender's token.
+   */
+  #sessionIdOf(idempotencyKey: string): string {
+    const { method, url } = this.#request;
+    const { resource, key, element, parameters } = addressIn(url as string);
+    parameters.delete('durable');
+    const query = [...parameters].sort(([a], [b]) => compareUtf16(a, b));
+    const identity = [idempotencyKey, method, { resource, key, element }, query, this.#permissions.owner];
+    const hash = createHash('sha256').update(JSON.stringify(identity));
+    return `http/${hash.update(this.#body).digest('base64url')}`;
+  }
+
+  /** Errors: SHUTTING_DOWN if the node has begun to stop since the request arrived. */
+  #checkServing(): void {
+    const { refusal } = this.#gateway;
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /**
+   * Applies a command. Between two steps, a long write is aborted with:
+   *   - SHUTTING_DOWN if the node stops, unless the write is *half done*, which means that it has changed data
+   *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
+   */
+  #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
+    const reply = this.#applyToStore(command, session);
+    if (!isSteps(reply)) return reply;
+    const { longWrites } = this.#gateway;
+    const { socket } = this.#request;
+    return longWrites.track(socket, reply, () => {
+      if (!longWrites.isHalfDone(socket)) this.#checkServing();
+      if (session?.hasMoved(ONLY_WRITE) === true)
+        throw new MerganserError('NOT_READY', 'another node has executed this request; repeat it to get the result');
+    });
+  }
+
+  /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
+  #applyToStore({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
+    const { store } = this.#gateway;
+    this.#gateway.countWrite(operation.code, this.#body.length);
+    if (operation.code === Op.store.take) return this.#take(operation, session);
+    const isTransaction = operation.code === Op.store.transaction;
+    // With 'refuse', an update of a missing document fails the whole transaction.
+    const result = isTransaction
+      ? performTransaction(store, operation, 'refuse')
+      : performWrite(store, target, operation);
+    const toReply = (value: unknown): Reply => {
+      if (value === false && operation.code === Op.store.updateDocument)
+        throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
+      // `created` is set if the request adds a document under a generated id. A retry must receive the same id.
+      if (created === undefined) return DONE;
+      const reply: Reply = { status: 201, location: created.path, json: { id: created.id } };
+      session?.results.keep(ONLY_WRITE, reply);
+      return reply;
+    };
+    return isSteps(result) ? mapResult(result as Steps<unknown>, toReply) : toReply(result);
+  }
+
+  /**
+   * Executes `?take`, which claims a document. Saves the reply in the same transaction, so a retry gets the same
+   * document.
+   */
+  #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
+    const keep = (json: object | undefined, prefix: string): Reply => {
+      if (json === undefined) return DONE;
+      const reply: Reply = { status: 200, json };
+      // `prefix` is the key prefix of the collection. A retry gets the document only if it may still read these keys.
+      session?.results.keep(ONLY_WRITE, reply, prefix);
+      return reply;
+    };
+    // Another node may first have to hand the document over. The request waits for that for at most RIGHTS_MS.
+    const waiter = { id: this.#request, timeoutMs: RIGHTS_MS };
+    return takeDocument(this.#gateway.store, operation, keep, waiter);
+  }
+
+  /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */
+  #parseBody(): unknown {
+    const { method = '', headers } = this.#request;
+    if (!isVerb(method))
+      throw new MethodRefused(method, ['GET', 'PUT', 'POST', 'PATCH', 'DELETE'], 'the header Allow has the others');
+    // Check for some write permission first, because parsing a large body is expensive. For a transaction, the
+    // permission to read is enough, because it may consist only of conditions.
+    const isTransaction = this.#address.resource === 'transaction';
+    this.#permissions.checkAny(isTransaction ? ['read', 'write', 'delete'] : ['write', 'delete']);
+    return bodyValue(this.#body, headers['content-type']);
+  }
+
+  /**
+   * Translates and checks a request that was not executed before. Errors: those of durability, address, body and
+   * conditions; NOT_ALLOWED.
+   */
+  #checkedCommand(body: unknown): Command {
+    const level = this.copies === 'disk' ? ON_DISK : this.copies;
+    const refusal = level === 0 ? undefined : this.#gateway.checkDurability(level);
+    if (refusal !== undefined) throw refusal;
+    const command = this.#translate(body);
+    const { target, operation } = command;
+    checkOperation(this.#permissions, target.key, operation);
+    // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
+    if (isShare(operation.code)) throw noSession(target.type);
+    return command;
+  }
+
+  /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
+  #translate(value: unknown): Command {
+    const { method = '', headers } = this.#request;
+    const { store } = this.#gateway;
+    const context = { versions: new VersionReader(store.replica), permissions: this.#permissions };
+    const address = this.#address;
+    if (address.resource === 'transaction' && method === 'POST') {
+      checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');
+      if (address.key !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/transaction');
+      refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
+      return transactionCommand(store, context, value);
+    }
+    const command = translateWrite(store, method as Verb, address, value);
+    const { code } = command.operation;
+    const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
+    // JSON Merge Patch would merge nested objects, but an update replaces each field as a whole.
+    if (changesFields && MERGE_PATCH.test(headers['content-type'] ?? '')) refuseNestedMerge(value);
+    const condition = preconditionOf(context, command, headers);
+    // A write with a condition becomes a transaction with this one write.
+    return condition === undefined ? command : { ...command, ...transactionOf([command], [condition]) };
+  }
+}
+
+function* mapResult(steps: Steps<unknown>, toReply: (result: unknown) => Reply): Steps<Reply> {
+  return toReply(yield* steps);
+}
+
+/** Runs a long write to its end, and marks it as done. Detaches the session even if the write fails. */
+function* finishSession(steps: Steps<Reply>, session: ClientSession, detach: () => void): Steps<Reply> {
+  try {
+    const reply = yield* steps;
+    saveDone(session);
+    return reply;
+  } finally {
+    detach();
+  }
+}
+
+/** Saves that the write was executed. Must run in the same turn as the write, so that both replicate together. */
+function saveDone(session: ClientSession): void {
+  session.done = ONLY_WRITE;
+  session.save();
+}
+
+/**
+ * Returns the header `Idempotency-Key`, if present. Throws BAD_ARGUMENT for an empty key, as from an unset variable,
+ * because separate writes would count as one. Also throws for a repeated header, because a retry with a single header
+ * would count as a new write.
+ */
+function idempotencyKeyOf(request: IncomingMessage): string | undefined {
+  if (request.headers['idempotency-key'] === undefined) return undefined;
+  const [key = '', ...others] = request.headersDistinct['idempotency-key'] ?? [];
+  if (key !== '' && key !== '""' && others.length === 0) return key;
+  throw new MerganserError('BAD_ARGUMENT', 'send Idempotency-Key once, with a text that only this write uses');
+}
+
+/** Turns `Cache-Control` into the parameter `ttl`, unless the address has an expiry. Errors: BAD_ARGUMENT. */
+function applyCacheControl(request: IncomingMessage, { resource, parameters }: Address): void {
+  if (request.method === 'DELETE') return;
+  if (resource === 'transaction') return refuseTtl(request, 'a whole transaction');
+  // With `?take`, a parameter `ttl` would be mistaken for a condition of the query.
+  if (resource === 'collections' && parameters.has('take')) return refuseTtl(request, 'take');
+  if (parameters.has('ttl') || parameters.has('expireAt')) return;
+  const ttl = ttlIn(request);
+  if (ttl !== undefined) parameters.set('ttl', String(ttl));
+}
+
+/** Removes and returns the parameter `durable`: a number of other regions, or `disk`. Errors: BAD_ARGUMENT. */
+function takeDurable({ parameters }: Address): number | 'disk' {
+  const text = parameters.get('durable') ?? '0';
+  parameters.delete('durable');
+  if (text === 'disk') return text;
+  if (/^\d{1,4}$/.test(text)) return Number(text);
+  throw new MerganserError('BAD_ARGUMENT', 'durable is a number of other regions, or disk');
+}
+
+/** The error for a write of a gauge or presence. */
+function noSession(type: TypeName): MerganserError {
+  const cause = `the contents of a ${type} belong to the session of a client, and a request has none`;
+  return new MerganserError('BAD_ARGUMENT', `${cause}; use an SDK, or a key that expires`);
+}

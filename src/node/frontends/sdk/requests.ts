@@ -1,0 +1,472 @@
+/**
+ * Executes the requests of one client: the beginning and end of its session, reads and subscriptions. Its writes are in
+ * writes.ts. The connection decides when the next request is executed (connection.ts).
+ *
+ * The decoder (protocol/request.ts) calls one method of this class for each item of a message. Example: the first
+ * message after `hello` with an increment and a read calls `batch`, `define` for the key, `write` and `read`.
+ *
+ * A *session* numbers the client's writes and remembers their outcomes. It outlives the connection, so that a write
+ * that the client resends after a reconnect is not executed twice. There are two unrelated kinds of tokens: an *access
+ * token* authenticates the client, and a *session token* encodes which writes the client has seen.
+ *
+ * A failing operation fails alone, even with an unexpected exception. A message that no SDK sends throws
+ * MALFORMED_MESSAGE, which ends the connection.
+ */
+import { MerganserError } from '../../../base/error.js';
+import { isSteps, ITEMS_PER_STEP } from '../../../base/steps.js';
+import type { TypeName } from '../../../crdt/crdt.js';
+import type { PartSet } from '../../../crdt/escrow-parts.js';
+import type { HandleOptions } from '../../../protocol/key-target.js';
+import { Op } from '../../../protocol/methods.js';
+import { blankOperation, type Operation } from '../../../protocol/operands.js';
+import type { ClientHello, ClientMessageHandler } from '../../../protocol/request.js';
+import type { Pieces } from '../../../protocol/pieces.js';
+import { ValueEncoder } from '../../../protocol/value-encoder.js';
+import { writeToken } from '../../../store/tokens/session-token.js';
+import type { AccessControl, Identity } from '../../access/access-control.js';
+import { checkOperation } from '../../access/operations.js';
+import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
+import type { NodeLog } from '../../runtime/log.js';
+import { type Attempt, knownBytes, LONG_ANSWER_BYTES, type ReadPace } from '../../memory/read-pace.js';
+import { isCollectionRead, restorePolicy } from '../../service/collections.js';
+import { concernsSnapshots, performRead } from '../../service/operations.js';
+import type { RequestConnection, SteppedOperation } from './request-connection.js';
+import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js';
+import type { ClientSession, SessionConnection } from '../../service/session.js';
+import type { FoundSession } from '../../service/sessions.js';
+import { Subscriptions } from './subscriptions.js';
+import { type Target, Targets } from '../../service/target.js';
+import type { Topics } from '../../service/topics.js';
+import { ClientWrites, type WriteGateway } from './writes.js';
+
+export interface GatewayIdentity {
+  readonly node: string;
+  readonly region: string;
+  readonly incarnation: number;
+}
+
+/** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
+export interface RequestGateway extends WriteGateway {
+  readonly identity: GatewayIdentity;
+  /** The watched values. Each is encoded once for all its subscribers. */
+  readonly topics: Topics;
+  readonly waits: NodeWaits;
+  /** Backpressure for large reads: delays them while long answers take too much memory. */
+  readonly readPace: ReadPace;
+  readonly log: NodeLog;
+  readonly access: AccessControl;
+  /** Finds the session and assigns it to this connection. Errors: NOT_READY, NOT_ALLOWED. */
+  openSession(hello: ClientHello, connection: SessionConnection, identity: Identity): FoundSession;
+  /** Ends a session that the client has closed. */
+  closeSession(session: ClientSession, connection: SessionConnection): void;
+  /** Keeps a session for a while after its connection was lost. */
+  loseSession(session: ClientSession, connection: SessionConnection): void;
+  countRead(code: number): void;
+}
+
+/** After a read that takes longer than this, the connection checks whether the client's time slice is used up. */
+const LONG_READ_MS = 1;
+/** The key of operations that concern the whole store. */
+const NO_KEY = '';
+/** The request id for the wait in `#answerProbe`. It cannot collide with a client's ids, which start at 1. */
+const PROBE_ID = 0;
+/** The polling interval of `#disconnectWhenMemoryIsFree`. */
+const MEMORY_CHECK_MS = 1000;
+
+export class ClientRequests implements ClientMessageHandler, SessionConnection {
+  readonly #gateway: RequestGateway;
+  readonly #connection: RequestConnection;
+  /** The keys that the client has numbered with `define`. Operations refer to keys by these numbers. */
+  readonly #targets = new Targets();
+  readonly #subscriptions: Subscriptions;
+  #permissions: Permissions = NO_PERMISSIONS;
+  /** The session with its writes; undefined before HELLO and after the end of the session. */
+  #writes: ClientWrites | undefined;
+  /** This client's pending requests to wait until certain writes have been replicated to this node. */
+  readonly #waits: ReplicationWaits;
+  #wantsSessionTokens = false;
+  #lastSessionToken = '';
+  /**
+   * The last value that `#sendPartsIfChanged` has sent. It starts as undefined, so that the first call always sends:
+   * the client may still have a value from its previous node.
+   */
+  #sentParts: PartSet | undefined;
+  readonly #isAtCopy: boolean;
+  /** Whether a failure of `repeatShare` was logged. */
+  #hasLoggedLostShare = false;
+  /** Cancels the timer of `#disconnectWhenMemoryIsFree`; undefined if that was never started. */
+  #cancelMemoryCheck: (() => void) | undefined;
+  /** Cancels the callback that closes the connection when its access token expires or is revoked. */
+  #unfollowAccessToken: (() => void) | undefined;
+
+  constructor(gateway: RequestGateway, connection: RequestConnection) {
+    this.#gateway = gateway;
+    this.#connection = connection;
+    this.#isAtCopy = gateway.store.replica.scope !== undefined;
+    this.#waits = new ReplicationWaits(gateway.waits, gateway.store);
+    this.#subscriptions = new Subscriptions(gateway.topics, connection.answers, () => connection.requestPush());
+  }
+
+  /** The session, unless another connection continues it. */
+  get session(): ClientSession | undefined {
+    const session = this.#writes?.session;
+    return session?.connection === this ? session : undefined;
+  }
+
+  /** Memory of keys, subscriptions, waits and snapshots, in bytes. */
+  get bytes(): number {
+    return this.#targets.bytes + this.#subscriptions.bytes + this.#waits.bytes + (this.session?.snapshots.bytes ?? 0);
+  }
+
+  /** Called by the decoder after each item of a message. Returns false if the client must pause before the next. */
+  finishItem(): boolean {
+    return this.#connection.finishItem();
+  }
+
+  /** Authenticates the client, opens or resumes its session, and answers with a welcome. */
+  hello(hello: ClientHello): void {
+    if (this.#writes !== undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a second hello');
+    const identity = this.#identifyOrDisconnect(hello.token);
+    if (identity === undefined) return;
+    if (hello.probe !== undefined) {
+      void this.#answerProbe(hello.probe);
+      return;
+    }
+    // From now on, the connection no longer counts towards the limit on unauthenticated connections.
+    this.#connection.onCredentials?.();
+    const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
+    this.#permissions = identity.permissions;
+    this.#wantsSessionTokens = hello.wantsTokens === true;
+    this.#lastSessionToken = '';
+    this.#closeWhenAccessEnds(identity);
+    // Forget the outcomes of the writes for which the client has received an answer.
+    session.acknowledge(hello.acked);
+    this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
+    const welcome = (): void => this.#welcome(session, isCurrent);
+    if (!this.#gateway.longWrites.isHalfDone(session)) return welcome();
+    // The session's previous connection is still completing a long write. Delay the welcome until that write is done,
+    // because the client would otherwise retry it while it runs.
+    const failed = (error: MerganserError): void => this.#connection.fail(error);
+    this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
+  }
+
+  #closeWhenAccessEnds(identity: Identity): void {
+    // A connection can open another session after `bye`, so unregister the callback for the previous access token.
+    this.#unfollowAccessToken?.();
+    this.#unfollowAccessToken = identity.follow('SDK client', (error) => {
+      this.#connection.fail(error);
+      this.#connection.onCredentialsEnd?.();
+    });
+  }
+
+  /**
+   * Answers a probe: a hello that opens no session, and only tests whether the client could move to this node. Sends
+   * READY once this node has all writes that the client's session token covers.
+   */
+  async #answerProbe(token: string): Promise<void> {
+    try {
+      await this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token });
+      this.#connection.answers.ready();
+      this.#connection.push();
+    } catch (error) {
+      this.#connection.fail(this.#gateway.internalErrors.report(error));
+    }
+  }
+
+  /**
+   * Appends a session token to the outgoing message, if the client wants tokens and the token has changed. A session
+   * token encodes this node's version vector, so it covers every write that the answers reflect.
+   */
+  addSessionToken(): void {
+    if (!this.#wantsSessionTokens) return;
+    // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
+    const { vv, actors } = this.#gateway.store.replica;
+    const token = writeToken(vv, actors);
+    if (token !== this.#lastSessionToken) this.#connection.answers.sessionToken(token);
+    this.#lastSessionToken = token;
+  }
+
+  /**
+   * Answers the hello. Errors: NOT_ALLOWED if the session has a result that the client may not read.
+   * @param isCurrent whether this process was the last one to serve the session
+   */
+  #welcome(session: ClientSession, isCurrent: boolean): void {
+    // A returning client needs the outcome of its unanswered writes. Results go first; errors are part of the welcome.
+    for (const [number] of session.results.list()) {
+      const result = session.results.get(number, this.#permissions);
+      if (result !== undefined) this.#connection.answers.writeResult(number, result);
+    }
+    this.#sendPartsIfChanged();
+    this.#connection.answers.welcome({
+      ...this.#gateway.identity,
+      // The number of the last write that was executed or refused.
+      done: session.done,
+      isKnown: isCurrent,
+      failures: session.unacknowledgedFailures(),
+    });
+  }
+
+  /**
+   * Document ids are hashed into *parts* (partitions). Each part has a home node, which can hand out its documents
+   * through `take` without asking other nodes. Sends this node's parts to the client, so that the client's `add` can
+   * generate ids for which this node is the home.
+   */
+  #sendPartsIfChanged(): void {
+    // With partitions, an id also selects the copy, so the client has no use for the parts of one copy.
+    if (this.#isAtCopy) return;
+    const parts = this.#gateway.store.rights.partsForNewIds;
+    if (parts !== this.#sentParts) this.#connection.answers.partsForNewIds(parts);
+    this.#sentParts = parts;
+  }
+
+  /**
+   * Returns the identity of the client. If its credentials are wrong, returns undefined and ends the connection, after
+   * a delay that grows with the number of attempts.
+   */
+  #identifyOrDisconnect(token: string | undefined): Identity | undefined {
+    const { access, internalErrors } = this.#gateway;
+    try {
+      return access.identify(token);
+    } catch (error) {
+      const refusal = internalErrors.report(error);
+      const delayMs = token === undefined ? 0 : access.failures.noteFailure(this.#connection.address, refusal.code);
+      this.#connection.fail(refusal, delayMs);
+      return undefined;
+    }
+  }
+
+  /** Ends the session at the client's request. The connection stays open. */
+  bye(): void {
+    const { session } = this.#writesOfSession();
+    this.#writes = undefined;
+    // Close the subscriptions, because the next session on this connection may have other permissions.
+    this.#subscriptions.closeAll();
+    this.#gateway.closeSession(session, this);
+  }
+
+  /**
+   * Pings the client to test whether it is alive. Returns a function to call at the deadline, which disconnects a dead
+   * client and returns whether it did. Returns undefined if an earlier test is still pending.
+   */
+  challenge(): (() => boolean) | undefined {
+    return this.#connection.challenge();
+  }
+
+  /** Called when the client has resumed this session on another connection. */
+  superseded(): void {
+    this.#connection.fail(new MerganserError('SESSION_TAKEN', 'another connection continues this session'));
+  }
+
+  /** Cleans up after the connection has closed. */
+  closed(): void {
+    this.#waits.close();
+    this.#cancelMemoryCheck?.();
+    this.#unfollowAccessToken?.();
+    this.#subscriptions.closeAll();
+    if (this.#writes !== undefined) this.#gateway.loseSession(this.#writes.session, this);
+    this.#writes = undefined;
+  }
+
+  /**
+   * Begins the operations of one message.
+   * @param first the number of its first write
+   * @param acked the client has received the answers up to this write
+   * @param durable the number of other regions that must have the writes before they are confirmed, or ON_DISK
+   */
+  batch(first: number, acked: number, durable: number): void {
+    const writes = this.#writesOfSession();
+    writes.acknowledge(acked);
+    if (writes.needsAnswerBefore(first, durable)) this.finishTurn();
+    writes.beginBatch(first, durable);
+  }
+
+  define(number: number, type: TypeName, key: string, options: HandleOptions): void {
+    this.#targets.define(number, type, key, options);
+  }
+
+  write(operation: Operation, bytes: number): void {
+    // `batch` always comes first, and has checked that `#writes` is set.
+    (this.#writes as ClientWrites).write(this.#targets.of(operation), operation, bytes);
+  }
+
+  /** After a reconnect: confirms the already executed writes `from` to `to` once they are durable. */
+  confirm(from: number, to: number): void {
+    this.#writesOfSession().confirm(from, to);
+  }
+
+  /** Saves and confirms the writes executed so far. The connection calls this when a message ends or is interrupted. */
+  finishTurn(): void {
+    if (this.#writes === undefined) return;
+    this.#sendPartsIfChanged();
+    this.#writes.finishTurn();
+  }
+
+  /**
+   * Executes a read, and answers it under the request number `id`. A small result is answered at once, and a large one
+   * is encoded in steps. A wait for replication also arrives as a read, and is answered when it is over.
+   */
+  read(id: number, operation: Operation): void {
+    const { internalErrors, slowLog } = this.#gateway;
+    const { address, answers } = this.#connection;
+    const target = this.#targets.of(operation);
+    this.#gateway.countRead(operation.code);
+    if (isWait(operation)) {
+      // Decoding a long session token takes milliseconds, so check the time slice afterwards.
+      this.#connection.checkTimeNext();
+      // Pass a copy, because the decoder reuses the operation object for the next item.
+      void this.#answerAfterWait(id, { ...operation });
+      return;
+    }
+    const began = performance.now();
+    let isLong = false;
+    try {
+      checkOperation(this.#permissions, target.key, operation);
+      const value = this.#executeRead(target, operation);
+      // A read is long if it returns a generator with the remaining work, many items, or many bytes.
+      isLong =
+        isSteps(value) ||
+        (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
+        knownBytes(value) >= LONG_ANSWER_BYTES;
+      if (isLong) this.#readInSteps(id, value, target, { ...operation });
+      else answers.readDone(id, value);
+    } catch (error) {
+      const { code, message } = internalErrors.report(error);
+      answers.readFailed(id, code, message);
+    }
+    const ms = performance.now() - began;
+    if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
+    // `#readInSteps` reports a long read to the slow log when it ends.
+    if (!isLong) slowLog.note(operation.code, target.key, ms, address);
+  }
+
+  #executeRead(target: Target, operation: Operation): unknown {
+    return concernsSnapshots(operation)
+      ? this.#writesOfSession().session.snapshots.perform(operation)
+      : performRead(this.#gateway.store, target, operation);
+  }
+
+  /** Answers once the node shows the writes that the client waits for. */
+  async #answerAfterWait(id: number, operation: Operation): Promise<void> {
+    const { answers } = this.#connection;
+    try {
+      checkOperation(this.#permissions, NO_KEY, operation);
+      answers.readDone(id, await this.#waits.wait(id, operation));
+    } catch (error) {
+      const { code, message } = this.#gateway.internalErrors.report(error);
+      answers.readFailed(id, code, message);
+    }
+    this.#connection.push();
+  }
+
+  /**
+   * Reads and encodes a large value in steps. If long answers already take too much memory, `readPace` discards this
+   * first attempt, waits, and executes the read again.
+   */
+  #readInSteps(id: number, value: unknown, target: Target, operation: Operation): void {
+    const { answers, address } = this.#connection;
+    const { slowLog, readPace } = this.#gateway;
+    const encoder = new ValueEncoder();
+    const began = performance.now();
+    this.#connection.runInSteps({
+      steps: readPace.run(encodingOf(value, encoder), () => encodingOf(this.#executeRead(target, operation), encoder)),
+      done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
+      failed: (error) => answers.readFailed(id, error.code, error.message),
+      ended: () => slowLog.note(operation.code, target.key, performance.now() - began, address),
+      usedBytes: () => encoder.size,
+    });
+  }
+
+  subscribe(id: number, operation: Operation): void {
+    const target = this.#targets.of(operation);
+    try {
+      checkOperation(this.#permissions, target.key, operation);
+      // Also require `read` on the watched key, even if the operation reads another key: the timing of updates reveals
+      // when the watched key changes.
+      if (!isCollectionRead(operation.code)) this.#permissions.check('read', target.key);
+      this.#subscriptions.open(id, target, operation);
+    } catch (error) {
+      const { code, message } = this.#gateway.internalErrors.report(error);
+      this.#connection.answers.subscriptionRefused(id, code, message);
+    }
+  }
+
+  /** Cancels the subscription or the pending wait with this id. */
+  unsubscribe(id: number): void {
+    this.#subscriptions.close(id);
+    this.#waits.cancel(id);
+  }
+
+  /** Whether a subscription has a new value that the client has not been sent yet. */
+  get hasChangedValue(): boolean {
+    return this.#subscriptions.hasChanged;
+  }
+
+  /** Returns an operation that sends the next changed value; undefined if the client has all of them. */
+  nextChangedValue(): SteppedOperation | undefined {
+    const changed = this.#subscriptions.takeChanged();
+    if (changed === undefined) return undefined;
+    return {
+      // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
+      steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
+      done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
+      failed: (error) => this.#connection.fail(error),
+    };
+  }
+
+  /**
+   * Restores state that a client resends after a reconnect: its share (contribution) of a gauge or presence, the sum of
+   * its `exactlyOnce` increments of a counter, or a collection's policy. There is no answer, so a failure is logged.
+   */
+  repeatShare(operation: Operation): void {
+    const target = this.#targets.of(operation);
+    try {
+      checkOperation(this.#permissions, target.key, operation);
+      const { session } = this.#writesOfSession();
+      if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
+      else session.restoreShare(target, operation);
+    } catch (error) {
+      const { code } = this.#gateway.internalErrors.report(error);
+      if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();
+      // Logged once, because a message can contain hundreds of thousands of shares.
+      if (!this.#hasLoggedLostShare)
+        this.#gateway.log.warn(
+          { key: target.key, code },
+          'a session could not restore its share in a key, or a policy',
+        );
+      this.#hasLoggedLostShare = true;
+    }
+  }
+
+  /**
+   * Recovers shares that were refused for lack of memory. A client resends its shares only when it connects, so this
+   * polls until memory is available, and then forces a reconnect. Meanwhile, the client can still read and delete.
+   */
+  #disconnectWhenMemoryIsFree(): void {
+    this.#cancelMemoryCheck = this.#gateway.access.timers.after(MEMORY_CHECK_MS, () => {
+      try {
+        // Throws while the memory is full.
+        this.#gateway.store.withCheckedMemory(() => undefined);
+      } catch {
+        return this.#disconnectWhenMemoryIsFree();
+      }
+      const message = 'the node had no room for the shares of this session; the next connection restores them';
+      this.#connection.fail(new MerganserError('OUT_OF_MEMORY', message));
+    });
+  }
+
+  ping(): void {
+    this.#connection.answers.pong();
+  }
+
+  /** Errors: MALFORMED_MESSAGE if the client has no session. */
+  #writesOfSession(): ClientWrites {
+    if (this.#writes === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'the first message must be a hello');
+    return this.#writes;
+  }
+}
+
+/** Wraps the encoding of a value for `readPace`, which needs to know the size of the answer so far. */
+function encodingOf(value: unknown, encoder: ValueEncoder): Attempt<Pieces> {
+  const known = knownBytes(value);
+  return { steps: encoder.encode(value), bytes: () => Math.max(known, encoder.size) };
+}

@@ -1,0 +1,299 @@
+/**
+ * Executes the writes of one client, and answers them once they are as durable as the client requires.
+ *
+ * The client numbers the writes of its session, and repeats the unanswered ones after a reconnect. The session
+ * (session.ts) records `done`, the number of the last executed write, so that no write up to `done` is executed again.
+ * A write that fails counts as done, and the session keeps its error until the client has received it.
+ *
+ * One node therefore never executes a write twice. After a failover, the new node may have an outdated `done`, and
+ * execute a write again. The option `exactlyOnce` keeps increments from counting twice in that case.
+ *
+ * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
+ * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
+ *
+ * The session's record is itself kept in the store, so it replicates to other nodes like any key.
+ *
+ * For each *batch*, the writes of one message, requests.ts calls:
+ *
+ *   1. `beginBatch`
+ *   2. `write` for each write. A returned value or an error is sent at once; the confirmation follows in step 3.
+ *   3. `finishTurn`, at the end and before each pause. It saves the session in the store, and confirms the range of
+ *      executed writes with one answer, once they are durable.
+ *
+ * Invariant: the results of writes are saved in the same turn of the event loop as the writes (`finishTurn`), so that
+ * both reach other regions together.
+ */
+import { describeValue } from '../../../base/argument.js';
+import { MerganserError } from '../../../base/error.js';
+import { isSteps, type Steps } from '../../../base/steps.js';
+import type { Engine } from '../../../store/engine.js';
+import type { Counter } from '../../../store/handles/counter.js';
+import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
+import { isShare, Op } from '../../../protocol/methods.js';
+import type { Operation } from '../../../protocol/operands.js';
+import { checkOperation } from '../../access/operations.js';
+import type { Permissions } from '../../access/permissions.js';
+import type { InternalErrors } from '../../runtime/internal-errors.js';
+import { takeDocument } from '../../service/collections.js';
+import type { DurabilityWaiter } from '../../cluster/durability.js';
+import type { LongWrites } from '../../service/long-writes.js';
+import { performWrite, writeAfterExpiry } from '../../service/operations.js';
+import { RefusedPolicies } from './refused-policies.js';
+import type { RequestConnection } from './request-connection.js';
+import { type ClientSession, describeCode } from '../../service/session.js';
+import type { SlowLog } from '../../service/slow-log.js';
+import type { Target } from '../../service/target.js';
+
+/** The part of the gateway (gateway.ts, the state that all SDK connections share) that writes need. */
+export interface WriteGateway {
+  readonly store: Engine;
+  readonly internalErrors: InternalErrors;
+  readonly slowLog: SlowLog;
+  readonly longWrites: LongWrites;
+  /** Counts a new write and its size in bytes. */
+  countWrite(code: number, bytes: number): void;
+  /** Returns an error if the option `durable` cannot be met, because there are too few regions or no disk. */
+  checkDurability(durable: number): MerganserError | undefined;
+  /**
+   * Calls `waiter.becameDurable(from, to)` once `durable` other regions, or the disk for ON_DISK, have everything
+   * written so far.
+   */
+  awaitDurability(durable: number, waiter: DurabilityWaiter, from: number, to: number): void;
+}
+
+/** Writes above this size are timed for the slow log, and the connection may pause after them. */
+const LARGE_BYTES = 32 * 1024;
+
+/** Operations whose answer shows whether the key or document existed. */
+const REPORTS_EXISTENCE: readonly number[] = [Op.store.delete, Op.store.updateDocument];
+
+export class ClientWrites {
+  readonly session: ClientSession;
+  readonly #gateway: WriteGateway;
+  readonly #connection: RequestConnection;
+  readonly #permissions: Permissions;
+  /** Undefined until the first refused write. */
+  #refusedPolicies: RefusedPolicies | undefined;
+  /** The number of the next write. */
+  #nextNumber = 0;
+  /** The first write of the range that the next `finishTurn` confirms. */
+  #firstUnanswered = 0;
+  /** The option `durable` of the batch: the number of other regions that must have its writes, or ON_DISK. */
+  #durable = 0;
+  /** The error for all new writes of the batch, if the cluster has too few regions for `#durable`, or no disk. */
+  #durabilityError: MerganserError | undefined;
+  /** Whether the session's results have changed since they were saved. */
+  #hasUnsavedResults = false;
+
+  constructor(session: ClientSession, permissions: Permissions, gateway: WriteGateway, connection: RequestConnection) {
+    this.session = session;
+    this.#permissions = permissions;
+    this.#gateway = gateway;
+    this.#connection = connection;
+  }
+
+  /** Forgets the results of the writes up to this number, because the client has received them. */
+  acknowledge(number: number): void {
+    this.session.acknowledge(number);
+    this.#refusedPolicies?.acknowledge(number);
+  }
+
+  /** Whether `finishTurn` must precede this batch, because it cannot share one answer with the unanswered writes. */
+  needsAnswerBefore(first: number, durable: number): boolean {
+    return this.#firstUnanswered < this.#nextNumber && (first !== this.#nextNumber || durable !== this.#durable);
+  }
+
+  /** Begins the writes of one message. @param first the number of the first write */
+  beginBatch(first: number, durable: number): void {
+    if (first !== this.#nextNumber) this.#firstUnanswered = this.#nextNumber = first;
+    this.#durable = durable;
+    this.#durabilityError = durable === 0 ? undefined : this.#gateway.checkDurability(durable);
+  }
+
+  /**
+   * Executes the next write of the batch, unless it is a repeated one.
+   * Errors: QUEUE_FULL, SESSION_EXPIRED, NOT_READY; NOT_ALLOWED if the client may not read the stored result of a
+   * repeated write. These end the connection. Any other error becomes the answer to the write.
+   * @param target the key of the write, with its type and options
+   * @param bytes the encoded size of the write
+   */
+  write(target: Target, operation: Operation, bytes: number): void {
+    const { session } = this;
+    const { internalErrors, slowLog } = this.#gateway;
+    const number = this.#nextNumber;
+    if (number <= session.done) return this.#answerRepeated(number);
+    // Check that no other node has closed the session or executed this write. Once per turn is enough, because changes
+    // from other nodes are merged only between turns.
+    const isFirstWriteOfTurn = !this.#hasUnsavedResults;
+    if (isFirstWriteOfTurn) {
+      session.checkOpen();
+      session.checkNotMoved(session.done + 1);
+    }
+    const mustCountOnce = session.isExactlyOnce && operation.code === Op.counter.increment;
+    // The session must have room for the error of this write, if there is one.
+    if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
+    this.#gateway.countWrite(operation.code, bytes);
+    const isLarge = bytes > LARGE_BYTES;
+    // A large write may use up the client's time slice, so make the connection check the time right after it.
+    if (isLarge) this.#connection.checkTimeNext();
+    // Small writes are usually not timed, because they are too fast for the slow log.
+    const isTimed = isLarge || slowLog.timesSmallWrites;
+    const began = isTimed ? performance.now() : 0;
+    try {
+      // Create the session's record before the write. If the creation failed after the write, a retry would execute the
+      // write twice.
+      session.ensureStored();
+      this.#hasUnsavedResults = true;
+      if (this.#durabilityError !== undefined) throw this.#durabilityError;
+      checkOperation(this.#permissions, target.key, operation);
+      // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has
+      // refused that declaration (`noteRefusal` below), it must refuse these writes too.
+      this.#refusedPolicies?.check(target.key, operation);
+      const result = mustCountOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
+      // A long write returns a generator, which runs over several turns.
+      if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
+      this.#completeWrite(number, result, operation.code, target.key);
+    } catch (error) {
+      const refusal = internalErrors.report(error);
+      (this.#refusedPolicies ??= new RefusedPolicies()).noteRefusal(number, operation, refusal);
+      this.#refuse(number, refusal);
+    }
+    if (isTimed) slowLog.note(operation.code, target.key, performance.now() - began, this.#connection.address);
+  }
+
+  /**
+   * Answers the writes `from` to `to` once they are durable. A client requests this after a reconnect, for writes that
+   * were executed but not answered. Errors: MALFORMED_MESSAGE, QUEUE_FULL.
+   */
+  confirm(from: number, to: number): void {
+    const { done, doneElsewhere } = this.session;
+    if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
+    if (this.#lacksDisk) {
+      // The client has failed over to a node without a disk. Report TIMEOUT, because NO_DATA_FOLDER would imply that
+      // the writes were not executed. WRITES_AWAITING_DISK is a special write number that stands for all writes that
+      // wait for a disk.
+      const message = 'the write is done, but may not be on a disk: the client is now at a node without --data';
+      return this.#connection.answers.writeFailed(WRITES_AWAITING_DISK, 'TIMEOUT', message);
+    }
+    // Another region has executed the writes up to `doneElsewhere`. Both that region and this one have them, which
+    // satisfies `durable: 1`.
+    if (this.#durable === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
+    else this.#answerWhenDurable(from, to);
+  }
+
+  /**
+   * Saves the results of the writes that were executed in this turn, and answers them. Errors: QUEUE_FULL. After this
+   * error the writes stay unanswered, until the client reconnects and requests `confirm`.
+   */
+  finishTurn(): void {
+    const from = this.#firstUnanswered;
+    const to = this.#nextNumber - 1;
+    this.#firstUnanswered = this.#nextNumber;
+    if (this.#hasUnsavedResults) {
+      this.#hasUnsavedResults = false;
+      this.session.saveProgress();
+    }
+    if (to >= from) this.#answerWhenDurable(from, to);
+  }
+
+  #perform(target: Target, operation: Operation): unknown {
+    const { store } = this.#gateway;
+    if (operation.code === Op.store.take) return this.#takeDocument(operation);
+    if (!isShare(operation.code)) return performWrite(store, target, operation);
+    // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
+    // session ends. `writeAfterExpiry` first removes a large expired key of the same name, if there is one.
+    return writeAfterExpiry(store, target, () => this.session.writeShare(target, operation));
+  }
+
+  /** Increments a counter for a session with `exactlyOnce`: the number of the write keeps it from counting twice. */
+  #incrementOnce(target: Target, operation: Operation): unknown {
+    const { store } = this.#gateway;
+    const { id } = this.session;
+    const number = this.#nextNumber;
+    return performWrite(store, target, operation, (counter, { n }) =>
+      store.incrementOnce(counter as Counter, id, number, n),
+    );
+  }
+
+  /**
+   * Claims a document of a collection, as from a job queue, and sends it to the client. The session keeps a copy, in
+   * case the answer is lost. Errors: those of the collection, VALUE_TOO_LARGE.
+   */
+  #takeDocument(operation: Operation): Steps<void> {
+    const number = this.#nextNumber;
+    return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
+      // `keep` returns the encoded document. It also stores the collection's key prefix, so that the permission to read
+      // the document can be checked again at a retry.
+      if (taken !== undefined)
+        this.#connection.answers.writeResult(number, this.session.results.keep(number, taken, prefix));
+    });
+  }
+
+  /** Executes a long write. Later writes wait until it is done. */
+  #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
+    const { session } = this;
+    const { longWrites, slowLog } = this.#gateway;
+    const { address } = this.#connection;
+    const began = performance.now();
+    this.#connection.runInSteps({
+      steps: longWrites.track(session, steps),
+      write: {
+        // A write that has already changed data must finish even if its client leaves or the node stops. The exception
+        // is a session that has *moved*: the client has failed over, and another node has continued the session.
+        mustComplete: () => longWrites.isHalfDone(session) && !session.hasMoved(number),
+        checkNotMoved: () => session.checkNotMoved(number),
+      },
+      done: (result) => this.#completeWrite(number, result, code, key),
+      failed: (error) => this.#refuse(number, error),
+      ended: () => {
+        // If the write has paused, `finishTurn` has already saved the session with a `done` that excludes it. Request
+        // another save, or other nodes would execute the write again after a failover.
+        this.#hasUnsavedResults = true;
+        slowLog.note(code, key, performance.now() - began, address);
+      },
+    });
+  }
+
+  /** Marks a write as done after it has run without an error. */
+  #completeWrite(number: number, result: unknown, code: number, key: string): void {
+    const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
+    if (!wasMissing) return this.#markDone(number);
+    // The key or document did not exist. That is answered as NOT_FOUND, which the SDK turns back into false, because
+    // the session keeps an error in less memory than a result.
+    this.#refuse(number, new MerganserError('NOT_FOUND', `${describeValue(key)} does not exist`));
+  }
+
+  #markDone(number: number): void {
+    this.#nextNumber = number + 1;
+    this.session.done = number;
+  }
+
+  /** Marks a write as done, keeps its error code for a retry, and sends the error. */
+  #refuse(number: number, { code, message }: MerganserError): void {
+    this.#markDone(number);
+    this.session.failures.add(number, code);
+    this.#connection.answers.writeFailed(number, code, message);
+  }
+
+  /** Answers a retry of an already executed write with its stored result or error. */
+  #answerRepeated(number: number): void {
+    this.#nextNumber = number + 1;
+    const result = this.session.results.get(number, this.#permissions);
+    if (result !== undefined) this.#connection.answers.writeResult(number, result);
+    const code = this.session.failures.codeOf(number);
+    if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));
+  }
+
+  /**
+   * Whether the batch requires a disk that this node lacks. Waiting is pointless: a region can be added, a disk cannot.
+   */
+  get #lacksDisk(): boolean {
+    return this.#durabilityError?.code === 'NO_DATA_FOLDER';
+  }
+
+  /** Confirms a range of writes once they are durable. With `#lacksDisk`, they never are, so nothing is sent. */
+  #answerWhenDurable(from: number, to: number): void {
+    if (this.#durable === 0) this.#connection.answers.writesDone(from, to);
+    else if (!this.#lacksDisk) this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);
+  }
+}

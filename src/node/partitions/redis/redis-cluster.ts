@@ -1,0 +1,13 @@
+/** Makes a node with partitions a node of a Redis Cluster (docs/build/redis.md, "With partitions"). */
+import type { Partitions } from '../partitions.js';
+import type { RedisClients } from '../../frontends/redis/redis-clients.js';
+import { ConnectionRoute } from './connection-route.js';
+import { Keyspaces } from './keyspaces.js';
+
+export function serveRedisCluster(partitions: Partitions): void {
+  (partitions.host.endpoints.redis as RedisClients).useCluster((server) => {
+    const keyspaces = new Keyspaces(partitions, server);
+    server.cluster = keyspaces;
+    return (context) => new ConnectionRoute(keyspaces, context);
+  });
+}

@@ -1,0 +1,207 @@
+/**
+ * Executes the reads, writes and transactions of clients on the store, which validates their operands. A result may be
+ * a generator of steps, which the caller runs with pauses for other clients.
+ *
+ * An `Operation` is a decoded method call: its `code`, its operands and an optional `expiry`. Its `Target` is the key
+ * with its type and options. `target.name` returns the key after validating it, and so can throw.
+ */
+import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
+import { NO_OPTIONS } from '../../base/known-options.js';
+import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
+import type { Engine } from '../../store/engine.js';
+import type { Register } from '../../store/handles/register.js';
+import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
+import { perform } from '../../protocol/operand-reader.js';
+import type { Operation } from '../../protocol/operands.js';
+import { commonPartition } from '../../protocol/partitions/scope.js';
+import { readTransaction } from '../../protocol/transaction.js';
+import {
+  declareCollection,
+  isCollectionRead,
+  isDocumentWrite,
+  prepareDocumentWrites,
+  readCollection,
+  writeDocument,
+} from './collections.js';
+import { checkType, Target } from './target.js';
+import { isWait } from '../frontends/sdk/replication-waits.js';
+
+interface Write {
+  readonly target: Target;
+  readonly operation: Operation;
+}
+
+/** How a transaction treats the update of a missing document: skip the update (SDK), or fail as a whole (HTTP). */
+type IfMissing = 'ignore' | 'refuse';
+
+/**
+ * Executes a write, possibly in steps. Its result is false if there was nothing to change. Writes to gauges and
+ * presences belong to the client's session, which executes them (session.ts).
+ * @param call executes the operation on the handle of its key, the object with the methods of the key's type
+ */
+export function performWrite(
+  store: Engine,
+  target: Target,
+  operation: Operation,
+  call: typeof perform = perform,
+): unknown {
+  const { code, expiry } = operation;
+  if (code === Op.store.expire) return target.expire(store, expiry ?? NO_OPTIONS);
+  if (code === Op.store.delete) return deleteKey(store, target);
+  if (code === Op.store.updateDocument) return writeDocument(store, target.name, operation);
+  if (code === Op.store.setDocument) return setDocument(store, target, operation);
+  if (code === Op.store.declareCollection) return declareCollection(store, operation);
+  if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
+  if (expiry !== undefined) checkMayExpire(code);
+  const handle = target.handle(store);
+  // Take the slower path only if the write sets an expiry, or if some expired key may still await removal
+  // (`mayHideKeys`). `addContent` is a separate function, because its closure would cost an allocation in every call of
+  // this one.
+  const concernsExpiry = expiry !== undefined || store.replica.expiryIndex.mayHideKeys;
+  return concernsExpiry && addsContent(code) ? addContent(store, target, operation, call) : call(handle, operation);
+}
+
+function setDocument(store: Engine, target: Target, operation: Operation): unknown {
+  return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
+}
+
+/** Executes a write that creates its key if that is missing or has expired, and sets the operation's expiry. */
+function addContent(store: Engine, target: Target, operation: Operation, call: typeof perform): unknown {
+  const { code, expiry } = operation;
+  const handle = target.handle(store);
+  return writeAfterExpiry(store, target, () => {
+    if (expiry === undefined) return call(handle, operation);
+    // A fast path for the most frequent write with an expiry.
+    if (code === Op.register.set) return (handle as Register).set(operation.value, expiry);
+    return store.writeExpiring(target.type, target.key, expiry, () => call(handle, operation));
+  });
+}
+
+/** Returns the steps that delete a key, or false if the key does not exist. */
+function deleteKey(store: Engine, target: Target): unknown {
+  const exists = store.type(target.name) !== undefined;
+  const steps = target.delete(store);
+  if (exists) return steps;
+  // Run the deletion of a missing key right here, so that the result can be false instead of steps.
+  finish(steps);
+  return false;
+}
+
+/**
+ * Executes a write that may create its key. A large expired key of the same name must be removed first, which takes
+ * several steps. In that case, returns steps that remove the old key and then write.
+ */
+export function writeAfterExpiry(store: Engine, target: Target, write: () => unknown): unknown {
+  const removal = store.removeBeforeCreation([target.name]);
+  return removal === undefined ? write() : removeThenWrite(removal, write);
+}
+
+function* removeThenWrite(removal: Steps<void>, write: () => unknown): Steps<unknown> {
+  yield* removal;
+  const result = write();
+  return isSteps(result) ? yield* result as Steps<unknown> : result;
+}
+
+/**
+ * Executes all writes of a transaction, or none. The writes are decoded and validated over several steps, and then
+ * applied in a single step. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the
+ * writes.
+ */
+export function* performTransaction(store: Engine, { value }: Operation, ifMissing: IfMissing): Steps<void> {
+  const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
+  const prepared: Write[] = [];
+  const createdKeys = new Set<string>();
+  const documentKeys: string[] = [];
+  const { scope } = store.replica;
+  if (scope !== undefined && writes.some(({ operation }) => operation.code === Op.store.declareCollection))
+    throw new MerganserError(
+      'CROSS_PARTITION',
+      'with partitions, a transaction cannot set a policy; send the policy by itself',
+    );
+  if (scope !== undefined)
+    commonPartition([...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)], scope.count);
+  for (const { target: key, operation } of writes) {
+    const target = new Target(key.type, key.key, key.options);
+    checkType(target, operation.code);
+    if (!isStoreMethod(operation)) target.checkOptions(store);
+    const { name } = target;
+    if (createsKey(operation)) createdKeys.add(name);
+    if (isDocumentWrite(operation.code)) documentKeys.push(name);
+    prepared.push({ target, operation });
+    if (prepared.length % ITEMS_PER_STEP === 0) yield;
+  }
+  // The transaction itself cannot pause, so do the slow work first: wait for unique indexes to be built, and remove
+  // large expired keys that it will recreate.
+  if (documentKeys.length > 0) yield* prepareDocumentWrites(store, documentKeys);
+  const options = { if: Object.fromEntries(conditions) };
+  const removal = store.removeBeforeCreation([...createdKeys]);
+  if (removal !== undefined) {
+    // The removal cannot be rolled back. So first run an empty transaction, which throws if a condition fails.
+    store.transaction(() => undefined, options);
+    yield* removal;
+  }
+  // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
+  if (prepared.length >= ITEMS_PER_STEP) yield LATER;
+  store.transaction(() => performWithinLimits(store, prepared, ifMissing), options);
+}
+
+/** Whether a write of a transaction creates its key if that does not exist. */
+function createsKey(operation: Operation): boolean {
+  return isStoreMethod(operation) ? operation.code === Op.store.setDocument : addsContent(operation.code);
+}
+
+/**
+ * Executes the writes without a pause, and enforces the size limits of a transaction. A multi-step write is run to
+ * completion, and each of its steps counts as ITEMS_PER_STEP changes. Errors: NOT_FOUND; BAD_ARGUMENT if a limit is
+ * exceeded.
+ */
+function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
+  let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
+  // `uniqueLookups` is the store's running total of look-ups in unique indexes.
+  const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
+  const checkSize = (): void => {
+    if (store.uniqueLookups > maxLookups)
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `a transaction can add ${MAX_UNIQUE_LOOKUPS} values to unique indexes; divide it`,
+      );
+    if (stepsLeft >= 0 && store.uncommittedChanges <= MAX_TRANSACTION_CHANGES) return;
+    const limit = `a transaction can change ${MAX_TRANSACTION_CHANGES} keys, elements and fields`;
+    throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);
+  };
+  for (const { target, operation } of writes) {
+    if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
+      throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
+    const result = performWrite(store, target, operation);
+    const steps = isSteps(result) ? (result as Steps<unknown>) : [];
+    for (const _ of steps) {
+      stepsLeft--;
+      checkSize();
+    }
+    checkSize();
+  }
+}
+
+/** Whether the operation takes, reads or closes a snapshot. The session executes such operations (snapshots.ts). */
+export function concernsSnapshots({ code }: Operation): boolean {
+  return code === Op.store.snapshot || code === Op.store.snapshotRead || code === Op.store.closeSnapshot;
+}
+
+/**
+ * Executes a read, for a request or a subscription. Snapshots and waits for replication are handled by requests.ts,
+ * so they get here only if a client tries to subscribe to them.
+ * Errors: those of the read; MALFORMED_MESSAGE for a subscription to a snapshot, or to a wait for replication.
+ */
+export function performRead(store: Engine, target: Target, operation: Operation): unknown {
+  if (concernsSnapshots(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a snapshot has no subscriptions');
+  if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
+  if (isCollectionRead(operation.code)) return readCollection(store, operation);
+  return perform(isStoreMethod(operation) ? store : target.handle(store), operation);
+}
+
+/** Whether the operation is a method of the store itself, such as `delete`, and not of a data type. */
+function isStoreMethod({ code }: Operation): boolean {
+  return typeOf(code) === undefined;
+}
