@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
 import { detectInWorlds } from './mutants/known-bugs.js';
 import { Simulation } from '../src/testing/simulator/simulation.js';
-import { buildOf, releaseOf, PREVIOUS } from '../scripts/previous.js';
+import { buildOf, releaseOf } from '../scripts/previous.js';
 import { replayCommand, type Worlds } from '../scripts/seeds.js';
 import { extent } from './runs.js';
 
@@ -28,10 +28,6 @@ async function firstFailure(seeds: number, worlds: Partial<Worlds> = {}): Promis
 describe('a simulated cluster', () => {
   it('shows the results of its transactions, converges when all links work, and becomes silent', async () => {
     expect(await firstFailure(extent(16, 100))).toBeUndefined();
-  }, 600_000);
-
-  it('does the same while nodes are upgraded from the previous release and back', async () => {
-    expect(await firstFailure(extent(8, 50), { previous: PREVIOUS })).toBeUndefined();
   }, 600_000);
 
   it('ends keys at the time that the model has for them', () => {
@@ -69,7 +65,7 @@ describe('a failing world', () => {
   it.each<Partial<Worlds>>([
     { breakage: 'ignore-base', lines: 0 },
     // sim-command.test.ts also reproduces a world with two releases.
-    ...extent([], [{ breakage: 'ignore-base', lines: 0, previous: PREVIOUS }]),
+    ...extent([], [{ breakage: 'ignore-base', lines: 0, previous: '.' }]),
   ])('names the command that reproduces its failure: %o', async (worlds) => {
     const [message, command] = ((await firstFailure(1000, worlds)) ?? '').split('\n');
     expect(message).toContain('failed');

@@ -1,33 +1,59 @@
 /**
- * Builds another release beside the present one, for tests of rolling upgrades with real processes (test/node/upgrade.test.ts)
- * and in the simulator (`--previous`).
+ * Builds another release beside the present one, for the tests in test/release and for the simulator (`--previous`).
  *
  * The name of a release is either a folder with its build, such as an unpacked package, or a revision of this repository, which is
- * built once into `.cache/previous`. Tests read it from `PREVIOUS`. The default is the present build, because nothing has been
- * released yet.
+ * built once into `.cache/previous`. Tests read it from `PREVIOUS`; the default is the latest release.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, renameSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Release } from '../src/testing/index.js';
 
-export const PREVIOUS: string = process.env['PREVIOUS'] ?? '.';
+export const PREVIOUS: string = process.env['PREVIOUS'] ?? '3fea172c';
 
 /** Returns the folder of the release's build. */
 export function buildOf(release: string): string {
   if (existsSync(join(release, 'dist'))) return resolve(release);
-  const git = (...words: string[]): Buffer => execFileSync('git', words, { maxBuffer: 1 << 28 });
-  const commit = git('rev-parse', '--verify', `${release}^{commit}`).toString().trim();
+  const commit = commitOf(release);
   const folder = resolve('.cache', 'previous', commit);
   if (existsSync(folder)) return folder;
   const unfinished = `${folder}-${process.pid}`;
   mkdirSync(unfinished, { recursive: true });
-  execFileSync('tar', ['-x', '-C', unfinished], { input: git('archive', commit) });
-  symlinkSync(resolve('node_modules'), join(unfinished, 'node_modules'));
-  execFileSync('npm', ['run', '--silent', 'build'], { cwd: unfinished, stdio: 'inherit' });
-  renameSync(unfinished, folder);
+  try {
+    execFileSync('tar', ['-x', '-C', unfinished], { input: git('archive', commit) });
+    compile(unfinished);
+    // Another process may have been faster.
+    if (!existsSync(folder)) renameSync(unfinished, folder);
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true });
+  }
   return folder;
+}
+
+function git(...words: readonly string[]): Buffer {
+  return execFileSync('git', words, { maxBuffer: 1 << 28 });
+}
+
+function commitOf(release: string): string {
+  try {
+    return git('rev-parse', '--verify', '--quiet', `${release}^{commit}`).toString().trim();
+  } catch (cause) {
+    throw new Error(`${release} is neither a build nor a revision; in a shallow clone, run git fetch --unshallow`, {
+      cause,
+    });
+  }
+}
+
+/** Builds the server, the SDK and the simulator. The types were checked before the release. */
+function compile(cwd: string): void {
+  const npm = (...words: string[]): void => void execFileSync('npm', words, { cwd, stdio: 'inherit' });
+  const { dependencies } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8')) as { dependencies: object };
+  const areInstalled = Object.keys(dependencies).every((name) => existsSync(join('node_modules', name)));
+  if (areInstalled) symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'));
+  else npm('ci', '--no-audit', '--no-fund');
+  npm('exec', '--no', '--', 'tsc', '-b', '--noCheck', 'src/cli', 'src/react', 'src/testing');
+  npm('exec', '--no', '--', 'vite', 'build', '--config', 'scripts/bundle.config.ts');
 }
 
 /** Returns the program that a build's `merganser` command runs. */

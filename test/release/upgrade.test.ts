@@ -5,12 +5,11 @@ import { Cluster } from '../../src/testing/real/cluster.js';
 import { freePort } from '../../src/testing/real/free-port.js';
 import { Pace } from '../../scripts/chaos/pace.js';
 import { RegionProcess } from '../../src/testing/real/region-process.js';
-import { buildOf, commandOf, PREVIOUS as RELEASE } from '../../scripts/previous.js';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
-import { aClient, atTheEnd } from './nodes.js';
+import { aClient, atTheEnd } from '../node/nodes.js';
+import { aPreviousClient, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
 
-const PREVIOUS = commandOf(buildOf(RELEASE));
 const REGIONS = ['a', 'b', 'c'] as const;
 type Region = (typeof REGIONS)[number];
 
@@ -74,9 +73,8 @@ describe('nodes of the previous release and of the present build', () => {
 
   it('lose no write while the cluster is upgraded under load, one region at a time', async () => {
     const cluster = await aCluster('rolling', () => PREVIOUS);
-    // Writes wait as long as their region is away.
-    const patient = { timeout: Number.POSITIVE_INFINITY };
-    const clients = await Promise.all(REGIONS.map((region) => aClient(cluster.region(region).clientUrl, patient)));
+    // Applications are not upgraded together with their servers.
+    const clients = await Promise.all(REGIONS.map((region) => aPreviousClient(cluster.region(region).clientUrl)));
     const over = new AbortController();
     const pace = new Pace();
     const writes = REGIONS.map(() => 0);
@@ -136,7 +134,7 @@ describe('nodes of the previous release and of the present build', () => {
       await node.start();
       if (node === nodes[0]) await node.bootstrap();
     }
-    const db = await aClient(nodes.map(({ url }) => url));
+    const db = await aPreviousClient(nodes.map(({ url }) => url));
     const keys = ['a', 'b', 'c', 'd'];
     for (const key of keys) await db.gauge(`{${key}}gauge`).set(1);
     const [over, pace] = [new AbortController(), new Pace()];
